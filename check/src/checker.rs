@@ -8,7 +8,9 @@
 //! * Nothing is known of the time after the last read. So an id gets stuck only as of that moment, however long the log is away.
 
 use std::{
+    fs,
     path::{Path, PathBuf},
+    process,
     sync::{
         Arc,
         mpsc::{self, SyncSender},
@@ -21,7 +23,7 @@ use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     Event, EventType, Position, WallTime,
     bookkeeping::REQUEST_ANSWERED,
-    digest::checksum,
+    digest::{checksum, digest_of},
     hooks::Clock as _,
     limits::{self, PAGE_EVENTS_MAX},
     store::{Query, QueryPage},
@@ -45,12 +47,15 @@ const MONITOR_LOOKS: usize = 30;
 const MONITOR_LOOK_EVERY: Duration = Duration::from_millis(100);
 
 const FORGOTTEN: &str = "$Forgotten";
+const RULES_OF_RUN: &str = "the invariants of the run";
 
 #[doc(hidden)]
 pub struct Checker {
     pub(crate) rules: Arc<Rules>,
     file: Option<PathBuf>,
     pub(crate) is_foreign: bool,
+    /// When the simulated run has ended, whose log this is.
+    end_of_run: Option<WallTime>,
     source: Source,
     cache: Connection,
     clock: SystemClock,
@@ -105,6 +110,30 @@ impl Checker {
         Ok(checker)
     }
 
+    /// Judges the log of a simulated run, and leaves the cache in a file for [`Self::of_run`].
+    pub fn judge_run(declarations: Declarations, log: &Path, file: &Path) -> Result<(), Error> {
+        let mut rules = Rules::new(RULES_OF_RUN, declarations);
+        rules.digest = digest_of(0, RULES_OF_RUN);
+        // Two campaigns may record the same failure at once.
+        let own = file.with_extension(format!("{}.db", process::id()));
+        let folding = Self::open(rules, Source::store(log), Some(&own)).and_then(|mut checker| {
+            while !checker.step()?.is_current {}
+            // So it can be read in a folder that cannot be written.
+            Ok(checker.cache.execute_batch("PRAGMA journal_mode = DELETE")?)
+        });
+        let written = folding.and_then(|()| fs::rename(&own, file).map_err(|error| Error::Cache(error.to_string())));
+        written.inspect_err(|_| drop(fs::remove_file(&own)))
+    }
+
+    /// Reads the verdicts on a simulated run. Its ids are stuck as of its end.
+    pub fn of_run(file: &Path, log: &Path, end: WallTime) -> Result<Self, Error> {
+        let (rules, cache) = (Rules::new(RULES_OF_RUN, Declarations::default()), cache::open_foreign(file)?);
+        let checker = Self::with_cache(rules, Source::store(log), cache, Some(file));
+        let mut checker = Self { is_foreign: true, end_of_run: Some(end), ..checker };
+        checker.demand_verdicts()?;
+        Ok(checker)
+    }
+
     fn demand_verdicts(&mut self) -> Result<(), Error> {
         if self.step()?.is_current {
             return Ok(());
@@ -128,7 +157,8 @@ impl Checker {
 
     fn with_cache(rules: Rules, source: Source, cache: Connection, file: Option<&Path>) -> Self {
         let (rules, file, clock) = (Arc::new(rules), file.map(Path::to_owned), SystemClock::new());
-        Self { rules, file, is_foreign: false, source, cache, clock, last: Step::default(), is_scrubbed: false }
+        let last = Step::default();
+        Self { rules, file, is_foreign: false, end_of_run: None, source, cache, clock, last, is_scrubbed: false }
     }
 
     /// Opens its cache for another thread. A temporary one begins anew.
@@ -231,7 +261,7 @@ impl Checker {
         if head.rules != self.rules.digest {
             self.rules = Arc::new(Rules::of_head(&self.rules.name, &head).map_err(Error::Monitor)?);
         }
-        let as_of = if head.position >= end { asked } else { head.accepted_at };
+        let as_of = if head.position >= end { self.end_of_run.unwrap_or(asked) } else { head.accepted_at };
         Ok(Step { position: head.position, end, is_current: true, as_of, restart: None, folded: 0 })
     }
 }

@@ -117,7 +117,7 @@ impl Snapshot<'_> {
 }
 
 /// A message without its id, and without the words that have a digit.
-fn wording(message: &str, id: &str) -> String {
+pub(crate) fn wording(message: &str, id: &str) -> String {
     let is_data = |word: &str| {
         word.contains(|letter: char| letter.is_ascii_digit()) || word.trim_matches(['"', '\'', ',', ':', '.']) == id
     };

@@ -22,6 +22,7 @@
 //! | `cache`, `dossier`, `kept` | the file; what it keeps of one id; the violations that outlast a forgetting |
 //! | `snapshot`, `variants`, `grouping` | questions to the cache |
 //! | `warnings`, `shapes` | what judges less than it seems to; the fields that have stopped coming |
+//! | `history` | the events of one id, and why it is stuck |
 //! | `report` | the verdict, in words |
 //! | `monitor`, `news`, `metrics` | follow a log in a thread; tell people; tell Prometheus |
 //! | `follow` | a monitor of closures |
@@ -32,6 +33,8 @@ mod checker;
 mod dossier;
 mod follow;
 mod grouping;
+#[doc(hidden)]
+pub mod history;
 mod kept;
 mod metrics;
 mod monitor;

@@ -6,16 +6,21 @@ use dacapo_core::{
     Event, EventType, Key, Position, WallTime, bookkeeping::is_bookkeeping, calendar::rfc3339_millis,
     readable::readable, recorded::Answered, store::Query,
 };
-use dacapo_picture::words::{clipped, count, grouped, span};
+use dacapo_picture::{
+    detail::{Breach, Ending},
+    words::{clipped, count, grouped, span},
+};
 use dacapo_service::invariants::{Lookup, Rule, RuleTally, happened};
 use serde::Serialize;
 
-use crate::{Error, Snapshot, Source, State};
+use crate::{Error, Snapshot, Source, State, history::Inquiry};
 
 /// So many violated ids of each declaration are told, and as many stuck ones.
 const IDS_MAX: usize = 10;
 /// So many ids of each declaration are told that are not judged.
 const NOT_JUDGED_MAX: usize = 3;
+/// So many ids of each cause are named.
+const IDS_OF_CAUSE_MAX: usize = 4;
 const EVENTS_MAX: usize = 12;
 /// So many of a key's newest events are searched for those that came after a stuck id's last one.
 const LATER_EVENTS_MAX: usize = 6;
@@ -50,6 +55,9 @@ pub struct Report {
     pub warnings: Vec<String>,
     /// The types that nothing looks at.
     pub unwatched: Vec<String>,
+    /// A line for each cause of stuck ids.
+    #[serde(skip)]
+    causes: Vec<String>,
     #[serde(skip)]
     mistakes: Vec<String>,
     #[serde(skip)]
@@ -170,9 +178,22 @@ pub struct Problem {
     /// If a rule has objected: the states that it has read.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub read: Vec<Lookup>,
+    /// If it is stuck: why, in words for people, such as `behind shelf-mug, parked in stock`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
 }
 
 impl Problem {
+    /// The violation of a simulated run, as that has recorded it. Only an event that is to blame is its last position.
+    #[doc(hidden)]
+    pub fn of_run(invariant: &str, breach: Breach, since: WallTime) -> Self {
+        let Breach { id, message, line, positions, ending, .. } = breach;
+        let positions = if ending == Ending::Precedes { Vec::new() } else { positions };
+        let (invariant, is_stuck) = (invariant.to_owned(), ending == Ending::Stuck);
+        let (events, later_events, read, cause) = Default::default();
+        Self { invariant, id, is_stuck, since, message, line, positions, events, later_events, read, cause }
+    }
+
     /// Reads what belongs in `later_events`.
     fn read_later_events(&self, source: &mut Source) -> Result<Vec<Arc<Event>>, Error> {
         let (true, Ok(key), Some(last)) = (self.is_stuck, Key::new(self.id.as_str()), self.positions.last()) else {
@@ -233,6 +254,14 @@ impl Report {
             let newest = count(behind, "event", "events");
             warnings.push(format!("the monitor has not judged the last {newest}; see whether it runs"));
         }
+        let mut causes = Vec::new();
+        // The verdict holds without them.
+        if !stuck.is_empty() {
+            match source.inquire(snapshot.now, |inquiry| find_causes(inquiry, snapshot, &mut problems)) {
+                Ok(lines) => causes = lines,
+                Err(error) => causes.push(format!("cannot tell: {error}")),
+            }
+        }
         Ok(Self {
             verdict,
             position: snapshot.position(),
@@ -245,6 +274,7 @@ impl Report {
             last_events: snapshot.last_events(),
             warnings,
             unwatched: snapshot.unwatched(),
+            causes,
             mistakes,
             acceptances: snapshot.acceptances()?.1,
             behind,
@@ -286,6 +316,25 @@ impl Report {
     }
 }
 
+/// Gives each stuck problem its cause. Returns a line for each cause of all stuck ids.
+fn find_causes(
+    inquiry: &mut Inquiry<'_>,
+    snapshot: &Snapshot<'_>,
+    problems: &mut [Problem],
+) -> Result<Vec<String>, Error> {
+    for problem in problems.iter_mut().filter(|problem| problem.is_stuck) {
+        problem.cause = inquiry.cause_of(snapshot, &problem.id)?.map(|wait| wait.words(&problem.id));
+    }
+    let (attention, mut lines) = (inquiry.attention(Some(snapshot))?, Vec::new());
+    for cause in attention.causes.iter().filter(|cause| !cause.ids.is_empty()) {
+        let (named, others) = cause.ids.split_at(cause.ids.len().min(IDS_OF_CAUSE_MAX));
+        let more = if others.is_empty() { "" } else { ", …" };
+        lines.push(format!("{}: {} ({}{more})", attention.share_of(cause), cause.words(), named.join(", ")));
+    }
+    lines.extend(attention.note());
+    Ok(lines)
+}
+
 fn age(us: u64) -> String {
     const DAY_US: u64 = 86_400_000_000;
     if us >= 2 * DAY_US { format!("{} days", grouped(us / DAY_US)) } else { span(us) }
@@ -301,6 +350,13 @@ impl fmt::Display for Report {
         let untold = violated + stuck - self.problems.len() as u64;
         if untold > 0 {
             writeln!(f, "… and {}\n", count(untold, "newer id", "newer ids"))?;
+        }
+        if !self.causes.is_empty() {
+            writeln!(f, "why ids are stuck:")?;
+            for cause in &self.causes {
+                writeln!(f, "  {}", one_line(cause))?;
+            }
+            writeln!(f)?;
         }
         self.write_not_judged(f)?;
         let width = self.rows.iter().map(|row| row.name.chars().count()).max().unwrap_or(0);
@@ -379,6 +435,9 @@ impl fmt::Display for Problem {
         let (state, when) = if self.is_stuck { ("STUCK", "open since") } else { ("VIOLATED", "at") };
         writeln!(f, "{state} {}", one_line(&format!("{invariant}: {id}: {message}")))?;
         writeln!(f, "  {when} {}, by {}", rfc3339_millis(self.since), one_line(line))?;
+        if let Some(cause) = &self.cause {
+            writeln!(f, "  cause: {}", one_line(cause))?;
+        }
         if (1..self.positions.len()).contains(&self.events.len()) {
             writeln!(f, "  … earlier events")?;
         }

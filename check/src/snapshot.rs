@@ -100,8 +100,20 @@ impl<'a> Snapshot<'a> {
         let declared = &self.rules.list()[declaration];
         let (invariant, line) = (declared.name.clone(), line.unwrap_or_else(|| declared.line.clone()));
         let (id, is_stuck) = (id.to_owned(), state == State::Stuck);
-        let (events, later_events) = (Vec::new(), Vec::new());
-        Ok(Some(Problem { invariant, id, is_stuck, since, message, line, positions, events, later_events, read }))
+        let (events, later_events, cause) = Default::default();
+        Ok(Some(Problem {
+            invariant,
+            id,
+            is_stuck,
+            since,
+            message,
+            line,
+            positions,
+            events,
+            later_events,
+            read,
+            cause,
+        }))
     }
 
     pub fn dossier(&self, id: &str) -> Result<Option<Dossier>, Error> {

@@ -5,16 +5,19 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use dacapo_backends::{StoreReader, location};
+use dacapo_backends::{StoreReader, location, overview::Overview};
 use dacapo_core::{
-    Event, Position,
+    Event, Position, WallTime,
     store::{Query, QueryPage, Reader as _, StoreError},
 };
 use dacapo_service::{Client, ClientError};
 use tokio::runtime::{Builder, Runtime};
 use tracing::subscriber::{NoSubscriber, with_default};
 
-use crate::Error;
+use crate::{
+    Error,
+    history::{BusReader, Inquiry, standing_of},
+};
 
 /// Where a log is read from.
 pub struct Source(Kind);
@@ -61,6 +64,28 @@ impl Source {
             && !location::is_address(location)
         {
             *reader = None;
+        }
+    }
+
+    /// Asks why ids are stuck.
+    pub(crate) fn inquire<T>(
+        &mut self,
+        now: WallTime,
+        ask: impl FnOnce(&mut Inquiry<'_>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let end = self.query(&Query { limit: 1, ..Query::default() })?.read_at;
+        match &mut self.0 {
+            Kind::Store { reader: Some(store), .. } => {
+                let standing = standing_of(store)?;
+                let overview = Overview::of_store(&mut **store, &standing, now)?;
+                ask(&mut Inquiry::new(&mut **store, &standing, &overview))
+            }
+            Kind::Bus { client, runtime: Some(runtime), .. } => {
+                let mut bus = BusReader { client, runtime };
+                let (standing, overview) = (bus.standing(end)?, bus.overview()?);
+                ask(&mut Inquiry::new(&mut bus, &standing, &overview))
+            }
+            _ => unreachable!("the query has opened it"),
         }
     }
 

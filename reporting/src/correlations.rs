@@ -191,7 +191,7 @@ impl Search<'_> {
         if self.which == Which::All {
             events.retain(|event| event.causation.is_some() || event.source.as_str() != "$bus");
         } else {
-            let obstacles = Obstacles::of_services(self.log, self.standing, &events)?;
+            let obstacles = Obstacles::of_services(self.log.store(), self.standing, &events)?;
             events.retain(|event| match obstacles.at(event) {
                 Some(obstacle) if self.which == Which::Failed => obstacle.progress.has_failed(),
                 Some(obstacle) => obstacle.progress.is_open(),
@@ -224,7 +224,7 @@ impl Search<'_> {
         events.push(newest_match);
         events.sort_by_key(|event| event.position);
         events.dedup_by_key(|event| event.position);
-        let obstacle = Obstacles::among(self.log, self.standing, &events)?.worst_of(&events).cloned();
+        let obstacle = Obstacles::among(self.log.store(), self.standing, &events)?.worst_of(&events).cloned();
         let least = if has_more { Progress::Unknown } else { Progress::Completed };
         let progress = obstacle.as_ref().map_or(least, |obstacle| obstacle.progress);
         Ok(Summary { events, has_more, obstacle, progress })

@@ -11,10 +11,9 @@
 //! | [`log`] | reading a store, in bounded pieces |
 //! | [`outcomes`] | how services processed events |
 //! | [`filter`] | the filter language: parsing, printing, matching |
-//! | [`graph`], [`tree`] | the causation graph and its problems; the same as text |
+//! | [`graph`], [`tree`] | the causation graph and its problems; the same as rows, and as text |
 //! | [`forms`], [`code`] | the sets of fields of a type; what is asked of the code of services |
 //! | [`workflows`], `progress`, `flow` | workflows by their variants; what they wait for; their types as a graph |
-//! | `history` | the events of one id from all its correlations, and what it waits for |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
 //! | [`declared`], [`money`], `forgery` | which events move money; tracing it; payments without a request |
@@ -37,15 +36,12 @@ mod flow;
 mod forgery;
 pub mod forms;
 pub mod graph;
-mod history;
 pub mod layout;
 pub mod log;
 pub mod money;
 pub mod outcomes;
 pub mod page;
-mod parked_reasons;
 mod progress;
-mod repeats;
 pub mod run;
 pub mod server;
 pub mod site;

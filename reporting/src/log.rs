@@ -10,18 +10,22 @@ use std::{
 };
 
 use dacapo_backends::{Standing, StoreReader};
-use dacapo_check::Monitor;
+use dacapo_check::{
+    Monitor, Problem,
+    history::{LogReader as _, standing_of},
+};
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Key, Position, Version, WallTime,
     bookkeeping::REQUEST_ANSWERED,
     limits::PAGE_EVENTS_MAX,
-    store::{Completion, LaneRecord, LookUp, Query, QueryPage, Reader as _, StoreError, Taken},
+    recorded::Answered,
+    store::{Completion, LaneRecord, Query, QueryPage, Reader as _, StoreError, Taken},
 };
+use dacapo_picture::causes::wrote;
 
 use crate::{
     filter::{Filter, NoFilter},
     forgery::Scan,
-    graph::wrote,
     outcomes::{Handling, Outcomes},
     run::{Run, conflicts},
 };
@@ -34,6 +38,15 @@ pub const CORRELATION_EVENTS_MAX: usize = 20_000;
 
 /// Bytes of payloads after which a page reads no further events. A payload may have a megabyte.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
+
+/// The newest refused requests that are shown with an id.
+const REFUSALS_MAX: usize = 20;
+
+fn is_refusal_of(event: &Event, id: &str) -> bool {
+    let Some(Answered { status: 400.., request: Some(asked), .. }) = Answered::of(event) else { return false };
+    let mut names = asked.read.keys().map(Key::as_str).chain(asked.parameters.values().map(String::as_str));
+    asked.emitted == 0 && names.any(|name| name == id)
+}
 
 pub(crate) fn payload_bytes(events: &[Arc<Event>]) -> usize {
     events.iter().map(|event| event.data.as_str().len()).sum()
@@ -127,6 +140,7 @@ pub struct Log {
     path: PathBuf,
     scan: Scan,
     monitor: Option<Arc<Monitor>>,
+    violation: Option<Problem>,
     first: Option<WallTime>,
     /// What met a conflict, by position; none without a trace.
     conflicts: Option<BTreeMap<Position, u64>>,
@@ -137,7 +151,8 @@ impl Log {
     /// address.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let reader = StoreReader::open(path)?;
-        Ok(Self { reader, path: path.to_owned(), scan: Scan::default(), monitor: None, first: None, conflicts: None })
+        let (scan, monitor, violation, first, conflicts) = Default::default();
+        Ok(Self { reader, path: path.to_owned(), scan, monitor, violation, first, conflicts })
     }
 
     /// The same, with the search of another reader of this store.
@@ -148,6 +163,20 @@ impl Log {
     /// Names the monitor that judges this store.
     pub(crate) fn judged_by(self, monitor: Option<Arc<Monitor>>) -> Self {
         Self { monitor, ..self }
+    }
+
+    pub(crate) fn with_violation(self, violation: Option<Problem>) -> Self {
+        Self { violation, ..self }
+    }
+
+    /// The id that has failed in its run. The log alone may not show that, as when a response breaks a rule.
+    pub(crate) fn violation(&self) -> Option<&Problem> {
+        self.violation.as_ref()
+    }
+
+    /// The store, as histories read it.
+    pub(crate) fn store(&mut self) -> &mut StoreReader {
+        &mut self.reader
     }
 
     /// It answers one question at a time, so nothing may ask it from within [`Monitor::look`].
@@ -197,10 +226,7 @@ impl Log {
 
     /// What stands beside the log.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
-        let mut standing = self.reader.standing()?;
-        // Lanes are searched by bisection, and a database may collate otherwise.
-        standing.lanes.sort_by(|one, other| (&one.service, &one.key).cmp(&(&other.service, &other.key)));
-        Ok(standing)
+        standing_of(&mut self.reader)
     }
 
     /// When the log begins.
@@ -306,15 +332,12 @@ impl Log {
         &mut self,
         ids: impl IntoIterator<Item = EventId>,
     ) -> Result<BTreeMap<EventId, Arc<Event>>, StoreError> {
-        let look_up = LookUp { ids: ids.into_iter().collect(), ..LookUp::default() };
-        if look_up.ids.is_empty() { Ok(BTreeMap::new()) } else { Ok(self.reader.look_up(&look_up)?.ids) }
+        self.reader.by_ids(ids.into_iter().collect())
     }
 
     /// The event at a position.
     pub fn at(&mut self, position: Position) -> Result<Option<Arc<Event>>, StoreError> {
-        let Some(before) = position.0.checked_sub(1) else { return Ok(None) };
-        let query = Query { cursor: Some(Position(before)), limit: 1, ..Query::default() };
-        Ok(self.reader.query(&query)?.events.pop().filter(|event| event.position == position))
+        self.reader.at(position)
     }
 
     /// What an event caused directly, in order; more than `limit` are not told.
@@ -374,17 +397,29 @@ impl Log {
 
     /// A key's events after a version, in order, and the key's head.
     pub fn key(&mut self, key: &Key, after: Version, limit: usize) -> Result<(Vec<Arc<Event>>, Version), StoreError> {
-        let read = dacapo_core::store::Read::Key { key: key.clone(), after, types: Vec::new(), limit };
-        match self.reader.read(&read)? {
-            dacapo_core::store::Page::Key { events, head, .. } => Ok((events, head)),
-            _ => Ok((Vec::new(), Version::ZERO)),
-        }
+        self.reader.of_key(key, after, limit)
     }
 
     /// The event at which a lane stands.
     pub(crate) fn first_open(&mut self, lane: &LaneRecord) -> Result<Option<Arc<Event>>, StoreError> {
-        let (mut events, _) = self.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
-        Ok(events.pop())
+        self.reader.first_open(lane)
+    }
+
+    /// The refused requests that name an id, in order. No index has them, so only those are found that came just before
+    /// or after the event at `first`, or lately.
+    pub(crate) fn refusals(&mut self, id: &str, first: Position) -> Result<Vec<Arc<Event>>, StoreError> {
+        let requests = Query { types: vec![EventType::of(REQUEST_ANSWERED)], cursor: Some(first), ..Query::default() };
+        let mut page = self.ask(&requests)?;
+        let before = Query { newest_first: true, limit: PAGE_EVENTS_MAX / 10, ..requests.clone() };
+        page.events.extend(self.ask(&before)?.events);
+        if page.next.is_some() {
+            page.events.extend(self.ask(&Query { cursor: None, newest_first: true, ..requests })?.events);
+        }
+        let mut events = page.events;
+        events.retain(|event| event.data.as_str().contains(id) && is_refusal_of(event, id));
+        events.sort_by_key(|event| event.position);
+        events.dedup_by_key(|event| event.position);
+        Ok(events.split_off(events.len().saturating_sub(REFUSALS_MAX)))
     }
 
     /// A key's events behind a position (before it, if backwards), and whether there are more.
@@ -403,8 +438,7 @@ impl Log {
 
     /// How services ended events.
     pub fn completions(&mut self, events: &[Arc<Event>]) -> Result<Vec<Completion>, StoreError> {
-        let positions: Vec<Position> = events.iter().map(|event| event.position).collect();
-        self.reader.completions(&positions)
+        self.reader.completions_of(events)
     }
 
     /// How services fared with events.

@@ -6,21 +6,56 @@ use std::{
     path::Path,
     process,
     sync::Arc,
+    time::Duration,
 };
 
 use dacapo_backends::{
     SqliteStore,
     sqlite::{Options, Synchronous},
 };
+use dacapo_check::{Checker, Monitor, Problem};
 use dacapo_core::{
+    WallTime,
     store::{Commit, Store as _, StoreError},
     trace::{self, Record, What},
 };
+use dacapo_service::invariants::Declarations;
 
+use dacapo_picture::detail::{BREACH, STATES, STORY};
 #[doc(hidden)]
 pub use dacapo_picture::detail::{DETAIL, Detail, PACKETS};
-use dacapo_picture::detail::{STATES, STORY};
 pub use dacapo_picture::run::*;
+
+use crate::log::Log;
+
+/// The file with the verdicts of a run's declarations.
+const VERDICTS: &str = "check.db";
+
+/// Judges the log of a run that was just written. The viewer has no declarations of its own for it.
+pub fn judge(run: &Run, declarations: Declarations) -> Result<(), dacapo_check::Error> {
+    if !run.has_bus() || declarations.list().is_empty() {
+        return Ok(());
+    }
+    Checker::judge_run(declarations, &run.log(), &run.path.join(VERDICTS))
+}
+
+/// Opens the log of a run with its verdicts and its violation. Without usable verdicts, its workflows are guessed.
+pub(crate) fn judged_log(run: &Run) -> Result<Log, StoreError> {
+    let mut times = run.records.iter().filter_map(|record| match &record.what {
+        What::CommitDurable { commit } => Some((record.at.0, commit.events.last()?.time.0)),
+        _ => None,
+    });
+    let (at, wall) = times.next_back().unwrap_or_default();
+    let end = WallTime(wall + run.records.last().map_or(0, |last| last.at.0.saturating_sub(at)));
+    let monitor =
+        Checker::of_run(&run.path.join(VERDICTS), &run.log(), end).and_then(|it| Monitor::start(it, || Ok(None)));
+    let monitor = monitor.ok().inspect(|monitor| monitor.refresh(Duration::from_secs(5))).map(Arc::new);
+    let mut log = Log::of_run(run)?.judged_by(monitor);
+    let Some((violation, breach)) = run.manifest.violation.as_ref().zip(Detail::of(run).breach) else { return Ok(log) };
+    let last = log.at(breach.positions.last().copied().unwrap_or_default())?;
+    let problem = Problem::of_run(&violation.property, breach, last.map_or(end, |last| last.time));
+    Ok(log.with_violation(Some(problem)))
+}
 
 /// Writes a run into a directory, in place of one that is there.
 ///
@@ -71,7 +106,7 @@ fn take_place(own: &Path, path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let file = entry?.path();
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        if [MANIFEST, DETAIL, STATES, STORY, PACKETS].contains(&&*name)
+        if [MANIFEST, DETAIL, STATES, STORY, PACKETS, BREACH, VERDICTS].contains(&&*name)
             || name.strip_prefix(LOG).is_some_and(|rest| !rest.is_empty() || !has_log)
         {
             match fs::remove_file(&file) {
@@ -81,8 +116,9 @@ fn take_place(own: &Path, path: &Path) -> io::Result<()> {
             }
         }
     }
-    let mut names =
-        [LOG, TRACE, DETAIL, STATES, STORY, PACKETS, MANIFEST].into_iter().filter(|name| own.join(name).exists());
+    let mut names = [LOG, TRACE, DETAIL, STATES, STORY, PACKETS, BREACH, MANIFEST]
+        .into_iter()
+        .filter(|name| own.join(name).exists());
     names.try_for_each(|name| fs::rename(own.join(name), path.join(name)))
 }
 

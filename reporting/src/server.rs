@@ -39,7 +39,7 @@ use crate::{
     ask::Ask,
     code::Services,
     forgery::Scan,
-    site::{Live, Reply, RunningBus, Shown, Site},
+    site::{Kind, Live, Reply, RunningBus, Shown, Site},
     workflows::Campaigns,
 };
 
@@ -93,7 +93,7 @@ pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Res
     router_with_bus(shown, services, None, hosts)
 }
 
-/// Makes the routes as [`router_with`] does. The page of what waits asks this bus.
+/// Makes the routes as [`router_with`] does. The overview asks this bus.
 pub fn router_with_bus(
     shown: Shown,
     services: &Services,
@@ -187,7 +187,7 @@ async fn answer(State(state): State<ViewerState>, request: Request) -> Response 
     let (reply, answered) = oneshot::channel();
     let sent = state.jobs.send(Job::Page(ask, reply));
     match (sent, answered.await) {
-        (Ok(()), Ok(reply)) => guarded(response(reply)),
+        (Ok(()), Ok(reply)) => guarded(response(relative(reply, request.uri().path()))),
         _ => guarded(
             (StatusCode::INTERNAL_SERVER_ERROR, "this page has met a bug in the viewer; see its output\n")
                 .into_response(),
@@ -199,6 +199,22 @@ async fn answer(State(state): State<ViewerState>, request: Request) -> Response 
 pub fn is_ours(host: &str, hosts: &[String]) -> bool {
     let hosts: Vec<String> = hosts.iter().filter_map(|host| names::host(host).ok()).collect();
     names::is_ours(host, &hosts)
+}
+
+/// Makes the addresses of a page relative to its path, so that it works below any path of a proxy. Templates escape the
+/// quotation marks in users' text, so only attributes are changed.
+fn relative(mut reply: Reply, path: &str) -> Reply {
+    let root = match path.matches('/').count() {
+        0 | 1 => "./".to_owned(),
+        slashes => "../".repeat(slashes - 1),
+    };
+    reply.location = reply.location.map(|location| location.replacen('/', &root, 1));
+    if reply.kind == Kind::Html {
+        for attribute in ["href", "src", "action"] {
+            reply.body = reply.body.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
+        }
+    }
+    reply
 }
 
 fn response(reply: Reply) -> Response {

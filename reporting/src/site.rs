@@ -12,6 +12,7 @@ use std::{
 use dacapo_backends::overview::Overview;
 use dacapo_check::Monitor;
 use dacapo_core::{CorrelationId, Event, EventType, Position, store::StoreError};
+use dacapo_picture::frame::without_direction_marks;
 use maud::{Markup, html};
 
 use crate::{
@@ -236,14 +237,10 @@ impl Site {
                 let body = html! { (page::runs::list(&readable)) (page::runs::unreadable(&unreadable)) };
                 Ok(Reply::page(frame::alone("Runs", &body)))
             }
-            ["waiting"] => {
-                let bus = self.bus.clone();
-                Ok(Reply::page(page::waiting::show(&mut self.context()?, bus.as_deref())?))
-            }
             ["compare"] => self.compare(ask),
             ["run", id] => self.run_page(id, ask),
             ["in", id, ref rest @ ..] => {
-                let (declared, has_runs) = (self.shown.declared.clone(), true);
+                let declared = self.shown.declared.clone();
                 let opened = self.opened(id)?;
                 let name = format!("the log of {}", opened.run.manifest.name);
                 let base = format!("/in/{}", crate::words::encoded(id));
@@ -251,20 +248,12 @@ impl Site {
                     PageError::Missing("no bus took part in this run, so that there are no events".to_owned())
                 })?;
                 let mut context = PageContext::new(log, declared.as_ref(), &base, &name)?;
-                context.has_runs = has_runs;
-                context.run = Some(Arc::clone(&opened.run));
+                (context.has_runs, context.run) = (true, Some(Arc::clone(&opened.run)));
                 of_log(&mut context, &services, Sources::new(ask, &Campaigns::default(), None), rest)
             }
             _ => {
                 let bus = self.bus.clone();
-                let (context, bus) = (&mut self.context()?, bus.as_deref());
-                let monitor = context.log.monitor();
-                let declared = monitor.map(|it| page::workflows::declared::route(context, &it, &campaigns, bus, ask));
-                match declared.transpose()?.flatten() {
-                    Some(reply) => Ok(reply),
-                    None if path == ["map"] => page::flow::show(context, ask, bus, None),
-                    None => of_log(context, &services, Sources::new(ask, &campaigns, bus), &path),
-                }
+                of_log(&mut self.context()?, &services, Sources::new(ask, &campaigns, bus.as_deref()), &path)
             }
         }
     }
@@ -299,7 +288,7 @@ impl Site {
                 self.runs.clear();
             }
             let run = Arc::new(Run::open(&path)?);
-            let log = run.has_bus().then(|| Log::of_run(&run)).transpose()?;
+            let log = run.has_bus().then(|| run::judged_log(&run)).transpose()?;
             self.runs.insert(id.to_owned(), Opened { run, log });
         }
         self.runs.get_mut(id).ok_or_else(missing)
@@ -344,11 +333,10 @@ impl Site {
         let filter = Filter::parse(&[ask.get("q").unwrap_or_default()]).map_err(LogError::Filter)?;
         let context = self.context()?;
         let (events, reached) = context.log.since(&filter, after, LIVE_ROWS_MAX)?;
-        let standing = context.standing.clone();
-        let outcomes = context.log.outcomes(&events, &standing)?;
+        let outcomes = context.log.outcomes(&events, &context.standing)?;
         let rows =
-            events.iter().map(|event| event_table::row(&context, event, &outcomes, None).into_string()).collect();
-        Ok(Live { rows, reached })
+            events.iter().map(|event| without_direction_marks(&event_table::row(&context, event, &outcomes, None)));
+        Ok(Live { rows: rows.map(Markup::into_string).collect(), reached })
     }
 }
 
@@ -359,9 +347,12 @@ fn of_log(
     sources: Sources<'_>,
     path: &[&str],
 ) -> Result<Reply, PageError> {
-    let Sources { ask, campaigns, .. } = sources;
+    let Sources { ask, campaigns, bus, .. } = sources;
+    if let Some(reply) = page::workflows::declared::route(context, sources, path)? {
+        return Ok(reply);
+    }
     let page = match path {
-        [] | ["overview"] => page::overview::show(context)?,
+        [] | ["overview" | "waiting"] => page::overview::of(context, sources)?,
         ["events"] => match one::searched(context, ask)? {
             Some(id) => return Ok(Reply::to(id)),
             None => page::events::show(context, ask)?,
@@ -380,13 +371,12 @@ fn of_log(
         ["key", key] => page::key::with_states(context, services, key, ask)?,
         ["forms", name] => page::past::forms(context, name)?,
         ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
-        ["service", name] => page::service::with_code(context, services, name)?,
-        ["waiting"] => page::waiting::show(context, None)?,
+        ["service", name] => page::service::with_code(context, services, bus, name)?,
         ["workflows"] => return page::workflows::list::show(context, campaigns, ask),
         ["variant", id] => page::workflows::variant::show(context, campaigns, id, ask)?,
         ["workflow"] => return one::of_id(context, sources),
         ["workflow", id] => return one::of_event(context, sources, id),
-        ["map"] => return page::flow::show(context, ask, None, None),
+        ["map"] => return page::flow::show(context, ask, bus, None),
         ["map", "services"] => page::map::show(context)?,
         ["forged"] => page::forged::card(context),
         ["trace-money"] if ask.get("as") == Some("html") => {
@@ -404,20 +394,17 @@ fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, Pa
     let correlation = CorrelationId::new(id.to_owned()).map_err(|_| missing())?;
     let filter = context.filter(ask.get("q").unwrap_or_default())?;
     let filter = context.log.ready(&filter)?;
-    let standing = context.standing.clone();
     let mut events: Vec<Arc<Event>> = context.log.correlation(&correlation)?.events;
-    let outcomes = context.log.outcomes(&events, &standing)?;
+    let outcomes = context.log.outcomes(&events, &context.standing)?;
     events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
     let graph = page::correlation::judged_graph_of(context, &events)?;
-    Ok(match (ask.get("as"), ask.get("view")) {
-        (Some("jsonl"), _) => Reply::of(Kind::JsonLines, export::lines::events(&events)),
-        (Some("dot"), _) => Reply::of(Kind::Dot, export::dot::graph(&graph)),
-        (Some("svg"), Some("lanes")) => Reply::of(Kind::Svg, export::svg::lanes(&graph, &context.cast)),
-        (Some("svg"), Some("timeline")) => Reply::of(Kind::Svg, export::svg::timeline(&graph, &context.cast)),
-        (Some("svg"), _) => {
+    Ok(match ask.get("as") {
+        Some("jsonl") => Reply::of(Kind::JsonLines, export::lines::events(&events)),
+        Some("dot") => Reply::of(Kind::Dot, export::dot::graph(&graph)),
+        Some("svg") => {
             Reply::of(Kind::Svg, export::svg::graph_with(&graph, &context.cast, &outcomes, context.declared))
         }
-        (other, _) => {
+        other => {
             return Err(PageError::Asked(format!("there is no format {other:?}; use svg, dot or jsonl")));
         }
     })

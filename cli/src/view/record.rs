@@ -7,12 +7,14 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_core::underway;
 use dacapo_harness::{campaign::detailed::DetailedRun, secrets};
 use dacapo_reporting::{
     export,
     run::{self, Fault, Manifest, Run},
 };
 use dacapo_sim::recording;
+use tracing::subscriber::{NoSubscriber, with_default};
 
 use super::bank;
 use crate::{provenance::Provenance, subject::Subject};
@@ -46,7 +48,8 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     let DetailedRun { plan, result, outcome, detail, .. } = &*run;
     commands.insert(0, ("repeat this run".to_owned(), replay.clone()));
     let mut manifest = recording::manifest(name, plan, result.engine, outcome);
-    recording::explain_in_detail(&mut manifest, &*subject.scenario()?, plan, outcome, detail);
+    let scenario = subject.scenario()?;
+    recording::explain_in_detail(&mut manifest, &*scenario, plan, outcome, detail);
     let faults = manifest.faults.into_iter().map(|fault| Fault {
         needed: needed.iter().find(|(id, _)| *id == fault.id).map(|(_, needed)| *needed),
         ..fault
@@ -61,8 +64,14 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         ..manifest
     };
     secrets::create_directory(path).with_context(|| format!("cannot record the run in {}", path.display()))?;
-    run::write_with(path, &manifest, outcome.records.clone(), detail)
-        .with_context(|| format!("cannot record the run in {}", path.display()))
+    let recorded = run::write_with(path, &manifest, outcome.records.clone(), detail)
+        .with_context(|| format!("cannot record the run in {}", path.display()))?;
+    // The run has printed what the declarations log.
+    let judging = || underway::repeating(|| run::judge(&recorded, scenario.declarations()));
+    if let Err(error) = with_default(NoSubscriber::new(), judging) {
+        tracing::warn!("the viewer will only guess the workflows of {}: {error}", path.display());
+    }
+    Ok(recorded)
 }
 
 /// Writes the HTML page of a run, which needs no other files, and beside it the history of its clients and the logs of its programs.

@@ -101,7 +101,7 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         // From a payment to what caused it, in the viewer.
         let trail = ada.browser.eval("document.querySelector('.order[data-status=accepted] .trail').href").await;
         ada.browser.go(trail.as_str().expect("an address")).await;
-        let graph = ada.browser.eval("document.querySelectorAll('svg.causation .node').length").await;
+        let graph = ada.browser.eval("document.querySelectorAll('.history li[data-p]').length").await;
         assert!(graph.as_u64().is_some_and(|nodes| nodes >= 4), "ordered, accepted, debited, credited: {graph}");
 
         // Out, and in again; not with another password.

@@ -99,15 +99,18 @@ fn a_person_finds_their_way_with_mouse_and_keys() {
         let payload = browser.eval("document.querySelector('.payload').textContent").await;
         assert!(payload.as_str().is_some_and(|text| text.contains("reason")), "{payload}");
 
-        // What led to it: the graph, lit and let go, its other views by number.
+        // What led to it: the rails; the graph, lit and let go; the views by number.
         follow(browser, ".actions a[href*='/correlation/']").await;
+        assert_eq!(number(browser, ".history .selected").await, 1, "the event that one came from");
+        browser.press("2").await;
+        browser.loaded().await;
         assert_eq!(number(browser, ".node.selected").await, 1, "the event that one came from");
         browser.press("a").await;
         // What led to it is lit.
         browser.until("document.querySelector('.lighting .edge.lit')").await;
         browser.press("Escape").await;
         browser.until("!document.querySelector('.lighting')").await;
-        for (key, selector) in [("2", "svg.lanes"), ("3", "svg.timeline"), ("4", "#rows"), ("1", "svg.causation")] {
+        for (key, selector) in [("1", ".history"), ("3", "#rows"), ("2", "svg.causation")] {
             browser.press(key).await;
             browser.loaded().await;
             assert!(number(browser, selector).await > 0, "{selector}");
@@ -116,13 +119,15 @@ fn a_person_finds_their_way_with_mouse_and_keys() {
         let before = browser.eval(width).await.as_f64().expect("a width");
         browser.press("+").await;
         browser.until(&format!("{width} > {before} * 1.2")).await;
+        browser.click("button[value=fit]").await;
+        browser.until(&format!("{width} === {before}")).await;
 
         // Which instance handled a key? Stands beside each event.
         browser.go(&format!("{log}/events?q=type:ConfirmedDebit")).await;
         follow(browser, "#rows a[href*='/key/']").await;
-        let table = browser.eval("document.querySelector('main table').textContent").await;
+        let table = browser.eval("document.querySelector('.history').textContent").await;
         assert!(table.as_str().is_some_and(|text| text.contains("accounts-")), "an instance is named");
-        assert!(number(browser, "th").await >= 8, "the balance stands beside each event");
+        browser.shows(".history li[data-p] .by", "balance").await;
 
         // What came of one deposit? Where its money went, and everything else that rests on it.
         browser.go(&format!("{log}/events?q=type:ConfirmedCredit%20why=deposit%20before:60")).await;
@@ -136,9 +141,10 @@ fn a_person_finds_their_way_with_mouse_and_keys() {
         assert!(told.as_str().is_some_and(|text| text.contains("traced, at most")), "how much of it is told: {told}");
         browser.go(&format!("{}{deposit}", viewer.url)).await;
         follow(browser, ".actions a[href*='/closure/']").await;
-        let alone = number(browser, ".node").await;
+        let events = "Number(document.querySelector('.figures dd').textContent)";
+        let alone = browser.eval(events).await;
         follow(browser, "main a[href$='?across=1']").await;
-        assert!(number(browser, ".node").await > alone, "keys lead to more than causes do");
+        assert!(browser.eval(events).await.as_u64() > alone.as_u64(), "keys lead to more than causes do");
 
         // Themes and help.
         let paper = "getComputedStyle(document.body).backgroundColor";
@@ -381,6 +387,8 @@ fn a_failing_seed_leaves_a_picture_whose_command_fails_again() {
         let text = text.as_str().expect("a text");
         assert!(text.contains("no account is ever below zero"), "the sentence");
         assert!(text.matches("ConfirmedDebit").count() >= 2, "the two events");
+        browser.shows(".verdict", "Look at bank/src/accounts").await;
+        browser.shows("#history .wrong", "Breaks the rule no_overdraft").await;
         assert!(number(browser, ".violation").await == 1, "the violation stands in the diagram");
         assert!(number(browser, ".knew td.bad").await > 0, "and what the account then held");
         let command = browser.eval("document.querySelector('[data-copy]').dataset.copy").await;

@@ -38,7 +38,7 @@ fn bus_store_and_viewer_show_the_backlog_behind_a_parked_key() {
     let link = viewer.line();
     let host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
     let page = http::request(host, "GET /waiting", &[], "").body;
-    assert!(["mails-1", "Parked keys of mails: 1", "no template"].iter().all(|part| page.contains(part)), "{page}");
+    assert!(["mails-1", "parked in mails", "1 parked", "no template"].iter().all(|part| page.contains(part)), "{page}");
 }
 
 #[test]

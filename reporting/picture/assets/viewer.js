@@ -1,4 +1,4 @@
-// The script of the viewer: keys, zoom, highlighting, live rows. Pages also work without it.
+// The script of the viewer: keys, zoom, highlighting, following the log. Pages also work without it.
 
 const one = (selector, from = document) => from.querySelector(selector);
 const all = (selector, from = document) => [...from.querySelectorAll(selector)];
@@ -12,7 +12,7 @@ function made(tag, properties, ...children) {
 // Another page of the viewer; null if it cannot be had.
 async function fetched(link) {
   try {
-    const answer = await fetch(link);
+    const answer = await fetch(link, { signal: AbortSignal.timeout(20_000) });
     return answer.ok ? new DOMParser().parseFromString(await answer.text(), "text/html") : null;
   } catch { return null; }
 }
@@ -62,26 +62,23 @@ function help() {
   if (keys.open) keys.close(); else keys.showModal();
 }
 
-for (const button of all("[data-do]")) {
-  button.hidden = false;
-  button.addEventListener("click", () => doing[button.dataset.do]?.(button));
-}
-for (const button of all("[data-copy]")) {
-  button.hidden = false;
-  button.addEventListener("click", () => copy(button.dataset.copy, button.dataset.what ?? "Text"));
-}
+document.addEventListener("click", ({ target }) => {
+  const button = target.closest("button");
+  if (button?.dataset.do) doing[button.dataset.do](button.value);
+  if (button?.dataset.copy) copy(button.dataset.copy, button.dataset.what ?? "Text");
+});
 
 // The server writes times in UTC. Local time is a choice.
 let isLocal = memory.get("zone") === "local";
 const aheadMinutes = (date) => (isLocal ? -date.getTimezoneOffset() : 0);
-function zoned() {
-  for (const time of all("time[datetime]")) {
+function zoned(page = document) {
+  for (const time of all("time[datetime]", page)) {
     const date = new Date(time.dateTime);
     if (Number.isNaN(date.getTime())) continue;
     const [day, clock] = new Date(date.getTime() + aheadMinutes(date) * 60_000).toISOString().slice(0, -1).split("T");
     time.replaceChildren(made("span", { className: "day" }, `${day} `), clock);
   }
-  for (const label of all(".zone")) label.textContent = isLocal ? "local" : "UTC";
+  for (const label of all(".zone", page)) label.textContent = isLocal ? "local" : "UTC";
 }
 function zone() {
   isLocal = !isLocal;
@@ -89,7 +86,14 @@ function zone() {
   zoned();
   say(`Times in ${isLocal ? Intl.DateTimeFormat().resolvedOptions().timeZone : "UTC"}`);
 }
-if (isLocal) zoned();
+// Makes a page ready to be shown: this one, or a newer state of it.
+function prepare(page) {
+  for (const button of all("[data-do], [data-copy]", page)) button.hidden = false;
+  for (const table of all(".scroll", page)) table.tabIndex = 0;
+  if (isLocal) zoned(page);
+  return page;
+}
+prepare(document);
 for (const button of all("button.zone")) button.hidden = !one("time, #q[name=q]");
 
 // A time in a filter is meant in the zone that is shown. The filter says so, and so its link means the same to everyone.
@@ -103,7 +107,7 @@ document.addEventListener("submit", ({ target: { elements: { q } } }) => {
 });
 
 // Rows and nodes: one of them is on.
-const rows = () => all("tr[data-p], li[data-p], .node[data-p]").filter((row) => row.getClientRects().length);
+const rows = () => all("tr[data-p], li[data-p], .node[data-p]").filter((row) => row.checkVisibility());
 let on = null;
 function turnOn(row, scroll = true) {
   on?.classList.remove("on");
@@ -169,12 +173,7 @@ document.addEventListener("click", (event) => {
 document.addEventListener("keydown", ({ key, target }) => {
   if (key === "Enter" && target.matches(".calls .node")) target.dispatchEvent(new MouseEvent("click", { bubbles: true }));
 });
-for (const node of all(".node.selected")) { turnOn(node, false); centre(node); }
-// A graph that is wider than the screen begins at its root.
-for (const graph of all("svg.causation, svg.map")) {
-  const first = one(".node", graph);
-  if (first && !one(".node.selected", graph)) centre(first);
-}
+for (const node of all(".node.selected")) turnOn(node, false);
 
 // An event's payload, beside the picture. A page that stands alone has it in itself.
 async function beside(node) {
@@ -201,22 +200,67 @@ function centre(node) {
   picture.scrollTop += box.top + box.height / 2 - frame.top - frame.height / 2;
 }
 
-// Zoom: the picture's size changes, never its layout.
-function zoom(how) {
-  const picture = one(".picture[data-zoom]");
-  const svg = picture && one("svg", picture);
-  if (!svg) return;
-  const [width, height] = svg.getAttribute("viewBox").split(" ").slice(2).map(Number);
-  const now = svg.getBoundingClientRect().width / width;
-  const fit = Math.min(1, (picture.clientWidth - 2) / width, (innerHeight * .76) / height);
-  const to = { in: now * 1.25, out: now / 1.25, full: 1, fit }[how];
-  const scale = Math.max(.05, Math.min(4, to));
-  const middle = [(picture.scrollLeft + picture.clientWidth / 2) / now, (picture.scrollTop + picture.clientHeight / 2) / now];
-  svg.setAttribute("width", width * scale);
-  svg.setAttribute("height", height * scale);
-  picture.scrollLeft = middle[0] * scale - picture.clientWidth / 2;
-  picture.scrollTop = middle[1] * scale - picture.clientHeight / 2;
+// Zoom: a picture's size changes, never its layout. The stylesheet fits it until it is zoomed.
+const SCALE_MAX = 4;
+const SCALE_LEGIBLE = .6;
+// The height that the window has left for a picture.
+let room = 0;
+function scalesOf(picture) {
+  const [{ width, height }, shown] = [one("svg", picture).viewBox.baseVal, one("svg", picture).getBoundingClientRect()];
+  const wide = Math.min(1, picture.clientWidth / width);
+  return { now: Math.min(shown.width / width, shown.height / height), wide, fit: Math.min(wide, (room - 2) / height) };
 }
+// The point of the window stays where it is.
+function scale(picture, wanted, point) {
+  const [svg, { now, fit }, frame] = [one("svg", picture), scalesOf(picture), picture.getBoundingClientRect()];
+  const [to, before, { width, height }] = [Math.min(SCALE_MAX, Math.max(fit, wanted)), svg.getBoundingClientRect(), svg.viewBox.baseVal];
+  const { x, y } = point ?? { x: frame.left + frame.width / 2, y: frame.top + frame.height / 2 };
+  const fromMiddle = [(x - before.left - before.width / 2) / now, (y - before.top - before.height / 2) / now];
+  const isZoomed = picture.classList.toggle("zoomed", to > fit * 1.01);
+  Object.assign(svg.style, { width: isZoomed ? `${width * to}px` : "", height: isZoomed ? `${height * to}px` : "" });
+  const after = svg.getBoundingClientRect();
+  picture.scrollBy(after.left + after.width / 2 + fromMiddle[0] * to - x, after.top + after.height / 2 + fromMiddle[1] * to - y);
+}
+function zoom(how) {
+  const picture = one(".fitted:has(> svg)");
+  if (!picture) return;
+  const { now } = scalesOf(picture);
+  scale(picture, { in: now * 1.25, out: now / 1.25, full: 1, fit: 0 }[how]);
+  if (!document.activeElement.matches("button, .node")) picture.focus({ preventScroll: true });
+}
+const fitted = new WeakSet();
+function fitPicture() {
+  const picture = one(".fitted:has(> svg)");
+  if (!picture || fitted.has(picture)) return;
+  fitted.add(picture);
+  room = Math.max(innerHeight * .4, innerHeight - picture.getBoundingClientRect().top - scrollY - 12);
+  root.style.setProperty("--room", `${room}px`);
+  // A tall picture fits only the width, so that it can be read.
+  const { fit, wide } = scalesOf(picture);
+  if (fit < Math.min(wide, SCALE_LEGIBLE)) {
+    scale(picture, wide * .97);
+    centre(one(".node.selected", picture) ?? one(".causation .node.wrong", picture) ?? one(".node", picture) ?? picture);
+  }
+  // The page scrolls on where the wheel cannot zoom out, and back until the picture's top is seen.
+  picture.addEventListener("wheel", (event) => {
+    const isOfPage = event.deltaY > 0 ? !picture.matches(".zoomed") : picture.getBoundingClientRect().top < 0;
+    if (event.shiftKey || Math.abs(event.deltaX) >= Math.abs(event.deltaY) || (isOfPage && !event.ctrlKey)) return;
+    event.preventDefault();
+    const pixels = Math.max(-120, Math.min(120, event.deltaY * (event.deltaMode ? 40 : 1)));
+    scale(picture, scalesOf(picture).now * Math.exp(-pixels / 500), event);
+  }, { passive: false });
+  // A drag moves the picture, and is no click. A finger scrolls it by itself.
+  let dragged = 0;
+  picture.addEventListener("pointerdown", () => { dragged = 0; });
+  picture.addEventListener("dragstart", (event) => event.preventDefault());
+  picture.addEventListener("pointermove", ({ buttons, pointerType, pointerId, movementX, movementY }) => {
+    if (buttons !== 1 || pointerType !== "mouse") return;
+    dragged += Math.abs(movementX) + Math.abs(movementY);
+    if (dragged > 4) picture.setPointerCapture(pointerId);
+    picture.scrollBy(-movementX, -movementY);
+  });
+}
+fitPicture();
 
 // Jumping between problems.
 let problem = -1;
@@ -231,7 +275,7 @@ function problems(by) {
 }
 
 const doing = {
-  theme, help, zone,
+  theme, help, zone, zoom,
   link: () => copy(location.href, "Link"),
 };
 
@@ -268,57 +312,99 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
-// Live rows: the server sends their HTML.
-function live(sign) {
-  const { after, q = "" } = sign.dataset;
-  const source = new EventSource(`/live?after=${after}&q=${encodeURIComponent(q)}`);
+// Following the log. Nothing changes while somebody points at it, works in it, or has selected a part of it.
+const FOLLOW_MS = 1500;
+const isHeld = () => !getSelection().isCollapsed
+  || Boolean(one("main :is(.card, table, .history, .picture, .actions):hover, main :focus, main .on, #beside"));
+let updated = new Date();
+function showState(state) {
+  const clock = new Date(updated.getTime() + aheadMinutes(updated) * 60_000).toISOString().slice(11, 19);
+  const since = `since ${clock} ${isLocal ? "local time" : "UTC"}`;
+  const [tone, words] = {
+    live: ["good", "live"],
+    held: ["warn", `paused ${since}, while you point at or select something`],
+    away: ["bad", `Not updated ${since}: the viewer does not send this page. Reload to see why.`],
+  }[state];
+  if (one("#live").textContent !== words) Object.assign(one("#live"), { className: `chip ${tone}`, textContent: words });
+  if (state === "live") updated = new Date();
+}
+
+// Changes only what differs, so that open payloads, scrolled tables and zoomed pictures stay as they are.
+function patch(shown, fresh) {
+  if (shown.isEqualNode(fresh)) return;
+  if (shown.nodeName !== fresh.nodeName || shown.id !== fresh.id || !shown.attributes) return shown.replaceWith(fresh);
+  if (shown.matches(".fitted") !== fresh.matches(".fitted")) return shown.replaceWith(fresh);
+  const isOfServer = (name) => name !== "open" && name !== "style" && !shown.matches(".fitted");
+  for (const { name } of [...shown.attributes]) if (isOfServer(name) && !fresh.hasAttribute(name)) shown.removeAttribute(name);
+  for (const { name, value } of fresh.attributes) if (isOfServer(name)) shown.setAttribute(name, value);
+  const [olds, news] = [[...shown.childNodes], [...fresh.childNodes]];
+  news.forEach((node, at) => (olds[at] ? patch(olds[at], node) : shown.append(node)));
+  for (const node of olds.slice(news.length)) node.remove();
+}
+
+// A page that takes long is asked for less often.
+async function followPage(pause = FOLLOW_MS) {
+  await new Promise((resolve) => setTimeout(resolve, pause));
+  if (document.hidden) return followPage();
+  const [began, address] = [performance.now(), location.href];
+  const page = await fetched(address);
+  const state = page ? (isHeld() ? "held" : "live") : "away";
+  if (state === "live" && address === location.href) patch(one("main"), one("main", prepare(page)));
+  fitPicture();
+  showState(state);
+  if (one(FOLLOWS)) followPage(Math.min(30_000, Math.max(FOLLOW_MS, (performance.now() - began) * 10)));
+  else one("#live").replaceChildren();
+}
+const FOLLOWS = "main[data-follows], #judging, [data-refresh]";
+if (one(FOLLOWS)) { showState("live"); followPage(); }
+
+// A branch of the rails opens and closes in its place.
+document.addEventListener("click", async (event) => {
+  const link = event.target.closest("a[data-in-place]");
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  const [address, { pathname, search, hash }] = [link.href, link];
+  const page = await fetched(address);
+  if (!page) return location.assign(address);
+  history.replaceState(null, "", pathname + search);
+  patch(one("main"), one("main", prepare(page)));
+  // For the keyboard, the focus stays in the row.
+  if (event.detail) document.activeElement.blur(); else (one(`${hash} [data-in-place]`) ?? one(`${hash} a`))?.focus();
+});
+
+// New rows of the table: the server sends their HTML.
+function followRows(sign) {
+  let [source, waiting] = [null, []];
+  const show = () => {
+    const isAway = source.readyState !== EventSource.OPEN;
+    if (waiting.length && !isHeld()) addRows(waiting.splice(0));
+    showState(isAway ? "away" : waiting.length ? "held" : "live");
+  };
+  const connect = () => {
+    source = new EventSource(new URL(`live?after=${sign.dataset.after}&q=${encodeURIComponent(sign.dataset.q)}`, import.meta.url));
+    source.onopen = show;
+    // A browser would ask again from the first position.
+    source.onerror = () => { source.close(); show(); };
+    source.addEventListener("rows", ({ data, lastEventId }) => {
+      sign.dataset.after = lastEventId;
+      waiting = [...waiting, ...made("template", { innerHTML: data }).content.children].slice(-sign.dataset.rows);
+      show();
+    });
+  };
+  connect();
+  setInterval(() => (source.readyState === EventSource.CLOSED ? connect() : source.readyState && show()), FOLLOW_MS);
   // A page that is kept for the back button would keep its connection, and a browser opens only six.
-  addEventListener("pagehide", () => {
-    source.close();
-    addEventListener("pageshow", () => live(sign), { once: true });
-  }, { once: true });
-  source.onopen = () => { sign.hidden = false; };
-  source.onerror = () => { sign.hidden = true; };
-  source.addEventListener("rows", (event) => {
-    sign.dataset.after = event.lastEventId;
-    const body = one("#rows");
-    if (!body) return location.reload();
-    const table = document.createElement("template");
-    table.innerHTML = event.data;
-    const many = body.rows.length;
-    for (const row of [...table.content.children]) {
-      row.classList.add("new");
-      body.prepend(row);
-    }
-    while (body.rows.length > Math.max(many, one("#searched")?.dataset.rows ?? 14)) body.lastElementChild.remove();
-    rowsChanged();
-  });
+  addEventListener("pagehide", () => source.close());
 }
-all("[data-live]").forEach(live);
-
-// The search for forged payments goes on in the viewer, and its card follows it.
-async function refresh(card, before) {
-  await new Promise((resolve) => setTimeout(resolve, 1500));
-  const fresh = document.hidden ? null : (await fetched(card.dataset.refresh))?.getElementById(card.id);
-  const markup = fresh?.innerHTML ?? before;
-  if (markup !== before) {
-    card.replaceChildren(...fresh.childNodes);
-    if (isLocal) zoned();
-  }
-  if (!fresh || fresh.dataset.refresh) refresh(card, markup);
+function addRows(rows) {
+  const body = one("#rows");
+  if (!body) return location.reload();
+  for (const row of rows) row.classList.add("new");
+  body.prepend(...rows.reverse());
+  while (body.rows.length > one("#searched").dataset.rows) body.lastElementChild.remove();
+  rowsChanged();
 }
-for (const card of all("[data-refresh]")) refresh(card, card.innerHTML);
-
-// While the log is being judged, a page shows the progress. Then it loads itself again.
-async function judging(card) {
-  await new Promise((resolve) => setTimeout(resolve, 1000));
-  const page = document.hidden ? null : await fetched(location.href);
-  const fresh = page?.getElementById(card.id);
-  if (page && !fresh) return location.reload();
-  if (fresh) card.replaceChildren(...fresh.childNodes);
-  judging(card);
-}
-for (const card of all("#judging")) judging(card);
+all("#searched[data-after]").forEach(followRows);
 
 function rowsChanged() {
   const { length } = one("#rows").rows;
@@ -507,7 +593,8 @@ function stepThrough(space) {
     if (row) go(row, true);
   };
   const details = space.closest("details");
-  if (details) details.addEventListener("toggle", () => details.open && enter()); else enter();
+  details?.addEventListener("toggle", () => details.open && enter());
+  if (!details || details.open) enter();
   for (const link of details ? all("[data-goto]", details) : []) {
     link.addEventListener("click", (event) => {
       event.preventDefault();
@@ -522,7 +609,7 @@ function stepThrough(space) {
   });
   // A deep link to a step of a page that stands alone.
   const wanted = /^#s(\d+)$/.exec(location.hash);
-  if (wanted && details) details.open = true;
+  if (wanted && details?.id === "records") details.open = true;
   if (wanted) goTo(Number(wanted[1]));
 }
 all(".space").forEach(stepThrough);

@@ -15,7 +15,7 @@ use crate::{
     declared::Declared,
     detail::Detail,
     drawing::Drawing,
-    frame::{SCRIPT, STYLE, brand, buttons, meta, notice},
+    frame::{SCRIPT, STYLE, brand, buttons, meta, notice, without_direction_marks},
     requests,
     run::{Rows, Run},
     sections,
@@ -45,32 +45,37 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
     let parts = [
         operations.is_some().then_some(("operations", "Operations")),
         requests.is_some().then_some(("requests", "Requests")),
-        Some(("diagram", "What happened")),
+        Some((if detail.breach.is_some() { "history" } else { "diagram" }, "What happened")),
         (!causes.is_empty()).then_some(("causes", "Causes")),
         (!run.manifest.faults.is_empty() && !run.is_trial()).then_some(("faults", "Faults")),
     ];
     let rows = Rows::story(run);
+    let has_rails = detail.breach.is_some();
+    let hosts = html! { section {
+        h2 #diagram { "What happened" }
+        (by_host::filter(run, None, None, None))
+        (diagram(run, &rows, &Drawing::of_story(run, &rows).with_detail(detail)))
+    } };
+    let states = html! {
+        (crate::states::section(run, detail, run.point(), None))
+        (sections::knowledge(run, declared, run.point(), None, &|_| None))
+    };
     let body = html! {
-        (sections::verdict_with(run, detail))
+        (sections::opening(run, detail, declared, None))
         @if requests.is_some() { (requests::link()) }
         @if let Some(operations) = &operations { (operations) }
         @if let Some(requests) = &requests { (requests) }
-        section {
-            h2 #diagram { "What happened" }
-            (by_host::filter(run, None, None, None))
-            (diagram(run, &rows, &Drawing::of_story(run, &rows).with_detail(detail)))
-        }
+        (sections::closed(has_rails, "What each host did", &hosts))
         @if run.has_bus() {
             @let rows = Rows::of(run, true);
-            details #records {
+            details.closed #records {
                 summary { "Messages and events: the bus's own records" }
                 (named_records(run))
                 (diagram(run, &rows, &Drawing::of(run, &rows)))
             }
         }
         (sections::facts(run, None))
-        (crate::states::section(run, detail, run.point(), None))
-        (sections::knowledge(run, declared, run.point(), None, &|_| None))
+        (sections::closed(has_rails, "The states of the nodes", &states))
         @if !causes.is_empty() {
             section #causes { h2 { "Causes of these events" } @for graph in causes { (graph) } }
         }
@@ -97,7 +102,7 @@ pub fn alone(title: &str, parts: &[(&str, &str)], body: &Markup) -> String {
                     span.grow {}
                     (buttons())
                 }
-                main #main tabindex="-1" { (body) }
+                main #main tabindex="-1" { (without_direction_marks(body)) }
                 (notice())
                 script type="module" { (PreEscaped(SCRIPT)) }
             }
@@ -137,7 +142,7 @@ fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
     html! {
         div {
             @if windows > 1 { noscript { p.alert { "Without JavaScript, only steps " (grouped(first(shown))) " to " (grouped(last(shown))) " are shown." } } }
-            div.picture.space .short[windows == 1] .hosts[diagram.is_by_host()] data-zoom[!diagram.is_by_host()] tabindex="0" aria-label="Diagram of messages" data-at=(run.point()) {
+            div.picture.space .short[windows == 1] .hosts[diagram.is_by_host()] tabindex="0" aria-label="Diagram of messages" data-at=(run.point()) {
                 (diagram.head())
                 @for number in 0..windows {
                     @if number == shown { div.chunk { (window(number)) } }

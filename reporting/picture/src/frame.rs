@@ -1,6 +1,9 @@
 //! What all pages have: the stylesheet, the script, the head, and the list of keys.
 
-use maud::{Markup, html};
+use dacapo_core::WallTime;
+use maud::{Markup, PreEscaped, html};
+
+use crate::words::day_and_clock;
 
 /// The shared colours and fonts, light and dark; the stylesheet of the bank's page uses them too.
 pub const TOKENS: &str = include_str!("../assets/tokens.css");
@@ -14,10 +17,10 @@ const KEYS: &[(&str, &str)] = &[
     ("/", "filter"),
     ("?", "show this list"),
     ("j k", "next and previous row or node; Enter opens it"),
-    ("1 2 3 4", "graph, lanes, timeline, table"),
+    ("1 2 3", "go to a tab"),
     ("a d", "highlight causes, effects"),
     ("n N", "next and previous problem"),
-    ("← →", "step through a run"),
+    ("← →", "step through a run, or move a graph"),
     ("+ − 0 f", "zoom in, zoom out, original size, fit the window"),
     ("y", "copy the link"),
     ("c", "copy the replay command"),
@@ -31,7 +34,7 @@ pub fn meta(title: &str) -> Markup {
         meta charset="utf-8";
         meta name="viewport" content="width=device-width, initial-scale=1";
         meta name="color-scheme" content="light dark";
-        title { (title) " · Dacapo" }
+        title { (without_direction_marks(&html! { (title) })) " · Dacapo" }
         link rel="icon" href="data:,";
     }
 }
@@ -87,4 +90,32 @@ pub fn keys() -> Markup {
 /// A figure with its name.
 pub fn figure(name: &str, value: &str) -> Markup {
     html! { div.figure { dt { (name) } dd { (value) } } }
+}
+
+/// A time, with its day apart.
+pub fn time(time: WallTime) -> Markup {
+    let (day, clock) = day_and_clock(time);
+    html! { time datetime={ (day) "T" (clock) "Z" } { span.day { (day) " " } (clock) } }
+}
+
+/// A drawing that opens fitted to the window. The script shows the buttons that zoom it.
+pub fn zoomable(label: &str, drawing: &Markup) -> Markup {
+    html! {
+        div.zoom { @for (action, name, sign) in [("in", "Zoom in", "+"), ("out", "Zoom out", "−"), ("fit", "Fit the window", "Fit")] {
+            button.icon type="button" data-do="zoom" value=(action) title=(name) aria-label=(name) hidden { (sign) }
+        } }
+        div.picture.fitted tabindex="0" role="group" aria-label=(label) { (drawing) }
+    }
+}
+
+/// Writes the characters that change the reading direction as escapes, so that no key turns a sentence round. Attributes keep
+/// them, so links and copied commands stay right. Templates escape `<` and `>` in both.
+pub fn without_direction_marks(markup: &Markup) -> Markup {
+    let is_mark = |letter| matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let (mut shown, mut is_in_tag) = (String::with_capacity(markup.0.len()), false);
+    for letter in markup.0.chars() {
+        is_in_tag = letter == '<' || (is_in_tag && letter != '>');
+        if !is_in_tag && is_mark(letter) { shown.extend(letter.escape_unicode()) } else { shown.push(letter) }
+    }
+    PreEscaped(shown)
 }

@@ -6,6 +6,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`run`](mod@run) | recorded runs: manifest, trace; the state of each node, the messages |
+//! | [`rails`], [`causes`], [`summary`], [`repeats`] | events as rows below their causes; `failure` has those of a run's violated id |
 //! | [`drawing`] | the picture of a run: one of the next two |
 //! | [`diagram`] | the bus's own records, as a space-time diagram |
 //! | [`by_host`] | the story: hosts, and what they did and said |
@@ -23,14 +24,18 @@
 pub mod bars;
 pub mod by_host;
 pub mod calendar;
+pub mod causes;
 pub mod declared;
 pub mod demands;
 pub mod detail;
 pub mod diagram;
 pub mod drawing;
+mod failure;
 pub mod file;
 pub mod frame;
 mod lanes;
+pub mod rails;
+pub mod repeats;
 pub mod requests;
 pub mod run;
 mod said;
@@ -38,4 +43,5 @@ pub mod sections;
 #[doc(hidden)]
 pub mod states;
 pub mod story;
+pub mod summary;
 pub mod words;

@@ -10,6 +10,7 @@ use maud::{Markup, html};
 use crate::{
     declared::Declared,
     detail::Detail,
+    failure,
     frame::figure,
     run::{Knew, Known, Manifest, Run},
     story,
@@ -33,34 +34,55 @@ pub fn verdict(run: &Run) -> Markup {
 
 /// The verdict of a run whose detail is at hand.
 pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
+    opening(run, detail, None, None)
+}
+
+/// What the page of a run begins with. If an id has failed, that is the line to look at and its rails, and the story is closed.
+pub fn opening(run: &Run, detail: &Detail, declared: Option<&Declared>, base: Option<&str>) -> Markup {
     let manifest = &run.manifest;
+    let Some(violation) = &manifest.violation else {
+        return html! { p.crumbs { "Run of " (manifest.scenario) } h1 { (manifest.name) " " span.faint { "passed" } } };
+    };
+    let (diagnosis, timeline) = (Diagnosis::of_run(&run.records, &detail.story), violation.timeline());
+    let story = html! {
+        (story::of_run(run, detail, None))
+        // The story of a comparison with calm runs says what was seen.
+        @if violation.has_sentence() && !story::is_of_comparison(run) { p { (reworded(violation.seen())) } }
+        @if !timeline.is_empty() { details.twin { summary { "Requests and faults as text" } ul.told { @for line in timeline { li { (line) } } } } }
+        p.faint { "What leads to it is marked below." }
+    };
     html! {
-        @match &manifest.violation {
-            Some(violation) => {
-                p.crumbs { "Run of " (manifest.scenario) ", " (manifest.name) }
-                @let diagnosis = Diagnosis::of_run(&run.records, &detail.story);
-                h1 { @match &diagnosis.title {
-                    Some(title) => { (title) " " span.faint { (violation.property) } }
-                    None => { (violation.property) " " span.faint { "is violated" } }
-                } }
-                div.card.bad.verdict {
-                    @if violation.has_sentence() { p.sentence { "Promised: " (reworded(&violation.sentence)) } }
-                    @else { p.sentence { (reworded(violation.seen())) } }
-                    (story::of_run(run, detail, None))
-                    // The story of a comparison with calm runs says what was seen.
-                    @if violation.has_sentence() && !story::is_of_comparison(run) { p { (reworded(violation.seen())) } }
-                    @let timeline = violation.timeline();
-                    @if !timeline.is_empty() { details.twin { summary { "Requests and faults as text" } ul.told { @for line in timeline { li { (line) } } } } }
-                    p.faint { "What leads to it is marked below." }
-                    @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }
-                }
-            }
-            None => {
-                p.crumbs { "Run of " (manifest.scenario) }
-                h1 { (manifest.name) " " span.faint { "passed" } }
-            }
+        p.crumbs { "Run of " (manifest.scenario) ", " (manifest.name) }
+        h1 { @match &diagnosis.title {
+            Some(title) => { (title) " " span.faint { (violation.property) } }
+            None => { (violation.property) " " span.faint { "is violated" } }
+        } }
+        div.card.bad.verdict {
+            @if violation.has_sentence() { p.sentence { "Promised: " (reworded(&violation.sentence)) } }
+            @else if detail.breach.is_none() || diagnosis.title.as_deref() != Some(violation.seen()) { p.sentence { (reworded(violation.seen())) } }
+            @if detail.breach.is_some() { (suspects(&diagnosis)) } @else { (story) }
+            @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }
+        }
+        @if let Some(breach) = &detail.breach {
+            (failure::section(run, breach, declared, base))
+            (closed(true, "The story, and the code around its lines", &story))
         }
     }
+}
+
+fn suspects(diagnosis: &Diagnosis) -> Markup {
+    html! {
+        @for (place, suspect) in diagnosis.suspects.iter().enumerate() { p.suspect {
+            @if place == 0 { "Look at " } @else { "Or at " } strong { (suspect.source) } ", which " (suspect.role.words())
+            @if suspect.source.text.is_empty() { "." } @else { ": " code { (suspect.source.text.trim()) } }
+        } }
+        @if let Some(pattern) = &diagnosis.pattern { p.faint { (story::with_code(&reworded(pattern))) } }
+    }
+}
+
+/// A part of a page, which may be closed behind its title. An empty part has no title.
+pub fn closed(is_closed: bool, title: &str, part: &Markup) -> Markup {
+    html! { @if is_closed && !part.0.is_empty() { details.closed { summary { (title) } (part) } } @else { (part) } }
 }
 
 /// Its figures, and the commands that repeat it.

@@ -35,6 +35,14 @@ pub fn span(us: u64) -> String {
     }
 }
 
+/// A span of time. A long one is in days.
+pub fn lasting(us: u64) -> String {
+    match us / 3_600_000_000 {
+        0..48 => span(us),
+        hours => format!("{} d {} h", grouped(hours / 24), hours % 24),
+    }
+}
+
 /// A span with its sign: `+12 ms`, `−3 ms` where a clock was set back.
 pub fn signed(us: i64) -> String {
     format!("{}{}", if us < 0 { "−" } else { "+" }, span(us.unsigned_abs()))

@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use super::{curve, text_width};
 use crate::{
     declared::Declared,
-    graph::{Drawn, FoldKind, Folded, Graph, Node},
+    graph::{Drawn, FoldKind, Folded, Folding, Graph, Node},
     layout::{self, Layout, Place},
     outcomes::{Outcomes, State},
     symbols::{Symbols, glyph},
@@ -41,6 +41,13 @@ pub struct Picture<'a> {
     pub selected: Option<Position>,
 }
 
+impl<'a> Picture<'a> {
+    /// One without links, as in a file.
+    pub(crate) fn still(graph: &'a Graph, folded: &'a Folded, cast: &'a Symbols, fares: &'a Outcomes) -> Self {
+        Self { graph, folded, cast, fares, event: &|_| None, open: &|_| None, selected: None }
+    }
+}
+
 /// A word on a node: something that is not as usual.
 struct Badge {
     class: &'static str,
@@ -52,7 +59,13 @@ pub fn draw(picture: &Picture<'_>) -> Markup {
     draw_with(picture, None)
 }
 
-/// The same. If it is said what payloads mean, amounts of money stand on their cards.
+/// Draws a graph with the usual folds, and without how services fared.
+pub fn draw_plainly(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
+    let (folded, fares) = (&graph.fold(&Folding::default()), &Outcomes::default());
+    draw(&Picture { event: link, ..Picture::still(graph, folded, symbols, fares) })
+}
+
+/// If it is said what payloads mean, amounts of money stand on their cards.
 pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
     let Picture { graph, folded, .. } = picture;
     let sizes: Vec<(u32, u32)> =
@@ -231,8 +244,8 @@ fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place:
     html! {
         a .node .critical[node.critical] .wrong[picture.graph.is_wrong(node)]
             .selected[picture.selected == Some(event.position)]
-            href=[(picture.event)(node)] data-p=(event.position) aria-label={ (label) @if let Some(mark) = picture.graph.mark(node) { ", " (mark) } } {
-            title { (event.event_type) " " (subtitle(node)) }
+            href=[(picture.event)(node)] data-p=(event.position) {
+            title { (label) @if let Some(mark) = picture.graph.mark(node) { ", " (mark) } }
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
             (glyph(&symbol, x + 20, y + 24))
             text.name x=(x + 40) y=(y + 20) { (name(declared, node)) }
@@ -261,14 +274,13 @@ fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, 
         FoldKind::FanOut => "further effects",
         FoldKind::Chain => "in a chain",
         FoldKind::Roots => "further roots",
-        FoldKind::Size => "hidden to keep the graph small",
+        FoldKind::Size => "further down",
     };
     let first = members.first().map_or(Position::ZERO, |index| picture.graph.nodes()[*index].event.position);
     let head = count(members.len() as u64, "event", "events");
     html! {
-        a .node.fold .wrong[wrong > 0] href=[(picture.open)(at)] data-p=(first)
-            aria-label={ (head) " " (what) ": " (told.join(", ")) } {
-            title { (told.join(", ")) }
+        a .node.fold .wrong[wrong > 0] href=[(picture.open)(at)] data-p=(first) {
+            title { (head) " " (what) ": " (told.join(", ")) }
             rect.box.behind x=(x + 6) y=(y - 5) width=(width - 12) height=(NODE_HEIGHT) rx="8" {}
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
             text.name x=(x + 14) y=(y + 20) { "▸ " (head) }

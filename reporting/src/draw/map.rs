@@ -119,11 +119,7 @@ fn drawn(
         svg.map xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
             viewBox={ (all.x - MARGIN) " " (all.y - MARGIN) " " (width) " " (height) } role="group"
             aria-label={ "Map of " (count(names.len() as u64, "participant", "participants")) "; the same as a table stands below it" } {
-            defs {
-                marker #arrow viewBox="0 0 8 8" refX="7" refY="4" markerUnits="userSpaceOnUse" markerWidth="9" markerHeight="9" orient="auto-start-reverse" {
-                    path.arrow d="M0 0.5L8 4L0 7.5Z" {}
-                }
-            }
+            (super::graph::arrows())
             @for ((route, types), look) in routes.iter().zip(flows.values()).zip(&looks) {
                 a href=[&look.link] {
                     path.edge.forged[look.mark.is_some()] d=(route.path) marker-end="url(#arrow)" {
@@ -141,7 +137,8 @@ fn drawn(
                 }
             }
             @for (name, Rectangle { x, y, width, .. }) in names.iter().zip(boxes) {
-                a.node href=[link(name)] aria-label=(name) {
+                a.node href=[link(name)] {
+                    title { (name) }
                     rect.box x=(x) y=(y) width=(width) height=(HEIGHT) rx="10" {}
                     (glyph(&symbols.symbol(name), x + 26, y + 26))
                     text.name x=(x + 48) y=(y + 31) { (name) }

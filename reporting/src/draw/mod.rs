@@ -1,4 +1,4 @@
-//! Drawings in SVG: the causation graph, lanes, the timeline, the rails of a history, the maps, the space-time diagram.
+//! Drawings in SVG: the causation graph, the maps, the space-time diagram.
 //!
 //! They are made on the server, and are always the same for the same data, so that they can be compared. They contain
 //! classes, not styles; the stylesheet defines the look.
@@ -6,14 +6,23 @@
 pub(crate) mod flow;
 pub mod graph;
 mod grid;
-pub mod lanes;
 pub mod map;
-pub(crate) mod rails;
 mod routes;
-pub mod timeline;
 
 pub use dacapo_picture::diagram as spacetime;
 pub(crate) use dacapo_picture::diagram::text_width;
+
+/// The former lanes. It draws the graph.
+#[deprecated(note = "use `graph`")]
+pub mod lanes {
+    pub use super::graph::draw_plainly as draw;
+}
+
+/// The former timeline. It draws the graph.
+#[deprecated(note = "use `graph`")]
+pub mod timeline {
+    pub use super::graph::draw_plainly as draw;
+}
 
 /// A curve that leaves downwards and arrives downwards.
 pub(crate) fn curve(from: (i32, i32), to: (i32, i32)) -> String {

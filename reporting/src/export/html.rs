@@ -1,14 +1,14 @@
 //! Runs and events as single HTML pages, which need no network and no other file. The same run gives the same bytes.
 
 use dacapo_core::{json, store::StoreError};
-use dacapo_picture::file;
 pub use dacapo_picture::file::alone;
+use dacapo_picture::{detail::Detail, file, frame::zoomable};
 use maud::{Markup, html};
 
 use crate::{
     declared::Declared,
-    draw,
-    graph::{Folding, Graph},
+    draw::{self, graph::Picture},
+    graph::{Folding, Graph, Node},
     log::Log,
     outcomes::Outcomes,
     page::parts,
@@ -23,27 +23,23 @@ const GRAPHS_MAX: usize = 3;
 
 /// Makes the page.
 pub fn run(run: &Run, declared: Option<&Declared>) -> Result<String, StoreError> {
-    Ok(file::page(run, declared, &graphs(run, declared)?))
+    let detail = Detail::of(run);
+    // The rails of a failed id have its causes.
+    let graphs = if detail.breach.is_some() { Vec::new() } else { graphs(run, declared)? };
+    Ok(file::page_with(run, &detail, declared, &graphs))
 }
 
 /// A selection of events as a single HTML page: graph, text, table.
 pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str) -> String {
     let title = if title.is_empty() { "Events" } else { title };
     let folded = graph.fold(&Folding::default());
-    let picture = draw::graph::Picture {
-        graph,
-        folded: &folded,
-        cast: symbols,
-        fares: outcomes,
-        event: &|node| Some(format!("#e{}", node.event.position)),
-        open: &|_| None,
-        selected: None,
-    };
+    let event = &|node: &Node| Some(format!("#e{}", node.event.position));
+    let picture = Picture { event, ..Picture::still(graph, &folded, symbols, outcomes) };
     let body = html! {
         h1.mono { (title) }
         p.faint { (count(graph.nodes().len() as u64, "event", "events"))
             @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the table" } "." }
-        div.picture data-zoom tabindex="0" aria-label="Causation graph" { (draw::graph::draw(&picture)) }
+        (zoomable("Causation graph", &draw::graph::draw(&picture)))
         details.twin { summary { "As text" } pre { @for line in tree::folded_lines(graph) { (line) "\n" } } }
         div.scroll { table {
             thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
@@ -79,19 +75,8 @@ fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreEr
         let outcomes = log.outcomes(&events, &standing)?;
         let symbols = Symbols::of(standing.services.iter().map(|service| service.name.as_str()).chain(["$bus"]));
         let folded = graph.fold(&Folding::default());
-        let picture = draw::graph::Picture {
-            graph: &graph,
-            folded: &folded,
-            cast: &symbols,
-            fares: &outcomes,
-            event: &|_| None,
-            open: &|_| None,
-            selected: graph
-                .nodes()
-                .iter()
-                .map(|node| node.event.position)
-                .find(|position| positions.contains(position)),
-        };
+        let selected = events.iter().map(|event| event.position).find(|position| positions.contains(position));
+        let picture = Picture { selected, ..Picture::still(&graph, &folded, &symbols, &outcomes) };
         drawn.push(html! {
             @match declared.and_then(|declared| events.iter().find_map(|event| declared.title(event))) {
                 Some(title) => h3 { (title) " " span.faint.mono { (correlation) } },

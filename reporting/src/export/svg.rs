@@ -45,7 +45,7 @@ pub(super) fn dressed(svg: &str) -> String {
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{head}<style>{}</style>{rest}\n", STYLE.replace('<', "&lt;"))
 }
 
-/// The causation graph of some events, folded as on its page.
+/// The causation graph of some events.
 pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes) -> String {
     graph_with(graph, symbols, outcomes, None)
 }
@@ -53,26 +53,20 @@ pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes) -> String {
 /// The same, with amounts of money on the cards.
 pub(crate) fn graph_with(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
     let folded = graph.fold(&Folding::default());
-    let picture = Picture {
-        graph,
-        folded: &folded,
-        cast: symbols,
-        fares: outcomes,
-        event: &|_| None,
-        open: &|_| None,
-        selected: None,
-    };
+    let picture = Picture::still(graph, &folded, symbols, outcomes);
     dressed(&draw::graph::draw_with(&picture, declared).into_string())
 }
 
-/// Lanes of some events.
-pub fn lanes(graph: &Graph, symbols: &Symbols) -> String {
-    dressed(&draw::lanes::draw(graph, symbols, &|_| None).into_string())
+/// The former lanes. It draws the graph.
+#[deprecated(note = "use `graph`")]
+pub fn lanes(events: &Graph, symbols: &Symbols) -> String {
+    graph(events, symbols, &Outcomes::default())
 }
 
-/// The timeline of some events.
-pub fn timeline(graph: &Graph, symbols: &Symbols) -> String {
-    dressed(&draw::timeline::draw(graph, symbols, &|_| None).into_string())
+/// The former timeline. It draws the graph.
+#[deprecated(note = "use `graph`")]
+pub fn timeline(events: &Graph, symbols: &Symbols) -> String {
+    graph(events, symbols, &Outcomes::default())
 }
 
 /// The space-time diagram of a run: the last so many rows before its point ([`ROWS_MAX`] at most), and a few after it.

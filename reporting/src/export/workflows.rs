@@ -1,6 +1,7 @@
 //! The workflows of a log as files: their variants as JSON, and their map.
 
 use dacapo_check::Snapshot;
+use dacapo_picture::frame::zoomable;
 use maud::html;
 use serde_json::{Value, json};
 
@@ -68,7 +69,7 @@ impl Workflows {
         let body = html! {
             h1 { "Map" }
             p.faint { (self.flow.caption(self.census.part)) }
-            div.picture data-zoom tabindex="0" aria-label="Map of types" { (draw::flow::draw(&self.flow, None, &|_| None)) }
+            (zoomable("Map of types", &draw::flow::draw(&self.flow, None, &|_| None)))
         };
         alone("Map", &[], &body)
     }
@@ -134,7 +135,6 @@ fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
 fn state(row: &Row) -> &'static str {
     match row.progress {
         Progress::Completed => "completed",
-        Progress::Unknown => "unknown",
         Progress::Timer => "timer",
         Progress::Call => "call",
         Progress::Pending => "pending",
@@ -142,5 +142,6 @@ fn state(row: &Row) -> &'static str {
         Progress::TimerFailed => "timer_failed",
         Progress::Failing => "failing",
         Progress::Parked => "parked",
+        _ => "unknown",
     }
 }

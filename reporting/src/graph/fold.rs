@@ -8,6 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::Position;
 
 use super::{Graph, stretches::Stretch};
+use crate::layout;
+
+/// The size of a usual box, and the width of a graph, in pixels.
+const BOX: (u32, u32) = (180, 48);
+const WIDTH_MAX: i32 = 1_900;
+const LEAVES_MAX: usize = 40;
+/// The effects of one event and the depths that are tried, until a graph is narrow enough.
+const NARROWINGS: [(usize, usize); 6] = [(8, usize::MAX), (4, usize::MAX), (8, 2), (8, 1), (4, 1), (2, 1)];
 
 /// How a graph is folded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,6 +84,12 @@ impl Folded {
         self.drawn.iter().map(count).sum()
     }
 
+    /// Whether it can be read in the window of a laptop. Counting its leaves spares most layouts.
+    fn is_narrow(&self) -> bool {
+        let leaves = self.drawn.len() - self.edges.iter().map(|(from, _)| from).collect::<BTreeSet<_>>().len();
+        leaves <= LEAVES_MAX && layout::layers(&vec![BOX; self.drawn.len()], &self.edges).width <= WIDTH_MAX
+    }
+
     /// The drawn events, by their index in the graph.
     pub fn shown(&self) -> BTreeMap<usize, usize> {
         let event = |(place, drawn): (usize, &Drawn)| match drawn {
@@ -93,7 +107,7 @@ impl Graph {
         let mut depth_max = usize::MAX;
         let stretches = self.stretches();
         loop {
-            let folded = Walk::over(self, &stretches, &folding, depth_max);
+            let folded = Walk::over(self, &stretches, &folding, depth_max, &BTreeSet::new());
             if folded.drawn.len() <= folding.drawn_max {
                 return folded;
             }
@@ -109,6 +123,28 @@ impl Graph {
             }
         }
     }
+
+    /// Folds it until it is narrow enough for a window. The ways to `shown`, by index, and what is open stay whole.
+    pub(crate) fn fold_to_width(&self, open: &BTreeSet<Position>, shown: &[usize]) -> Folded {
+        let kept = shown.iter().flat_map(|index| self.ancestors(*index)).chain(shown.iter().copied()).collect();
+        let (stretches, mut folding) = (self.stretches(), Folding::default());
+        for (fan_out_max, depth_max) in NARROWINGS {
+            // What is opened does not count, or opening one fold would close others.
+            folding.fan_out_max = fan_out_max;
+            let mut folded = Walk::over(self, &stretches, &folding, depth_max, &kept);
+            if folded.drawn.len() > folding.drawn_max || !folded.is_narrow() {
+                continue;
+            }
+            if !open.is_empty() {
+                folded =
+                    Walk::over(self, &stretches, &Folding { open: open.clone(), ..folding.clone() }, depth_max, &kept);
+            }
+            if folded.drawn.len() <= folding.drawn_max {
+                return folded;
+            }
+        }
+        self.fold(&Folding { open: open.clone(), ..folding })
+    }
 }
 
 struct Walk<'a> {
@@ -116,6 +152,8 @@ struct Walk<'a> {
     stretches: &'a BTreeMap<usize, Stretch>,
     folding: &'a Folding,
     depth_max: usize,
+    /// These are drawn before their siblings, at any depth.
+    kept: &'a BTreeSet<usize>,
     seen: BTreeSet<usize>,
     folded: Folded,
 }
@@ -126,8 +164,10 @@ impl<'a> Walk<'a> {
         stretches: &'a BTreeMap<usize, Stretch>,
         folding: &'a Folding,
         depth_max: usize,
+        kept: &'a BTreeSet<usize>,
     ) -> Folded {
-        let mut walk = Self { graph, stretches, folding, depth_max, seen: BTreeSet::new(), folded: Folded::default() };
+        let mut walk =
+            Self { graph, stretches, folding, depth_max, kept, seen: BTreeSet::new(), folded: Folded::default() };
         // A stack of our own: a chain of causes may be longer than the thread's.
         let mut open: Vec<(usize, Option<usize>, usize)> = Vec::new();
         let roots = graph.roots();
@@ -179,7 +219,8 @@ impl<'a> Walk<'a> {
         let place = self.put(Drawn::Event(index), parent);
         let at = self.graph.nodes()[index].event.position;
         let effects = self.graph.effects(index);
-        if depth >= self.depth_max && !effects.is_empty() {
+        let is_kept = self.folding.open.contains(&at) || effects.iter().any(|effect| self.kept.contains(effect));
+        if depth >= self.depth_max && !effects.is_empty() && !is_kept {
             self.fold_all(&effects, Some(place), FoldKind::Size, at);
             return;
         }
@@ -208,7 +249,7 @@ impl<'a> Walk<'a> {
             // What has a problem or is critical is shown in any case; then the first ones.
             let telling = |index: &usize| {
                 let node = &self.graph.nodes()[*index];
-                (!node.critical && !self.graph.is_wrong(node), *index)
+                (!self.kept.contains(index), !node.critical && !self.graph.is_wrong(node), *index)
             };
             shown.sort_by_key(telling);
             shown.truncate(max - 1);
@@ -244,7 +285,9 @@ impl<'a> Walk<'a> {
         let mut at = index;
         let next = loop {
             let [next] = self.graph.effects(at)[..] else { break at };
-            let plain = !self.graph.is_wrong(&self.graph.nodes()[next]);
+            let is_goal =
+                self.kept.contains(&next) && !self.graph.effects(next).iter().any(|it| self.kept.contains(it));
+            let plain = !is_goal && !self.graph.is_wrong(&self.graph.nodes()[next]);
             if !plain || self.seen.contains(&next) {
                 break at;
             }

@@ -4,6 +4,7 @@
 //! above the events that it wrote. A damaged log may contain orphans, cycles, and effects before their
 //! causes; these are reported.
 
+mod branches;
 mod fold;
 mod problems;
 mod stretches;
@@ -28,6 +29,7 @@ use crate::{
     log::Log,
     words::{clipped, shortened},
 };
+pub(crate) use branches::{Branches, Line, Mark};
 pub use fold::{Drawn, FoldKind, Folded, Folding};
 pub use problems::Problem;
 
@@ -59,20 +61,6 @@ impl Node {
     }
 }
 
-/// Tells whether an event was written by the request that `answer` records. Such events stand just before it.
-pub(crate) fn wrote(answer: &Event) -> impl Fn(&Event) -> bool {
-    // Older versions did not keep the number; the events of a batch have one time.
-    let emitted = Answered::of(answer).map(|answered| answered.request.map(|asked| asked.emitted));
-    move |event| {
-        event.position < answer.position
-            && event.causation.is_none()
-            && (&event.source, &event.correlation) == (&answer.source, &answer.correlation)
-            && emitted.is_some_and(|emitted| {
-                emitted.map_or(event.time == answer.time, |emitted| answer.position.0 - event.position.0 <= emitted)
-            })
-    }
-}
-
 /// What caused what among some events.
 #[derive(Debug, Clone)]
 pub struct Graph {
@@ -98,19 +86,11 @@ impl Graph {
             causes.add_node(());
         }
         let mut nodes: Vec<Node> = Vec::with_capacity(events.len());
-        // No request has written the events from here on.
-        let mut unclaimed = 0;
-        for (index, event) in events.iter().enumerate() {
-            let cause = event.causation.as_ref().and_then(|cause| by_id.get(cause)).copied();
+        for (index, (event, cause)) in events.iter().zip(dacapo_picture::causes::among(&events)).enumerate() {
             if let Some(cause) = cause {
                 causes.add_edge(NodeIndex::new(cause), NodeIndex::new(index), ());
             }
-            let is_its = wrote(event);
-            let candidates = unclaimed..index;
-            for written in candidates.rev().take_while(|before| is_its(&events[*before])) {
-                unclaimed = index;
-                causes.add_edge(NodeIndex::new(index), NodeIndex::new(written), ());
-            }
+            let cause = cause.filter(|_| event.causation.is_some());
             let since = cause.map(|cause| event.time.0 as i64 - events[cause].time.0 as i64);
             nodes.push(Node {
                 event: Arc::clone(event),
@@ -139,11 +119,6 @@ impl Graph {
             graph.forged.extend(forgery::among(log, declared, events)?.into_iter().flat_map(|forged| forged.chain));
         }
         Ok(graph)
-    }
-
-    /// The same with the marks of the graph that it is a part of.
-    pub(crate) fn marked_as(self, whole: &Self) -> Self {
-        Self { forged: whole.forged.clone(), breaking: whole.breaking.clone(), ..self }
     }
 
     /// Marks the events that have broken a declared rule.

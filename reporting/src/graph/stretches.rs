@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::digest::digest_of;
+use dacapo_picture::repeats;
 
 use super::Graph;
-use crate::{repeats, tree};
+use crate::tree;
 
 /// The middle rounds of a repeating stretch, by indices of events.
 #[derive(Debug, Clone, Copy)]

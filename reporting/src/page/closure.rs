@@ -51,17 +51,10 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
             @else { a href=(format!("{link}?across=1")) { "Include other events on the same keys" } } }
         @if gave_up { p.alert { "There are more: only the nearest " (grouped(SIDE_MAX as u64)) " causes and effects are shown. Open one of them to continue there." } }
     };
-    let on = Ask { path: ask.path.clone(), parameters: with(ask, "on", &event.position.to_string()) };
+    let mut on = ask.clone();
+    on.parameters.push(("on".to_owned(), event.position.to_string()));
     let body = selected(context, &selection, &on, &above)?;
     Ok(page(context, &Head::below("Causes and effects"), &body))
-}
-
-fn with(ask: &Ask, name: &str, value: &str) -> Vec<(String, String)> {
-    let mut parameters = ask.parameters.clone();
-    if ask.get(name).is_none() {
-        parameters.push((name.to_owned(), value.to_owned()));
-    }
-    parameters
 }
 
 type Step = fn(&mut PageContext<'_>, &Event, bool) -> Result<Vec<Arc<Event>>, StoreError>;

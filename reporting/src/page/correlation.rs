@@ -1,24 +1,26 @@
-//! `/correlation/{id}`: the events of one request in four views. Other selections of events use the same views.
+//! `/correlation/{id}`: the events of one request as rails, as a graph and as a table. Other selections of events use the same views.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{CorrelationId, Event, EventId, Position};
+use dacapo_check::history::waits_among;
+use dacapo_core::{CorrelationId, Event, Position};
+use dacapo_picture::frame::zoomable;
 use maud::{Markup, html};
 
 use super::{
-    PageContext, PageError, event_table,
+    PageContext, PageError,
+    branches::{self, Tree, positions, selected_position},
+    event_table,
     frame::{Head, page},
     parts,
+    rails::{Annotator, Handlers},
     violations::Violations,
 };
 use crate::{
     ask::Ask,
     draw,
     filter::Filter,
-    graph::{Folding, Graph, Node},
+    graph::Graph,
     log::LogError,
     outcomes::{Outcomes, State},
     progress::{Obstacles, Progress, beginning},
@@ -28,10 +30,10 @@ use crate::{
 
 /// Rows of lists that are shown at once; the others are a page away.
 const ROWS: usize = 500;
-/// Folds that an address may open. The link of every fold repeats them.
-const OPENED_MAX: usize = 200;
+/// Wrong events to which the graph shows the way.
+const WRONG_MAX: usize = 3;
 
-/// Which view.
+/// The views of former versions. Rails have replaced the lanes and the timeline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum View {
     /// Causes and effects.
@@ -45,24 +47,8 @@ pub enum View {
     Table,
 }
 
-impl View {
-    const ALL: [(Self, &'static str); 4] =
-        [(Self::Graph, "graph"), (Self::Lanes, "lanes"), (Self::Timeline, "timeline"), (Self::Table, "table")];
-
-    fn of(ask: &Ask) -> Self {
-        let named = |name: &str| Self::ALL.iter().find(|(_, own)| *own == name);
-        ask.get("view").and_then(named).map_or(Self::Graph, |(view, _)| *view)
-    }
-
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Graph => "graph",
-            Self::Lanes => "lanes",
-            Self::Timeline => "timeline",
-            Self::Table => "table",
-        }
-    }
-}
+/// The values of `?view=`, with their names. Any other leads to the first.
+const TABS: [(&str, &str); 3] = [("rails", "Causes"), ("graph", "Graph"), ("table", "Table")];
 
 /// What is shown, and how the address says so.
 pub struct Selection {
@@ -114,7 +100,7 @@ pub(super) fn has_moved_money(context: &PageContext<'_>, events: &[Arc<Event>]) 
     context.declared.is_some_and(|declared| events.iter().any(|event| declared.moves_money(event.event_type.as_str())))
 }
 
-/// A selection in its four views.
+/// A selection in its views.
 pub fn selected(
     context: &mut PageContext<'_>,
     selection: &Selection,
@@ -122,71 +108,67 @@ pub fn selected(
     above: &Markup,
 ) -> Result<Markup, PageError> {
     let text = ask.get("q").unwrap_or_default();
-    let view = View::of(ask);
-    let standing = context.standing.clone();
-    let outcomes = context.log.outcomes(&selection.events, &standing)?;
-    let mut wrong = None;
-    let filter = context.filter(text).and_then(|filter| context.log.ready(&filter));
-    let filter = match filter {
-        Ok(filter) => filter,
-        Err(LogError::Filter(error)) => {
-            wrong = Some(error.to_string());
-            Filter::default()
-        }
+    let (view, _) = TABS.into_iter().find(|(view, _)| ask.get("view") == Some(view)).unwrap_or(TABS[0]);
+    let all = &selection.events;
+    let outcomes = &context.log.outcomes(all, &context.standing)?;
+    let (filter, mistake) = match context.filter(text).and_then(|filter| context.log.ready(&filter)) {
+        Ok(filter) => (filter, None),
+        Err(LogError::Filter(error)) => (Filter::default(), Some(error.to_string())),
         Err(error) => return Err(error.into()),
     };
-    let events: Vec<Arc<Event>> = selection
-        .events
-        .iter()
-        .filter(|event| filter.matches(event, &outcomes.for_filter(event.position)))
-        .cloned()
-        .collect();
-    let violations = Violations::of(context, &selection.events, None)?;
-    let graph = graph_of(context, &events)?.with_breaking(violations.positions());
-    let obstacles = Obstacles::among(context.log, &standing, &events)?;
-    let progress = obstacles.worst_of(&events).map(|obstacle| obstacle.progress);
-    let hidden = selection.events.len() - events.len();
-    let address = |view: View, more: &str| {
-        format!("{}?view={}{}&q={}{more}", selection.link, view.name(), selection.kept, encoded(text))
+    let mut events = all.clone();
+    events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
+    let matches = events.iter().map(|event| event.position).collect();
+    let violations = Violations::of(context, all, None)?;
+    let shown = if view == "rails" { branches::with_causes(all, &matches) } else { events.clone() };
+    let graph = &graph_of(context, &shown)?.with_breaking(violations.positions());
+    let obstacles = Obstacles::among(context.log.store(), &context.standing, all)?;
+    let waits = &waits_among(context.log.store(), &context.standing, all, &obstacles)?;
+    let progress = obstacles.worst_of(all).map(|obstacle| obstacle.progress);
+    let on = selected_position(ask).map(|on| format!("&on={on}")).unwrap_or_default();
+    let address = |view: &str, more: &str| {
+        format!("{}?view={view}{}&q={}{on}{more}", selection.link, selection.kept, encoded(text))
     };
+    let annotator =
+        &Annotator { context, subject: "", outcomes, problems: &violations.0, waits, handlers: Handlers::Active(None) };
+    let matches = (events.len() < all.len()).then_some(&matches);
     Ok(html! {
         (above)
         (violations.banner(context))
         @if let Some(node) = graph.nodes().iter().find(|node| graph.is_forged(node)) {
             p.alert { "Money was paid here without a request. It began with " a href=(context.event(&node.event)) { (node.event.event_type) " of " bdi { (node.event.source) } } "." }
         }
-        (summary(&graph, &outcomes, progress, violations.word()))
-        form.within method="get" action=(selection.link) role="search" {
-            input type="hidden" name="view" value=(view.name());
-            @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "on", "page", "as"].contains(&name.as_str())) {
-                input type="hidden" name=(name) value=(value);
-            }
-            label for="within" { "Filter" }
-            input #within name="q" type="search" value=(text) spellcheck="false" placeholder="filter these events";
-            @if hidden > 0 { span.faint { (grouped(hidden as u64)) " hidden" } }
-        }
-        @if let Some(wrong) = &wrong { p.alert role="alert" { (wrong) } }
-        nav.tabs aria-label="Views" {
-            @for (number, (one, name)) in (1..).zip(View::ALL) {
-                a href=(address(one, "")) aria-current=[(one == view).then_some("page")] data-key=(number) { (capital(name)) }
-            }
-            span.grow {}
-            @if selection.has_files {
-                @if view != View::Table {
-                    a.small href=(address(view, "&as=svg")) download { "SVG" }
-                    a.small href=(address(view, "&as=dot")) download { "DOT" }
+        div.heading {
+            (summary(graph, outcomes, progress, violations.word()))
+            form.within method="get" action=(selection.link) role="search" aria-label="These events" {
+                input type="hidden" name="view" value=(view);
+                @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "close", "on", "page", "as"].contains(&name.as_str())) {
+                    input type="hidden" name=(name) value=(value);
                 }
-                a.small href=(address(view, "&as=jsonl")) download { "JSON Lines" }
+                input #within name="q" type="search" value=(text) spellcheck="false" placeholder="filter these events" aria-label="Filter these events";
+                @if matches.is_some() { span.faint { (grouped(events.len() as u64)) " of " (grouped(all.len() as u64)) " match" } }
             }
         }
-        @if events.is_empty() { p.empty { "No event matches the filter." } }
-        @else { (drawn(context, view, &graph, &outcomes, ask, &|more| address(view, more))) }
+        (problems(graph))
+        @if let Some(mistake) = &mistake { p.alert role="alert" { (mistake) } }
+        nav.tabs aria-label="Views" {
+            @for (number, (one, name)) in (1..).zip(TABS) { a href=(address(one, "")) aria-current=[(one == view).then_some("page")] data-key=(number) { (name) } }
+            span.grow {}
+            @if selection.has_files { @for (format, name) in [("svg", "SVG"), ("dot", "DOT"), ("jsonl", "JSON Lines")] {
+                a.small href=(address(view, &format!("&as={format}"))) download { (name) }
+            } }
+        }
+        @match view {
+            _ if events.is_empty() => p.empty { "No event matches the filter." },
+            "graph" => {
+                (zoomable("Causation graph; arrow keys move it", &picture(context, graph, outcomes, ask, &|more| address(view, more))))
+                (legend(context, graph))
+                details.twin { summary { "As text" } pre tabindex="0" { @for line in tree::folded_lines(graph) { (line) "\n" } } }
+            }
+            "table" => (table(context, &events, outcomes, ask, &|more| address(view, more))),
+            _ => (Tree { annotator, graph, matches, ask, address: &|more| address(view, more) }.show()),
+        }
     })
-}
-
-fn capital(name: &str) -> String {
-    let mut letters = name.chars();
-    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }
 
 /// The graph of some events; causes that are elsewhere in the log make no orphans.
@@ -211,15 +193,19 @@ fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdi
         (0, pending) => format!("{pending} pending"),
         (parked, _) => format!("{parked} parked"),
     };
-    let problems: Vec<_> = graph.problems().collect();
     html! {
         dl.figures {
             (parts::figure("Events", &grouped(graph.nodes().len() as u64)))
-            (parts::figure("Roots", &grouped(graph.roots().len() as u64)))
             (parts::figure("Depth", &grouped(graph.depth() as u64)))
             (parts::figure("Duration", &span(graph.duration_us())))
             (parts::figure("Status", &end))
         }
+    }
+}
+
+fn problems(graph: &Graph) -> Markup {
+    let problems: Vec<_> = graph.problems().collect();
+    html! {
         @if !problems.is_empty() {
             div.alert role="alert" {
                 strong { (count(problems.len() as u64, "problem", "problems")) }
@@ -229,63 +215,24 @@ fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdi
     }
 }
 
-fn drawn(
+/// A page of the table, and the way to the others.
+fn table(
     context: &PageContext<'_>,
-    view: View,
-    graph: &Graph,
+    events: &[Arc<Event>],
     outcomes: &Outcomes,
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
 ) -> Markup {
-    let link = |node: &Node| Some(context.event(&node.event));
-    let windowed = graph.nodes().len() > ROWS;
-    let number: usize = ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0);
+    let of = events.len().div_ceil(ROWS).max(1);
+    let number = ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(of - 1);
+    let (from, to) = (number * ROWS, ((number + 1) * ROWS).min(events.len()));
     html! {
-        @match view {
-            View::Graph => {
-                div.picture data-zoom tabindex="0" aria-label="Causation graph; arrow keys move it" { (picture(context, graph, outcomes, ask, address)) }
-                (legend(context, graph))
-                details.twin { summary { "As text" } pre { @for line in tree::folded_lines(graph) { (line) "\n" } } }
-            }
-            View::Lanes if windowed => (pages(graph, number, address, &|part| draw::lanes::draw(part, &context.cast, &link))),
-            View::Lanes => { div.picture data-zoom { (draw::lanes::draw(graph, &context.cast, &link)) } (legend(context, graph)) }
-            View::Timeline if windowed => (pages(graph, number, address, &|part| draw::timeline::draw(part, &context.cast, &link))),
-            View::Timeline => { div.picture data-zoom { (draw::timeline::draw(graph, &context.cast, &link)) } (legend(context, graph)) }
-            View::Table => (pages(graph, number, address, &|part| table(context, part, outcomes, graph.nodes().first()))),
-        }
-    }
-}
-
-fn table(context: &PageContext<'_>, part: &Graph, outcomes: &Outcomes, first: Option<&Node>) -> Markup {
-    let events: Vec<Arc<Event>> = part.nodes().iter().map(|node| Arc::clone(&node.event)).collect();
-    event_table::table(context, &events, outcomes, first.map(|node| node.event.time))
-}
-
-/// A part of a long selection, and the way to the others.
-fn pages(graph: &Graph, number: usize, address: &dyn Fn(&str) -> String, show: &dyn Fn(&Graph) -> Markup) -> Markup {
-    let of = graph.nodes().len().div_ceil(ROWS).max(1);
-    let number = number.min(of - 1);
-    let (from, to) = (number * ROWS, ((number + 1) * ROWS).min(graph.nodes().len()));
-    let events: Vec<Arc<Event>> = graph.nodes()[from..to].iter().map(|node| Arc::clone(&node.event)).collect();
-    let elsewhere: BTreeSet<EventId> = graph.nodes().iter().map(|node| node.event.id.clone()).collect();
-    let elsewhere = elsewhere.into_iter().chain(
-        graph
-            .nodes()
-            .iter()
-            .filter_map(|node| node.problems.is_empty().then(|| node.event.causation.clone()).flatten()),
-    );
-    let part = Graph::of(&events, &elsewhere.collect()).marked_as(graph);
-    html! {
-        @if of > 1 {
-            p.faint { "Events " (grouped(from as u64 + 1)) " to " (grouped(to as u64)) " of " (grouped(graph.nodes().len() as u64)) "." }
-        }
-        div.window { (show(&part)) }
-        @if of > 1 {
-            nav.pages aria-label="Parts" {
-                @if number > 0 { a rel="prev" href=(address(&format!("&page={}", number - 1))) { "Earlier" } } @else { span { "Earlier" } }
-                @if number + 1 < of { a rel="next" href=(address(&format!("&page={}", number + 1))) { "Later" } } @else { span { "Later" } }
-            }
-        }
+        @if of > 1 { p.faint { "Events " (grouped(from as u64 + 1)) " to " (grouped(to as u64)) " of " (grouped(events.len() as u64)) "." } }
+        (event_table::table(context, &events[from..to], outcomes, events.first().map(|first| first.time)))
+        @if of > 1 { nav.pages aria-label="Parts" {
+            @if number > 0 { a rel="prev" href=(address(&format!("&page={}", number - 1))) { "Earlier" } } @else { span { "Earlier" } }
+            @if number + 1 < of { a rel="next" href=(address(&format!("&page={}", number + 1))) { "Later" } } @else { span { "Later" } }
+        } }
     }
 }
 
@@ -297,9 +244,13 @@ pub fn picture(
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
 ) -> Markup {
-    let opened: Vec<u64> = ask.all("open").filter_map(|text| text.parse().ok()).take(OPENED_MAX).collect();
-    let folding = Folding { open: opened.iter().copied().map(Position).collect(), ..Folding::default() };
-    let folded = graph.fold(&folding);
+    let (opened, selected) = (positions(ask, "open"), selected_position(ask));
+    let is_parked =
+        |at: Position| outcomes.of(at).iter().any(|handling| matches!(handling.state, State::Parked { .. }));
+    let wrong =
+        graph.nodes().iter().filter(|node| graph.is_wrong(node) || is_parked(node.event.position)).take(WRONG_MAX);
+    let shown = wrong.chain(graph.nodes().iter().filter(|node| Some(node.event.position) == selected));
+    let folded = graph.fold_to_width(&opened, &shown.map(|node| node.index).collect::<Vec<_>>());
     let so_far = opened.iter().fold(String::new(), |so_far, at| so_far + "&open=" + &at.to_string());
     let picture = draw::graph::Picture {
         graph,
@@ -308,19 +259,16 @@ pub fn picture(
         fares: outcomes,
         event: &|node| Some(context.event(&node.event)),
         open: &|at| Some(address(&format!("{so_far}&open={at}"))),
-        selected: ask.get("on").and_then(|text| text.parse().ok()).map(Position),
+        selected,
     };
     draw::graph::draw_with(&picture, context.declared)
 }
 
 fn legend(context: &PageContext<'_>, graph: &Graph) -> Markup {
-    let mut sources: BTreeMap<&str, u64> = BTreeMap::new();
-    for node in graph.nodes() {
-        *sources.entry(node.event.source.as_str()).or_default() += 1;
-    }
+    let sources: BTreeSet<&str> = graph.nodes().iter().map(|node| node.event.source.as_str()).collect();
     html! {
         p.legend {
-            @for name in sources.keys() { (parts::service(context, name)) " " }
+            @for name in sources { (parts::service(context, name)) " " }
             span.line { svg width="26" height="10" aria-hidden="true" { path.edge d="M1 5H25" {} } "cause" }
             span.line { svg width="26" height="10" aria-hidden="true" { path.edge.critical d="M1 5H25" {} } "critical path" }
             span.line { svg width="26" height="10" aria-hidden="true" { path.same-key d="M1 5H25" {} } "next event of the same key" }

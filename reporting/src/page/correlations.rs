@@ -26,7 +26,7 @@ const TABS: [Tab; 3] = [
         which: Which::All,
         parameter: "all",
         name: "All",
-        explanation: "A correlation is a request or an event with all that it has caused. Open one to see its graph.",
+        explanation: "A correlation is a request or an event with all that it has caused. Open one to see what caused what.",
         if_empty: "Nothing has been published yet.",
     },
     Tab {
@@ -62,7 +62,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, P
         }
         p.faint { (tab.explanation) }
         @if listing.lacks_lanes {
-            p.alert { "More events wait than this list reads. " a href=(context.link(&["waiting"])) { "What waits" } " counts them." }
+            p.alert { "More events wait than this list reads. " a href=(context.link(&["overview"])) { "The overview" } " counts them." }
         }
         @if !listing.rows.is_empty() { (table(context, &listing.rows)) }
         @else if listing.older.is_some() { p.empty { "None is in this part of the log. Continue with “Older”." } }

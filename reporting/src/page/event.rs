@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use dacapo_check::history::parked_reasons;
 use dacapo_core::{Event, EventId, Key, Version, recorded::Answered};
 use maud::{Markup, html};
 
@@ -13,7 +14,7 @@ use super::{
 };
 use crate::{
     outcomes::{Handling, State},
-    parked_reasons, run,
+    run,
     words::{count, encoded, signed, span},
 };
 
@@ -43,7 +44,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
     let mut standing = context.standing.clone();
     let at_this_event =
         standing.lanes.iter_mut().filter(|lane| lane.key == event.key && lane.next_version == event.version);
-    parked_reasons::recall(context.log, at_this_event)?;
+    parked_reasons::recall(context.log.store(), at_this_event)?;
     let outcomes = context.log.outcomes(std::slice::from_ref(event), &standing)?;
     let correlation = context.link(&["correlation", event.correlation.as_str()]);
     let mentions = mentions(context, event)?;
@@ -65,7 +66,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             dt { "Id" } dd.mono { (event.id) }
         }
         p.actions {
-            a.button href=(format!("{correlation}?on={}", event.position)) { "Show in the graph" }
+            a.button href=(format!("{correlation}?on={}", event.position)) { "Show in its correlation" }
             (parts::workflow_button(context, event))
             a.button href=(context.link(&["closure", event.id.as_str()])) { "All causes and effects" }
             a.button href=(context.link(&["forms", event.event_type.as_str()])) { "Forms of this type" }
@@ -114,25 +115,20 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
 fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
     let Some(run) = &context.run else { return html! {} };
     let found = run::deliveries(&run.records, event.position);
-    let step = |step: u64| {
-        html! {
-            a.mono href=(format!("/run/{}?step={step}#diagram", encoded(&run.id))) { (step) }
-        }
-    };
+    let step = |step: u64| html! { a.mono href={ "/run/" (encoded(&run.id)) "?step=" (step) "#diagram" } { (step) } };
     html! {
         @if !found.is_empty() {
             section aria-labelledby="deliveries" {
                 h2 #deliveries { "Deliveries" }
                 div.scroll { table {
                     thead { tr {
-                        th scope="col" .number { "Step" } th scope="col" .number { "Time" } th scope="col" { "To" } th scope="col" .number { "Epoch" }
+                        th scope="col" .number { "Step" } th scope="col" .number { "Time" } th scope="col" { "To" }
                         th scope="col" .number { "Attempt" } th scope="col" { "Arrived" } th scope="col" { "Response" }
                     } }
                     tbody { @for delivery in &found { tr {
                         td.number { (step(delivery.step)) }
                         td.number.mono { (delivery.at) }
                         td.mono { @if let Some(to) = &delivery.to { (to) } @else { "–" } }
-                        td.number.mono { (delivery.token.epoch) }
                         td.number.mono { (delivery.token.attempt) }
                         td { @if delivery.arrived { "yes" } @else { span.chip.bad { "lost" } } }
                         td {
@@ -190,7 +186,7 @@ fn handled(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> 
     html! {
         div.scroll { table {
             thead { tr {
-                th scope="col" { "Service" } th scope="col" { "State" } th scope="col" { "Instance" } th scope="col" .number { "Epoch" }
+                th scope="col" { "Service" } th scope="col" { "State" } th scope="col" { "Instance" }
                 th scope="col" .number { "Attempt" } th scope="col" .number { "After" } th scope="col" { "Produced" }
             } }
             tbody { @for handling in handlings {
@@ -199,9 +195,8 @@ fn handled(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> 
                     td { (parts::service(context, handling.service.as_str())) }
                     td { span .chip .(class) { (words) } }
                     @match &handling.state {
-                        State::Completed { instance, epoch, attempt, at, produced } => {
+                        State::Completed { instance, attempt, at, produced, .. } => {
                             td.mono { @if let Some(instance) = instance { (instance) } }
-                            td.number.mono { (epoch) }
                             td.number.mono { (attempt) }
                             td.number.mono { (span(at.0.saturating_sub(event.time.0))) }
                             td {
@@ -210,10 +205,10 @@ fn handled(context: &PageContext<'_>, event: &Event, handlings: &[Handling]) -> 
                             }
                         }
                         State::Skipped { at } => {
-                            td {} td {} td {} td.number.mono { (span(at.0.saturating_sub(event.time.0))) } td {}
+                            td {} td {} td.number.mono { (span(at.0.saturating_sub(event.time.0))) } td {}
                         }
-                        State::Parked { reason, failures } => td colspan="5" { (count(u64::from(*failures), "failure", "failures")) ": " (reason) },
-                        State::Behind { .. } | State::Pending { .. } => td colspan="5" {},
+                        State::Parked { reason, failures } => td colspan="4" { (count(u64::from(*failures), "failure", "failures")) p.error { bdi { (reason) } } },
+                        State::Behind { .. } | State::Pending { .. } => td colspan="4" {},
                     }
                 }
             } }

@@ -46,9 +46,9 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
         if text.is_empty() { Violations::default() } else { Violations::of(context, &found.events, None)? };
     let is_live = context.live && anchor == Anchor::Newest;
     let body = html! {
-        h1 { "Events" @if is_live { " " span.live data-live data-after=(found.end) data-q=(text) hidden { "live" } } }
+        h1 { "Events" }
         (violations.banner(context))
-        (said(&found, text, anchor))
+        (said(&found, text, anchor, is_live))
         // On another day it would be another filter.
         @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }
         @if found.events.is_empty() && !found.gave_up {
@@ -76,8 +76,8 @@ pub(super) fn position(ask: &Ask, name: &str) -> Result<Option<Position>, PageEr
     Ok(Some(Position(number)))
 }
 
-/// How far the search has come. If it gave up, the script follows the link that `data-goes-on` names.
-fn said(found: &Found, text: &str, anchor: Anchor) -> Markup {
+/// How far the search has come. If it gave up, the script follows the link that `data-goes-on` names. It adds the events after `data-after`.
+fn said(found: &Found, text: &str, anchor: Anchor, is_live: bool) -> Markup {
     let end = found.end.0;
     let (searched, link, name) = match anchor {
         Anchor::Oldest | Anchor::After(_) => (found.newer.map_or(end, |newer| newer.0), "prev", "Newer"),
@@ -86,7 +86,8 @@ fn said(found: &Found, text: &str, anchor: Anchor) -> Markup {
         }
     };
     html! {
-        p.faint #searched role="status" data-rows=(ROWS) data-goes-on=[found.gave_up.then_some(link)] {
+        p.faint #searched role="status" data-rows=(ROWS) data-goes-on=[found.gave_up.then_some(link)]
+            data-after=[is_live.then_some(end)] data-q=(text) {
             @if text.is_empty() { (count(end, "event", "events")) " in the log." }
             @else {
                 span.found { (count(found.events.len() as u64, "event", "events")) } " on this page; "

@@ -1,6 +1,7 @@
 //! `/map`: the types of events, from causes to effects.
 
 use dacapo_check::Snapshot;
+use dacapo_picture::frame::zoomable;
 use maud::{Markup, html};
 
 use super::{
@@ -61,7 +62,7 @@ pub(crate) fn show(
                 span { "In a box: who publishes → who takes. Click one to light its causes and effects." }
                 @if flow.nodes.iter().any(Node::has_problem) { a href=(span::link(context, ask, &["workflows"], &[])) { "Workflows that need attention" } }
             }
-            div.picture data-zoom tabindex="0" aria-label="Map of types" { (draw::flow::draw(&flow, None, &|node| link(context, node))) }
+            (zoomable("Map of types", &draw::flow::draw(&flow, None, &|node| link(context, node))))
             @if context.live && bus.is_none() {
                 p.faint { "A store does not record every program that follows its log. To see those too, start the viewer with " code { "--bus URL" } "." }
             }

@@ -22,13 +22,12 @@ const AT_EACH_END: usize = 5;
 /// Tokens that are named.
 const TOKENS_MAX: usize = 12;
 
-/// What the search has found so far. The script fetches it again while it can change.
+/// What the search has found so far. Until it is done, also the page of a run follows it.
 pub(crate) fn card(context: &PageContext<'_>) -> Markup {
     let found = context.money().zip(context.log.scan().findings());
     let is_searching = found.as_ref().is_some_and(|(_, findings)| findings.reached < context.standing.end);
-    let can_change = is_searching || (context.live && context.declared.is_some());
     html! {
-        div #forged data-refresh=[can_change.then(|| context.link(&["forged"]))] {
+        div #forged data-refresh[is_searching] {
             @if let Some((declared, findings)) = &found {
                 div .card .bad[findings.count > 0] .good[findings.count == 0 && !is_searching] {
                     @if findings.count > 0 { (listed(context, declared, findings)) }

@@ -1,10 +1,10 @@
 //! The frame of every page: head, navigation, filter, footer.
 
 pub use dacapo_picture::frame::{SCRIPT, STYLE, TOKENS, brand};
-use dacapo_picture::frame::{buttons, meta, notice};
+use dacapo_picture::frame::{buttons, meta, notice, without_direction_marks};
 use maud::{DOCTYPE, Markup, html};
 
-use super::PageContext;
+use super::{PageContext, violations};
 use crate::filter::{Field, Filter, Status};
 
 /// The current item of the navigation.
@@ -61,51 +61,61 @@ pub(super) fn of_list(context: &PageContext<'_>, list: List, title: &str, body: 
     framed(context, &Head::below(title), Some(list), body)
 }
 
+/// A whole page that takes too long to be made again and again, and so does not follow the log.
+pub(super) fn still(context: &PageContext<'_>, title: &str, body: &Markup) -> Markup {
+    document(title, &html! { (header(context, &Head::below(title), None)) (main(context, false, body)) })
+}
+
 fn framed(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>, body: &Markup) -> Markup {
-    let item = |here: Here, link: &str, name: &str| {
-        let current = (head.here == here).then_some("page");
-        html! { a href=(link) aria-current=[current] { (name) } }
-    };
+    // The table of events gets only its new rows.
+    let follows = context.live && head.here != Here::Events;
+    document(head.title, &html! { (header(context, head, current)) (main(context, follows, body)) })
+}
+
+fn document(title: &str, body: &Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
             head {
-                (meta(head.title))
+                (meta(title))
                 link rel="stylesheet" href="/viewer.css";
                 script type="module" src="/viewer.js" {}
             }
-            body {
-                a.skip href="#main" { "Skip to the content" }
-                header.top {
-                    a.brand href="/" { (brand()) "dacapo" }
-                    nav aria-label="Pages" {
-                        (item(Here::Overview, &context.link(&["overview"]), "Overview"))
-                        (item(Here::Events, &context.link(&["events"]), "Events"))
-                        @for list in [WORKFLOWS, CORRELATIONS] {
-                            a href=(context.link(&[list.path])) aria-current=[(current == Some(list)).then_some("page")] { (list.name) }
-                        }
-                        (item(Here::Map, &context.link(&["map"]), "Map"))
-                        @if context.money().is_some() { (item(Here::Money, &context.link(&["trace-money"]), "Money")) }
-                        @if context.has_runs { (item(Here::Runs, "/runs", "Runs")) }
-                    }
-                    form.filter action=(context.link(&["events"])) method="get" role="search" {
-                        label.hidden for="q" { "Filter" }
-                        input #q name="q" type="search" value=(head.filter) autocomplete="off" spellcheck="false"
-                            placeholder=[example(context)] list="terms";
-                        (terms(context))
-                        kbd aria-hidden="true" { "/" }
-                    }
-                    (buttons())
-                }
-                main #main tabindex="-1" { (body) }
-                footer.foot {
-                    span { (context.name) }
-                    span.grow {}
-                    a href="/help" { "Help" }
-                }
-                (notice())
-            }
+            body { (without_direction_marks(body)) span #live role="status" {} (notice()) }
         }
+    }
+}
+
+fn header(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>) -> Markup {
+    let item = |is_current: bool, link: &str, name: &str| html! { a href=(link) aria-current=[is_current.then_some("page")] { (name) } };
+    html! {
+        a.skip href="#main" { "Skip to the content" }
+        header.top {
+            a.brand href="/" { (brand()) "dacapo" }
+            nav aria-label="Pages" {
+                (item(head.here == Here::Overview, &context.link(&["overview"]), "Overview"))
+                (item(head.here == Here::Events, &context.link(&["events"]), "Events"))
+                @for list in [WORKFLOWS, CORRELATIONS] { (item(current == Some(list), &context.link(&[list.path]), list.name)) }
+                (item(head.here == Here::Map, &context.link(&["map"]), "Map"))
+                @if context.money().is_some() { (item(head.here == Here::Money, &context.link(&["trace-money"]), "Money")) }
+                @if context.has_runs { (item(head.here == Here::Runs, "/runs", "Runs")) }
+            }
+            form.filter action=(context.link(&["events"])) method="get" role="search" {
+                label.hidden for="q" { "Filter" }
+                input #q name="q" type="search" value=(head.filter) autocomplete="off" spellcheck="false"
+                    placeholder=[example(context)] list="terms";
+                (terms(context))
+                kbd aria-hidden="true" { "/" }
+            }
+            (buttons())
+        }
+    }
+}
+
+fn main(context: &PageContext<'_>, follows: bool, body: &Markup) -> Markup {
+    html! {
+        main #main tabindex="-1" data-follows[follows] { (violations::of_run(context)) (body) }
+        footer.foot { span { (context.name) } span.grow {} a href="/help" { "Help" } }
     }
 }
 
@@ -131,24 +141,14 @@ fn terms(context: &PageContext<'_>) -> Markup {
 
 /// A page without links into a log.
 pub fn alone(title: &str, body: &Markup) -> Markup {
-    html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                (meta(title))
-                link rel="stylesheet" href="/viewer.css";
-                script type="module" src="/viewer.js" {}
-            }
-            body {
-                header.top {
-                    a.brand href="/" { (brand()) "dacapo" }
-                    nav aria-label="Pages" { a href="/" { "Overview" } a href="/runs" { "Runs" } a href="/help" { "Help" } }
-                    span.grow {}
-                    (buttons())
-                }
-                main #main { (body) }
-                (notice())
-            }
+    let body = html! {
+        header.top {
+            a.brand href="/" { (brand()) "dacapo" }
+            nav aria-label="Pages" { a href="/" { "Overview" } a href="/runs" { "Runs" } a href="/help" { "Help" } }
+            span.grow {}
+            (buttons())
         }
-    }
+        main #main { (body) }
+    };
+    document(title, &body)
 }

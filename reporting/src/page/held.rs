@@ -15,7 +15,7 @@ use crate::{
 
 /// Up to this position a page follows the whole log, for what scripts gather over keys.
 const FOLLOWED_MAX: u64 = 10_000;
-/// Of a change in a table.
+/// Of a change in a row.
 const CHARS_MAX: usize = 36;
 
 /// What a key held in the services that make something of it.
@@ -80,22 +80,18 @@ impl States {
         } }
     }
 
-    pub(super) fn headings(&self) -> Markup {
-        html! { @for (service, _) in &self.held { th scope="col" { "State in " (service) } } }
-    }
-
-    pub(super) fn cells(&self, position: Position) -> Markup {
-        html! { @for (_, held) in &self.held { td.held {
-            @if let Some((changes, state)) = held.steps.get(&position) {
-                details {
-                    summary.mono {
-                        @if changes.is_empty() { span.faint { "unchanged" } }
-                        @for change in changes { bdi { (clipped(change, CHARS_MAX)) } br; }
-                    }
-                    pre.payload { (json::pretty(state)) }
+    /// What an event has changed in each service. A click shows the state after it.
+    pub(super) fn changes(&self, position: Position) -> Markup {
+        html! { @for (service, held) in &self.held {
+            @if let Some((changes, state)) = held.steps.get(&position) { details.held {
+                summary {
+                    "state in " (service) ": "
+                    @if changes.is_empty() { "unchanged" }
+                    @for (place, change) in changes.iter().enumerate() { @if place > 0 { ", " } bdi.mono { (clipped(change, CHARS_MAX)) } }
                 }
-            } @else if self.at < Some(position) { span.faint { "after the moment" } }
-            @else if held.state.is_err() { span.chip.bad { "stopped" } }
-        } } }
+                pre.payload { (json::pretty(state)) }
+            } } @else if self.at < Some(position) { span { "after the moment" } }
+            @else if held.state.is_err() { span.chip.bad { "stopped in " (service) } }
+        } }
     }
 }

@@ -1,8 +1,13 @@
 //! `/key/{key}`: the events of a key, the instances that handled them, and its balance if it is an account.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use dacapo_core::{Key, Version};
+use dacapo_check::history::waits_among;
+use dacapo_core::{Event, Key, Position, Version};
+use dacapo_picture::{
+    causes,
+    rails::{self, EventRows, Order, Row},
+};
 use maud::{Markup, html};
 
 use super::{
@@ -10,10 +15,11 @@ use super::{
     frame::{Head, page},
     held::States,
     parts,
+    rails::{Annotator, Handlers, with_refusals},
     violations::Violations,
     workflows::one::id_link,
 };
-use crate::{ask::Ask, code::Services, outcomes::State, words::grouped};
+use crate::{ask::Ask, code::Services, progress::Obstacles, words::grouped};
 
 /// Rows of a page.
 const ROWS: usize = 200;
@@ -39,23 +45,24 @@ pub(crate) fn with_states(
     if head == Version::ZERO {
         return Err(missing());
     }
-    let standing = context.standing.clone();
-    let outcomes = context.log.outcomes(&events, &standing)?;
     let violations = Violations::of(context, &events, Some(&key))?;
     let balances = balances(context, &key, head, after, events.len())?;
     let positions: Vec<_> = events.iter().map(|event| event.position).collect();
     let states = States::of(context, code, &key, &positions, ask)?;
-    let services: Vec<String> = standing
-        .services
-        .iter()
-        .filter(|service| {
-            let handled = |handling: &crate::outcomes::Handling| handling.service == service.name;
-            events.iter().any(|event| outcomes.of(event.position).iter().any(handled))
-        })
-        .map(|service| service.name.to_string())
-        .collect();
     let last = events.last().map_or(after, |event| event.version);
-    let shown = |amount: i128| context.money().map(|declared| declared.shown(amount)).unwrap_or_default();
+    let money = context.money();
+    let shown = |amount: i128| money.map(|declared| declared.shown(amount)).unwrap_or_default();
+    let beside = |event: &Event| {
+        html! {
+            span.mono title="version" { "@" (event.version) }
+            @if let Some(balance) = balances.as_ref().and_then(|balances| balances.get(&event.version)) {
+                @if let Some(change) = money.and_then(|declared| declared.change(event)) { span.mono { @if change > 0 { "+" } (shown(change)) } }
+                span.chip.bad[*balance < 0] { "balance " (shown(*balance)) }
+            }
+            (states.changes(event.position))
+        }
+    };
+    let rows = rows(context, &key, &events, head, &violations, &beside)?;
     let body = html! {
         p.crumbs { "Key" }
         h1.mono { (key) }
@@ -64,9 +71,6 @@ pub(crate) fn with_states(
             (parts::figure("Versions", &grouped(head.0)))
             @if let Some(balance) = balances.as_ref().and_then(|balances| balances.get(&head)) {
                 (parts::figure("Balance", &shown(*balance)))
-            }
-            @for service in &services {
-                @if let Some(owner) = owner(&events, &outcomes, service) { (parts::figure(&format!("Owner in {service}"), &owner)) }
             }
         }
         p.actions {
@@ -80,28 +84,7 @@ pub(crate) fn with_states(
             p.faint { "The balance is not shown, since the key has more than " (grouped(FOLDED_MAX)) " events." }
         }
         (states.section(context, ask))
-        div.scroll { table {
-            thead { tr {
-                th scope="col" { "What happened" } (states.headings()) th scope="col" .number { "Version" } th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) }
-                @if balances.is_some() { th scope="col" .number { "Change" } th scope="col" .number { "Balance" } }
-                th scope="col" { "Correlation" }
-                @for service in &services { th scope="col" { (parts::service(context, service)) } }
-            } }
-            tbody { @for event in &events { tr data-p=(event.position) {
-                td.what { (parts::happened(context, event)) (violations.chips(event)) (parts::conflicts(outcomes.conflicts(event.position))) }
-                (states.cells(event.position))
-                td.number.mono { (event.version) }
-                td.number.mono { (event.position) }
-                td.mono.nowrap { (parts::time(event.time)) }
-                @if let Some(balances) = &balances {
-                    td.number.mono { @if let Some(change) = context.money().and_then(|declared| declared.change(event)) { @if change > 0 { "+" } (shown(change)) } }
-                    @let balance = balances.get(&event.version).copied().unwrap_or_default();
-                    td .number .mono .bad[balance < 0] { (shown(balance)) }
-                }
-                td.nowrap { (parts::correlation(context, &event.correlation)) }
-                @for service in &services { td.nowrap { (by_whom(outcomes.of(event.position), service)) } }
-            } } }
-        } }
+        section #history aria-label="Its events" { (rails::list(&rows, Order::Log)) }
         nav.pages aria-label="Pages of the history" {
             @if after > Version::ZERO { a rel="first" href=(context.link(&["key", name])) { "First" } } @else { span { "First" } }
             @if last < head { a rel="next" href=(format!("{}?after={last}", context.link(&["key", name]))) { "Later" } } @else { span { "Later" } }
@@ -140,36 +123,34 @@ fn balances(
     Ok(Some(balances))
 }
 
-/// Who completed the last event of those shown.
-fn owner(
-    events: &[std::sync::Arc<dacapo_core::Event>],
-    outcomes: &crate::outcomes::Outcomes,
-    service: &str,
-) -> Option<String> {
-    let completed = |event: &std::sync::Arc<dacapo_core::Event>| {
-        outcomes.of(event.position).iter().find(|handling| handling.service.as_str() == service).and_then(|handling| {
-            match &handling.state {
-                State::Completed { instance: Some(instance), epoch, .. } => Some(format!("{instance}, epoch {epoch}")),
-                _ => None,
-            }
-        })
-    };
-    events.iter().rev().find_map(completed)
-}
-
-fn by_whom(handlings: &[crate::outcomes::Handling], service: &str) -> Markup {
-    let found = handlings.iter().find(|handling| handling.service.as_str() == service);
-    html! {
-        @if let Some(handling) = found {
-            @match &handling.state {
-                State::Completed { instance, epoch, attempt, at, .. } => {
-                    span.mono title={ "completed at " (crate::calendar::show(*at)) ", epoch " (epoch) ", attempt " (attempt) } {
-                        @if let Some(instance) = instance { (instance) } span.faint { " e" (epoch) }
-                    }
-                    @if *attempt > 1 { " " span.chip.warn { "×" (attempt) } }
-                }
-                other => { @let (class, words) = parts::chip(other); span .chip .(class) { (words) } }
-            }
-        }
+/// A row for each event and each refused request between them. `beside` has what a row says of the key.
+fn rows(
+    context: &mut PageContext<'_>,
+    key: &Key,
+    events: &[Arc<Event>],
+    head: Version,
+    violations: &Violations,
+    beside: &dyn Fn(&Event) -> Markup,
+) -> Result<Vec<Row>, PageError> {
+    let (Some(first), Some(last)) = (events.first(), events.last()) else { return Ok(Vec::new()) };
+    let outcomes = &context.log.outcomes(events, &context.standing)?;
+    let obstacles = Obstacles::among(context.log.store(), &context.standing, events)?;
+    let waits = &waits_among(context.log.store(), &context.standing, events, &obstacles)?;
+    let mut all = with_refusals(context, key.as_str(), events)?;
+    let from = if first.version.0 == 1 { Position::ZERO } else { first.position };
+    all.retain(|event| from <= event.position && (last.version == head || event.position <= last.position));
+    let annotator =
+        Annotator { context, subject: key.as_str(), outcomes, problems: &violations.0, waits, handlers: Handlers::All };
+    let (causes, time_of) = (causes::among(&all), |event: &Event| event.time);
+    let event_rows = EventRows::new(&all, &causes, context.declared, &time_of);
+    let (mut rows, mut awaited) = (Vec::new(), Vec::new());
+    for (index, event) in all.iter().enumerate() {
+        let cause = causes[index].filter(|cause| *cause < index);
+        let mut notes = annotator.notes(event, cause.is_none());
+        notes.by = html! { @if event.key == *key { (beside(event)) } (notes.by) };
+        rows.push(event_rows.row(index, cause, &notes));
+        awaited.extend(annotator.awaited(event, index, rows[index].colour));
     }
+    rows.append(&mut awaited);
+    Ok(rows)
 }

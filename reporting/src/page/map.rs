@@ -1,5 +1,6 @@
 //! `/map/services`: services, and the events that they exchange.
 
+use dacapo_picture::frame::zoomable;
 use maud::{Markup, html};
 
 use super::{
@@ -16,12 +17,11 @@ use crate::{
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
-    let standing = context.standing.clone();
-    let survey = Survey::of(context.log, &standing)?;
+    let survey = Survey::of(context.log, &context.standing)?;
     let link = |name: &str| context.has_service(name).then(|| context.link(&["service", name]));
     let forged = context.log.scan().findings().unwrap_or_default().payments;
     let edge = |pair: &(String, String)| {
-        let surveyed = forged.iter().filter(|one| one.origin().0 + survey.looked_at > standing.end.0);
+        let surveyed = forged.iter().filter(|one| one.origin().0 + survey.looked_at > context.standing.end.0);
         let its: Vec<_> = surveyed
             .filter(|one| one.source.as_str() == pair.0 && survey.flows[pair].contains_key(one.origin_type.as_str()))
             .collect();
@@ -34,7 +34,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
         @if survey.flows.is_empty() { p.empty { "No service handles any of these events." } }
         @else {
-            div.picture data-zoom tabindex="0" aria-label="Map of services" { (draw::map::of_services(&survey.flows, &context.cast, &link, &edge)) }
+            (zoomable("Map of services", &draw::map::of_services(&survey.flows, &context.cast, &link, &edge)))
             div.scroll { table {
                 thead { tr { th scope="col" { "From" } th scope="col" { "To" } th scope="col" { "Type" } th scope="col" .number { "Events" } } }
                 tbody { @for ((from, to), types) in &survey.flows { @for (name, number) in types { tr {

@@ -1,8 +1,10 @@
-//! The pages. They work without the script, which adds keyboard shortcuts, zoom and live events.
+//! The pages. They work without the script, which adds keyboard shortcuts, zoom, and following the log.
 //!
 //! A page says what it leaves out, and links only to existing pages. Templates escape all text from the log, and links
 //! are built by [`PageContext::link`], which encodes it.
 
+mod attention;
+mod branches;
 pub mod closure;
 pub mod compare;
 pub mod correlation;
@@ -22,27 +24,26 @@ mod moment;
 pub mod money;
 mod origin;
 pub mod overview;
-mod parked;
 pub mod parts;
 pub(crate) mod past;
 mod personal;
+mod rails;
 pub mod run;
 pub mod runs;
 pub mod service;
+mod services;
 mod span;
 mod state;
 mod streams;
-mod summary;
-mod timer_warnings;
 mod trail;
 mod violations;
-pub(crate) mod waiting;
 pub(crate) mod workflows;
 
 use std::sync::Arc;
 
 use dacapo_backends::Standing;
 use dacapo_core::{Event, store::StoreError};
+use dacapo_picture::summary;
 
 use crate::{
     declared::Declared,

@@ -143,7 +143,7 @@ fn worth_a_look(context: &mut PageContext<'_>, declared: &Declared) -> Result<Ma
 
 fn form(account: Option<&str>, example: Option<&str>, way: Way) -> Markup {
     html! {
-        form.within method="get" role="search" {
+        form.within method="get" role="search" aria-label="Accounts" {
             label for="account" { "Account" }
             input #account type="search" name="account" value=[account] spellcheck="false" placeholder=[example];
             select name="way" aria-label="Direction" {

@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use dacapo_core::{CorrelationId, Event, Key, Position, WallTime, bookkeeping::is_bookkeeping};
-pub use dacapo_picture::frame::figure;
+use dacapo_backends::clock::SystemClock;
+use dacapo_core::{
+    CorrelationId, Event, Key, Position, ServiceName, WallTime, bookkeeping::is_bookkeeping, hooks::Clock as _,
+};
+pub use dacapo_picture::frame::{figure, time};
 use maud::{Markup, html};
 
-use super::{PageContext, event_table, summary::summary};
+use super::{PageContext, event_table, summary::summary, workflows::elements::copyable};
 use crate::{
     outcomes::{Handling, Outcomes, State},
+    site::RunningBus,
     symbols,
-    words::{day_and_clock, shortened},
+    words::{lasting, shortened},
 };
 
 /// What stands above times. The script changes the zone together with them.
@@ -23,10 +27,29 @@ pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Markup {
     html! { a.event href=(context.event(event)) { (event.event_type) } (super::personal::chip(event)) (super::forged::chip(context, event)) " " bdi.data { (summary(context.declared, event)) } }
 }
 
-/// A time, with its day apart.
-pub fn time(time: WallTime) -> Markup {
-    let (day, clock) = day_and_clock(time);
-    html! { time datetime={ (day) "T" (clock) "Z" } { span.day { (day) " " } (clock) } }
+/// A time, with its age unless the log is a recorded run's.
+pub(super) fn since(context: &PageContext<'_>, then: WallTime) -> Markup {
+    let age_us = SystemClock::new().now().wall.0.saturating_sub(then.0);
+    html! { span.dated.nowrap { (time(then)) } @if context.live { " " span.nowrap { "(" (lasting(age_us)) " ago)" } } }
+}
+
+/// The command that retries a parked key. A recorded run has no bus to tell.
+pub(super) fn retry(
+    context: &PageContext<'_>,
+    service: &ServiceName,
+    key: &Key,
+    bus: Option<&dyn RunningBus>,
+) -> Markup {
+    let command = retry_command(service, key, bus.and_then(RunningBus::address)).filter(|_| context.live);
+    html! { @if let Some(command) = command { div.remedy { span { "Once the cause is fixed:" } (copyable(&command, "Command")) } } }
+}
+
+/// None if a shell cannot be given these words.
+fn retry_command(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<String> {
+    let (mut words, names) = (vec!["dacapo", "retry"], [service.as_str(), key.as_str()]);
+    words.extend(bus.into_iter().flat_map(|address| ["--bus", address]));
+    words.extend(names.iter().any(|name| name.starts_with('-')).then_some("--"));
+    shlex::try_join(words.into_iter().chain(names)).ok()
 }
 
 /// A source or service: its sign and its name, a link if there is a page about it.
@@ -119,4 +142,17 @@ pub fn rows(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcome
 #[deprecated(note = "moved to `event_table::row`")]
 pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
     event_table::row(context, event, outcomes, since)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_stays_one_argument_and_never_becomes_a_flag() {
+        let command = |key, bus| retry_command(&ServiceName::of("mails"), &Key::of(key), bus).unwrap();
+        assert_eq!(command("ann", Some("http://bus:1")), "dacapo retry --bus http://bus:1 mails ann");
+        assert_eq!(command("--all", None), "dacapo retry -- mails --all");
+        assert_eq!(command("a $(b); c", None), "dacapo retry mails 'a $(b); c'");
+    }
 }

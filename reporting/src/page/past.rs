@@ -3,11 +3,7 @@
 use dacapo_core::{Event, EventType, Position, recorded::Answered, store::Query};
 use maud::{Markup, html};
 
-use super::{
-    PageContext, PageError,
-    frame::{Head, page},
-    parts,
-};
+use super::{PageContext, PageError, frame, parts};
 use crate::{code::Services, forms::Forms, words::grouped};
 
 /// Events of a type whose forms a page counts.
@@ -47,7 +43,7 @@ pub(crate) fn forms(context: &mut PageContext<'_>, name: &str) -> Result<Markup,
         } }
         @if forms.others > 0 { p.faint { (grouped(forms.others)) " events have further forms." } }
     };
-    Ok(page(context, &Head::below(name), &body))
+    Ok(frame::still(context, name, &body))
 }
 
 /// What today's code would have decided otherwise.
@@ -77,7 +73,7 @@ pub(crate) fn rehearsal(context: &mut PageContext<'_>, services: &Services, name
             } } }
         } } }
     };
-    Ok(page(context, &Head::below(name), &body))
+    Ok(frame::still(context, name, &body))
 }
 
 /// What was asked, if the event is a kept answer.

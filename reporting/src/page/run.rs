@@ -8,7 +8,7 @@ use dacapo_picture::{
     detail::Detail,
     drawing::Drawing,
     requests,
-    sections::{facts, faults, knowledge, plan, verdict_with},
+    sections::{closed, facts, faults, knowledge, opening, plan},
 };
 use maud::{Markup, html};
 
@@ -83,11 +83,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
     };
     let is_whole = to - from == rows.rows.len();
     let row_step = |index: usize| rows.rows.get(index).map(|row| row.step);
-    Ok(html! {
-        (verdict_with(run, &detail))
-        @if requests.is_some() { (requests::link()) }
-        @if let Some(operations) = dacapo_picture::bars::section(run) { (operations) }
-        @if let Some(requests) = &requests { (requests) }
+    let hosts = html! {
         section aria-labelledby="diagram" {
             h2 #diagram { (drawing.title()) }
             nav.tabs aria-label="Detail" {
@@ -105,15 +101,27 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
                 @if to < rows.rows.len() { a rel="next" href=(address(row_step((to + ROWS / 2).min(rows.rows.len() - 1)).unwrap_or(step))) { "Later" } } @else { span { "Later" } }
                 @if let Some(violation) = &run.manifest.violation { a href=(address(run.point())) { "To the violation" } @for one in &violation.steps { " " a href=(address(*one)) { "step " (one) } } }
             } }
-            div.picture.space .short[is_story && is_whole] .hosts[drawing.is_by_host()] data-zoom[!drawing.is_by_host()] tabindex="0" aria-label="Diagram of messages" { (drawing.head()) (drawing.window(from, to, Some(step))) }
+            div.picture.space .short[is_story && is_whole] .hosts[drawing.is_by_host()] tabindex="0" aria-label="Diagram of messages" { (drawing.head()) (drawing.window(from, to, Some(step))) }
             (drawing.legend())
         }
-        (facts(run, base))
+    };
+    let states = html! {
         // Without a bus there are no keys.
         @if run.has_bus() { section aria-labelledby="moment" { (moment::choice(&choice)) } }
         @if let Some(node) = &node { (moment::panel(&Moment::of(&run.records, &Rows::of(run, quiet), node, step, declared), declared)) }
         (dacapo_picture::states::section(run, &detail, step, key.as_ref()))
         (knowledge(run, declared, step, key, &|key| base.map(|base| format!("{base}/key/{}", encoded(key)))))
+    };
+    // The rails of a failed id come first, unless the address asks for something else.
+    let is_closed = detail.breach.is_some() && ask.parameters.is_empty();
+    Ok(html! {
+        (opening(run, &detail, declared, base))
+        @if requests.is_some() { (requests::link()) }
+        @if let Some(operations) = dacapo_picture::bars::section(run) { (operations) }
+        @if let Some(requests) = &requests { (requests) }
+        (closed(is_closed, "What each host did", &hosts))
+        (facts(run, base))
+        (closed(is_closed, "The states of the nodes", &states))
         @if !run.is_trial() { (faults(&run.manifest)) }
         (plan(run))
     })

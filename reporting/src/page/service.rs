@@ -1,5 +1,6 @@
-//! `/service/{name}`: the event types that a service handles, durations, the events that it produces, its lanes.
+//! `/service/{name}`: the event types that a service handles, durations, the events that it produces, its failing keys.
 
+use dacapo_check::history::parked_reasons;
 use maud::{Markup, html};
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
 };
 use crate::{
     code::Services,
-    parked_reasons,
+    site::RunningBus,
     survey::{Handled, Survey},
     words::{count, grouped, span},
 };
@@ -19,14 +20,19 @@ const LANES_SHOWN: usize = 200;
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageError> {
-    with_code(context, &Services::new(), name)
+    with_code(context, &Services::new(), None, name)
 }
 
 /// The same with a way to its rehearsal, if its code is among these.
-pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &str) -> Result<Markup, PageError> {
+pub(crate) fn with_code(
+    context: &mut PageContext<'_>,
+    code: &Services,
+    bus: Option<&dyn RunningBus>,
+    name: &str,
+) -> Result<Markup, PageError> {
     let mut standing = context.standing.clone();
     let listed = standing.lanes.iter_mut().filter(|lane| lane.service.as_str() == name).take(LANES_SHOWN);
-    parked_reasons::recall(context.log, listed)?;
+    parked_reasons::recall(context.log.store(), listed)?;
     let Some(service) = standing.services.iter().find(|service| service.name.as_str() == name) else {
         return Err(PageError::Missing(format!("there is no service {name:?} in this log")));
     };
@@ -51,7 +57,7 @@ pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &s
             (parts::figure("Redelivered", &grouped(sum.redelivered)))
             (parts::figure("Pending", &grouped(sum.pending)))
             (parts::figure("Parked", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
-            (parts::figure("Frontier", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
+            (parts::figure("Has reached event", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
         }
         @if code.iter().any(|code| code.name() == name) { p.actions { a.button href=(context.link(&["rehearsal", name])) { "Rehearse today's code" } } }
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
@@ -81,17 +87,17 @@ pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &s
             } }
         }
         section aria-labelledby="lanes" {
-            h2 #lanes { "Failing and parked lanes" }
+            h2 #lanes { "Keys that are parked, failing or behind" }
             @if lanes.is_empty() { p.empty { "None." } }
             @else {
-                p.faint { (count(lanes.len() as u64, "lane", "lanes")) @if lanes.len() > LANES_SHOWN { "; " (LANES_SHOWN) " are shown" } ". To retry or skip, open " code { "/parked" } " on the running bus." }
+                p.faint { (count(lanes.len() as u64, "key", "keys")) @if lanes.len() > LANES_SHOWN { "; " (LANES_SHOWN) " are shown" } ". Instead of a retry, " code { "dacapo skip" } " passes over the failing event for ever." }
                 div.scroll { table {
                     thead { tr { th scope="col" { "Key" } th scope="col" .number { "Next version" } th scope="col" .number { "Failures" } th scope="col" { "Parked" } } }
                     tbody { @for lane in lanes.iter().take(LANES_SHOWN) { tr {
                         td { (parts::key(context, &lane.key)) }
                         td.number.mono { (lane.next_version) }
                         td.number.mono { (lane.failures) }
-                        td { @match &lane.parked { Some(reason) => span.chip.bad { (reason) }, None => span.faint { "no" } } }
+                        td.what { @match &lane.parked { Some(reason) => { p.error { bdi { (reason) } } (parts::retry(context, &service.name, &lane.key, bus)) }, None => span.faint { "no" } } }
                     } } }
                 } }
             }

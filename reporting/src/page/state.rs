@@ -13,7 +13,7 @@ pub(super) fn chip(progress: Progress) -> Markup {
         Progress::Completed => "good",
         Progress::Unknown => "quiet",
         Progress::Timer | Progress::Call | Progress::Pending => "warn",
-        Progress::Skipped | Progress::TimerFailed | Progress::Failing | Progress::Parked => "bad",
+        _ => "bad",
     };
     html! { span .chip .(class) { (progress.name()) } }
 }

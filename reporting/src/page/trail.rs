@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_picture::frame::zoomable;
 use maud::{Markup, html};
 
 use super::{PageContext, parts};
@@ -55,7 +56,7 @@ impl Trace<'_> {
             }
             @if trail.moves.is_empty() { p.empty { "No money " @if is_forwards { "left this account after that." } @else { "reached this account before that." } } }
             @else {
-                div.picture data-zoom tabindex="0" aria-label="Accounts and the money moved between them" { (self.picture(pages)) }
+                (zoomable("Accounts and the money moved between them", &self.picture(pages)))
                 (self.table(pages))
             }
         }

@@ -10,6 +10,7 @@ use super::{
     PageContext, PageError,
     workflows::{declared::PATIENCE, one::id_link},
 };
+use crate::words::encoded;
 
 /// Problems that one page finds, and those that it names.
 const FOUND_MAX: usize = 200;
@@ -19,19 +20,20 @@ const ASKED_MAX: usize = 100;
 
 /// The problems that some events have a part in.
 #[derive(Default)]
-pub(crate) struct Violations(Vec<Problem>);
+pub(crate) struct Violations(pub(super) Vec<Problem>);
 
 impl Violations {
-    /// Finds those of these events, and those of a key that is an id. There are none without declarations.
+    /// Finds those of these events, and those of a key that is an id.
     pub(crate) fn of(context: &PageContext<'_>, events: &[Arc<Event>], key: Option<&Key>) -> Result<Self, PageError> {
-        let Some(monitor) = context.log.monitor() else { return Ok(Self::default()) };
-        if monitor.status().has_caught_up {
+        let mut problems = Vec::new();
+        if let Some(monitor) = context.log.monitor().filter(|monitor| monitor.status().has_caught_up) {
             monitor.refresh(PATIENCE);
-        }
-        monitor.look(|snapshot, status| {
             // An event that is not judged yet may end a stuck id, or forget a value that a message has.
-            Ok(if status.has_caught_up { Self(find(snapshot, events, key)?) } else { Self::default() })
-        })
+            problems =
+                monitor.look(|it, status| if status.has_caught_up { find(it, events, key) } else { Ok(Vec::new()) })?;
+        }
+        add_recorded(context, &mut problems, events, key.map_or("", Key::as_str));
+        Ok(Self(problems))
     }
 
     /// The events that have broken a rule.
@@ -44,22 +46,46 @@ impl Violations {
         self.0.first().map(|problem| if problem.is_stuck { "stuck" } else { "violated" })
     }
 
-    /// For the row of an event.
-    pub(crate) fn chips(&self, event: &Event) -> Markup {
-        html! { @for problem in self.0.iter().filter(|it| breaking_position(it) == Some(event.position)).take(NAMED_MAX) {
-            " " span.chip.bad { "breaks " (problem.invariant) }
-        } }
-    }
-
     pub(crate) fn banner(&self, context: &PageContext<'_>) -> Markup {
-        html! { @if !self.0.is_empty() { div.alert #violations {
-            @for problem in self.0.iter().take(NAMED_MAX) { p {
-                a.mono href=(id_link(context, &problem.id)) { bdi { (problem.id) } }
-                @if problem.is_stuck { " is stuck in " } @else { " violates " }
-                strong { (problem.invariant) } ": " bdi { (problem.message) }
-            } }
-            @if self.0.len() > NAMED_MAX { p { "There are more. " a href=(context.link(&["workflows"])) { "Workflows" } " lists all." } }
+        // Each page of a run begins with its violation.
+        let others: Vec<_> =
+            self.0.iter().filter(|it| !context.log.violation().is_some_and(|own| is_same(own, it))).collect();
+        html! { @if !others.is_empty() { div.alert #violations {
+            @for problem in others.iter().take(NAMED_MAX) { p { (sentence(context, problem)) } }
+            @if others.len() > NAMED_MAX { p { "There are more. " a href=(context.link(&["workflows"])) { "Workflows" } " lists all." } }
         } } }
+    }
+}
+
+/// Names the violation of the run whose log is shown.
+pub(super) fn of_run(context: &PageContext<'_>) -> Markup {
+    html! { @if let Some(run) = &context.run { @if let Some(violation) = &run.manifest.violation { div.alert #failure {
+        a href={ "/run/" (encoded(&run.id)) } { "This run has failed" } ". "
+        @match context.log.violation() {
+            Some(problem) => (sentence(context, problem)),
+            None => { "It violates " strong { (violation.property) } ": " bdi { (violation.seen().lines().next().unwrap_or_default()) } }
+        }
+    } } } }
+}
+
+/// Adds the violation of a run, if it is of this id or of these events.
+pub(super) fn add_recorded(context: &PageContext<'_>, problems: &mut Vec<Problem>, events: &[Arc<Event>], id: &str) {
+    let Some(recorded) = context.log.violation() else { return };
+    let is_concerned = recorded.id == id || events.iter().any(|event| recorded.positions.contains(&event.position));
+    if is_concerned && !problems.iter().any(|known| is_same(known, recorded)) {
+        problems.insert(0, recorded.clone());
+    }
+}
+
+pub(super) fn is_same(one: &Problem, other: &Problem) -> bool {
+    (&one.id, &one.invariant) == (&other.id, &other.invariant)
+}
+
+fn sentence(context: &PageContext<'_>, problem: &Problem) -> Markup {
+    html! {
+        a.mono href=(id_link(context, &problem.id)) { bdi { (problem.id) } }
+        @if problem.is_stuck { " is stuck in " } @else { " violates " }
+        strong { (problem.invariant) } ": " bdi { (problem.message) }
     }
 }
 

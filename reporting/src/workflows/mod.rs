@@ -165,12 +165,12 @@ fn is_read_to_end(part: Part, event: &Event) -> bool {
 }
 
 fn obstacles(log: &mut Log, standing: &Standing, read: Part, events: &[Arc<Event>]) -> Result<Obstacles, StoreError> {
-    let mut obstacles = Obstacles::of_services(log, standing, events)?;
+    let mut obstacles = Obstacles::of_services(log.store(), standing, events)?;
     let mut checked = 0;
     for request in unended_timers(events) {
         if !is_read_to_end(read, request) && checked < TIMERS_CHECKED_MAX {
             checked += 1;
-            if has_ended_elsewhere(log, request)? {
+            if has_ended_elsewhere(log.store(), request)? {
                 continue;
             }
         }

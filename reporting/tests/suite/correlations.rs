@@ -1,4 +1,4 @@
-//! The list of correlations, and parked keys on the page of what waits.
+//! The list of correlations, and parked keys on the overview.
 
 use dacapo_reporting::site::Site;
 use serde_json::json;

@@ -52,17 +52,6 @@ fn the_causation_graph_looks_like_this() {
 }
 
 #[test]
-fn lanes_and_timeline_look_like_this() {
-    let scratch = Scratch::new("golden-lanes");
-    let (_, events) = transfer(&scratch);
-    let graph = Graph::of(&events, &BTreeSet::new());
-    let symbols = Symbols::of(["accounts", "transactions"]);
-    expect_file!["golden/lanes.svg"].assert_eq(&by_line(&draw::lanes::draw(&graph, &symbols, &|_| None).into_string()));
-    expect_file!["golden/timeline.svg"]
-        .assert_eq(&by_line(&draw::timeline::draw(&graph, &symbols, &|_| None).into_string()));
-}
-
-#[test]
 fn an_event_s_page_looks_like_this() {
     let scratch = Scratch::new("golden-event");
     let path = scratch.path("bank.db");

@@ -64,6 +64,10 @@ fn write(path: &Path, events: u64) {
         let cause = if book.position().is_multiple_of(CORRELATION) { None } else { Some(root) };
         let position = event(&mut book, cause);
         root = if cause.is_none() { position } else { root };
+        if position == events - BATCH / 2 {
+            book.catch_up("accounts", &["ConfirmedCredit", "ConfirmedDebit", "PendingTransaction"]);
+            book.catch_up("transactions", &["AcceptedTransaction", "RejectedTransaction"]);
+        }
     }
     book.commit();
 }

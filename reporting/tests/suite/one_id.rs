@@ -157,8 +157,8 @@ fn an_order_behind_a_parked_shelf_is_told_with_the_error_of_that_shelf() {
         let told =
             ["Parked", "shelf-9", "stock", "no &lt;b&gt;count", "an earlier event", "dacapo retry stock shelf-9"];
         assert_in_order(&verdict(&behind), &told);
-        assert!(graph(&behind).contains("Behind a parked Taken in stock: no") && !behind.contains("order-1"));
-        assert!(graph(&search(&mut site, "order-1")).contains("Parked in stock: no"));
+        assert!(graph(&behind).contains("behind Taken, parked in stock: no") && !behind.contains("order-1"));
+        assert!(graph(&search(&mut site, "order-1")).contains("parked in stock: no"));
     }
 }
 
@@ -192,7 +192,7 @@ fn with_personal_values_a_parked_key_shows_the_latest_error_of_its_own_service_a
     book.commit();
     let mut site = site(&scratch.path(STORE));
     let parked = search(&mut site, "order-1");
-    assert!(verdict(&parked).contains("no rate") && graph(&parked).contains("Parked in stock: no rate"));
+    assert!(verdict(&parked).contains("no rate") && graph(&parked).contains("parked in stock: no rate"));
     assert!(!parked.contains("may be personal"));
     for target in ["/", "/waiting", "/service/stock", &format!("/event/e-{placed}")] {
         assert!(page(&mut site, target).contains("no rate"), "{target}");
@@ -214,9 +214,12 @@ fn an_order_that_waits_for_a_provider_names_it_before_the_rule_that_is_overdue()
         book.commit();
         let [plain, judged] = both(&scratch, order()).map(|mut site| search(&mut site, "order-3"));
         for body in [&plain, &judged] {
-            assert_in_order(&verdict(body), &["Waits for the response of psp", "POST /charges"]);
+            assert_in_order(
+                &verdict(body),
+                &[if has_courier { "waits for the response of psp" } else { "to call psp" }, "POST /charges"],
+            );
             assert_in_order(&graph(body), &["Call to psp", "Awaited Charged"]);
-            assert_eq!(body.contains("No service has registered"), !has_courier);
+            assert_eq!(body.contains("no service has registered"), !has_courier);
         }
         assert_in_order(&verdict(&judged), &["psp", "stuck after Placed", "awaits Expired or Paid"]);
     }

@@ -26,7 +26,7 @@ fn no_link_leads_nowhere() {
         }
     }
     for part in
-        ["/event/", "/correlation/", "/key/", "/service/", "/closure/", "/trace-money", "/map", "view=lanes", "as=dot"]
+        ["/event/", "/correlation/", "/key/", "/service/", "/closure/", "/trace-money", "/map", "view=graph", "as=dot"]
     {
         assert!(seen.iter().any(|link| link.contains(part)), "nothing leads to {part}");
     }
@@ -34,15 +34,28 @@ fn no_link_leads_nowhere() {
 }
 
 #[test]
-fn the_overview_says_what_needs_attention() {
-    let scratch = Scratch::new("overview");
-    let _book = small_bank(&scratch.path("bank.db"));
-    let body = page(&mut site(&scratch.path("bank.db")), "/");
-    for text in
-        ["1 lane is parked", "the handler panicked", "1 event", "needed more than one attempt", "Slowest correlations"]
-    {
-        assert!(body.contains(text), "{text}");
+fn equal_branches_are_one_row_below_the_wrong_one() {
+    let scratch = Scratch::new("branches");
+    let mut book = Book::new(&scratch.path("batch.db"));
+    let root = book.event(0, "Imported", "import", "till", None, &json!({}));
+    for key in (0..124).map(|number| format!("order-{number}")) {
+        let placed = book.event(1, "Placed", &key, "till", Some(root), &json!({}));
+        book.event(
+            2,
+            if key == "order-77" { "ConfirmedDebit" } else { "Paid" },
+            &key,
+            "till",
+            Some(placed),
+            &json!({}),
+        );
     }
+    book.park("accounts", "order-77", 2, "no \u{202e}rate");
+    book.commit();
+    let mut site = site(&scratch.path("batch.db"));
+    let body = page(&mut site, "/correlation/c-1");
+    let (before, _) = body.split_once("123 × Placed › Paid").expect("they are one row");
+    assert!(before.contains("no \\u{202e}rate") && body.matches("data-p=").count() == 3, "{body}");
+    assert_eq!(page(&mut site, "/correlation/c-1?open=2").matches(">Paid<").count(), 48, "a page of them");
 }
 
 #[test]
@@ -146,7 +159,8 @@ fn filters_hide_and_say_what_they_do_not_understand() {
     let refused = page(&mut site, "/events?q=colour:red");
     assert!(refused.contains("there is no field") && refused.contains("role=\"alert\""));
     let within = page(&mut site, "/correlation/c-2?q=type:Confirmed*");
-    assert!(within.contains("2 hidden") && !within.contains(">AcceptedTransaction<"));
+    assert!(within.contains("2 of 4 match") && !within.contains(">AcceptedTransaction<"));
+    assert!(within.contains("<li class=\"dimmed\" data-p=\"2\""), "their cause stays");
 }
 
 #[test]
@@ -214,8 +228,14 @@ fn a_correlation_of_ten_thousand_is_folded_and_nothing_is_left_out() {
     }
     book.commit();
     let mut site = site(&path);
-    let body = page(&mut site, "/correlation/c-1");
-    assert!(body.matches("class=\"node").count() <= 2_000, "it is folded");
+    for more in ["", "?view=lanes&open=2", "?close=2", "?on=9999"] {
+        let body = page(&mut site, &format!("/correlation/c-1{more}"));
+        let hidden =
+            body.split("data-hidden=\"").skip(1).filter_map(|rest| rest.split('"').next()?.parse::<usize>().ok());
+        assert_eq!(hidden.sum::<usize>() + body.matches("data-p=").count(), 10_000, "the rails of {more}");
+    }
+    let body = page(&mut site, "/correlation/c-1?view=graph");
+    assert!(body.matches("class=\"node").count() <= 40, "it is folded");
     let folded: u64 = body
         .split("class=\"name\">▸ ".to_owned().replace("class=\"name\">", "").as_str())
         .skip(1)

@@ -45,10 +45,11 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
     Ok((outcome?, calls))
 }
 
-/// Marks the actions that the story of a violation tells, and adds what a crash has left undone, and the story itself.
+/// Marks the actions that the story of a violation tells, and adds what a crash has left undone, the story itself, and the id that has failed.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref() else { return };
     let needs = explain::Needs::of(runner, plan, engine, outcome);
+    detail.breach = explain::breach_of(runner.scenario(), plan, (&outcome.records, detail), violation);
     if !detail.actions.is_empty() {
         mark_actions(runner, plan, engine, outcome, detail);
     } else if detail.invocations.is_empty() && needs.is_none() {

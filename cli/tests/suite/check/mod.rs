@@ -2,6 +2,7 @@
 
 mod as_simulated;
 mod blind;
+mod causes;
 mod closures;
 mod monitor;
 

@@ -47,7 +47,7 @@ fn the_lag_of_a_dead_follower_outlives_a_restart_of_the_bus() {
     assert!(get(&url, "/").contains("The backup is behind"));
 
     let _follower = follow(&scratch, &bus);
-    until("the viewer sees it catch up", || get(&url, "/").contains("The backup is current"));
+    until("the viewer sees it catch up", || !get(&url, "/").contains("The backup is behind"));
     assert!(lag(&bus).is_some_and(|lag| lag < 3_600.0));
 }
 

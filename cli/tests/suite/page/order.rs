@@ -6,7 +6,9 @@ use serde_json::json;
 
 use super::with_people;
 use crate::support::{
-    Running, code, dacapo,
+    Running,
+    browser::Browser,
+    code, dacapo,
     process::{bus, service},
     run,
 };
@@ -47,7 +49,7 @@ fn a_search_for_a_paid_and_expired_order_shows_its_race() {
         browser.shows(".history", "too late: it had fired").await;
         // `DACAPO_UPDATE_README=1 tools/test --all dacapo page::order` makes them anew.
         for (name, is_dark) in [("order-light", false), ("order-dark", true)] {
-            browser.look(1_120, 764, is_dark).await;
+            browser.look(1_280, 800, is_dark).await;
             browser.picture(name).await;
         }
         browser.look(360, 800, true).await;
@@ -57,5 +59,38 @@ fn a_search_for_a_paid_and_expired_order_shows_its_race() {
         let marked = "document.querySelector('.history .wrong .event').textContent";
         assert_eq!(browser.eval(marked).await, json!("Expired"));
         assert_eq!(browser.errors(), Vec::<String>::new());
+
+        // The page follows the log, but holds still while a row is chosen. A refused request is a row.
+        assert_eq!(orders.ask_once("again", "POST", "/orders/7/pay", "").0, 409);
+        browser.press("j").await;
+        browser.shows("#live", "paused since").await;
+        browser.press("Escape").await;
+        browser.eval("document.activeElement.blur()").await;
+        browser.shows(".history", "Refused POST /orders/7/pay").await;
+        // So it works below any path of a proxy.
+        browser.until("!document.querySelector('[href^=\"/\"], [src^=\"/\"], [action^=\"/\"]')").await;
+
+        the_failed_run_is_judged_like_the_log(&mut browser).await;
+        browser.eval("document.querySelector('.brand').click()").await;
+        browser.shows("#live", "live").await;
+        drop(view);
+        browser.shows("#live", "Not updated since").await;
     });
+}
+
+async fn the_failed_run_is_judged_like_the_log(browser: &mut Browser) {
+    browser.look(1_280, 900, false).await;
+    let pages = [
+        (".top a[href$='/runs']", "main table", "paid_or_expired"),
+        ("main tbody a.event", ".verdict", "Look at services/orders.lua"),
+        ("#history h2 a", "#verdict", "Expired follows the ending Paid"),
+        (".top a[href$='/workflows']", "#problems", "paid_or_expired: 1 violated"),
+        (".top a[href$='/events']", "#failure", "violates paid_or_expired"),
+        ("#failure a", "#history", "Fault a timer fires"),
+    ];
+    for (link, part, words) in pages {
+        browser.click(link).await;
+        browser.loaded().await;
+        browser.shows(part, words).await;
+    }
 }

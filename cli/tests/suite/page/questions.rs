@@ -71,7 +71,7 @@ fn the_viewer_answers_in_the_words_of_the_bank() {
             what_happened_at_that_time(browser).await;
 
             browser.go(&format!("{viewer}/key/acc-c101-everyday")).await;
-            browser.shows("main table", "+£30.50").await;
+            browser.shows(".history", "+£30.50").await;
             browser.keep(&format!("key-{width}")).await;
             browser.click(".actions a[href*=trace-money]").await;
             browser.loaded().await;
@@ -102,6 +102,9 @@ async fn what_came_of_the_lunch(browser: &mut Browser, width: u32) {
     browser.click("#rows a[href*='/correlation/']").await;
     browser.loaded().await;
     browser.shows("h1", "£30.50 from c102-everyday to c101-everyday, lunch").await;
+    browser.fits(".history").await;
+    browser.press("2").await;
+    browser.loaded().await;
     browser.shows(".node .name", "PendingTransaction £30.50").await;
     browser.fits(".node").await;
     browser.click(".node").await;

@@ -90,7 +90,7 @@ fn a_stranded_order_is_found_and_was_never_simulated() {
             browser.shows(".simulation.good code", "dacapo replay").await;
             open(&mut browser, ".crumbs a").await;
             browser.keep(&format!("workflows-{width}")).await;
-            open(&mut browser, ".top a[href='/map']").await;
+            open(&mut browser, ".top a[href$='/map']").await;
             browser.shows(".flow .reader", "read model of 1 type").await;
             browser.until("document.querySelector('.flow').viewBox.baseVal.width < 1440").await;
             browser.click(".flow .node.wrong").await;

@@ -55,7 +55,8 @@ fn three_forms_of_a_debit_are_refused_without_their_function_and_summed_with_it(
     );
     has(&stopped, refusal);
     has(&before, "balance 1000 → 993");
-    assert!(!before.contains(refusal));
+    let (state, rows) = before.split_once("id=\"history\"").expect("has its events");
+    assert!(!state.contains(refusal) && !rows.contains("stopped in") && rows.contains("parked in accounts"));
     has(&wrong, "&lt;b&gt;&quot; is not a moment");
     has(&forms, "pounds: number");
 

@@ -135,7 +135,8 @@ fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
     until("a variant is red", || page("/workflows").contains("failed: seed"));
     let list = page("/workflows");
     let (before, _) = list.split_once("failed: seed").expect("is there");
-    let link = before.rsplit("href=\"").next().and_then(|rest| rest.split('"').next()).expect("is a link");
+    let link =
+        before.rsplit("href=\"").next().and_then(|rest| rest.split('"').next()?.strip_prefix('.')).expect("is a link");
     assert!(page(link).contains("dacapo replay bug-"), "{}", page(link));
 }
 
@@ -148,9 +149,12 @@ fn the_demo_leads_to_the_graph_of_a_payment_and_to_the_theft() {
     let page = |path: &str| http::request(demo.address("viewer"), &format!("GET {path}"), &[], "").body;
     until("the theft is listed", || page("/").contains("3 payments without a request"));
     let list = page("/correlations");
-    let mut links =
-        list.split("href=\"").filter_map(|rest| rest.split('"').next()).filter(|it| it.starts_with("/correlation/"));
-    let is_payment = |graph: String| ["Causation graph", "AcceptedTransaction"].iter().all(|part| graph.contains(part));
+    let mut links = list
+        .split("href=\"")
+        .filter_map(|rest| rest.split('"').next()?.strip_prefix('.'))
+        .filter(|it| it.starts_with("/correlation/"));
+    let is_payment =
+        |graph: String| ["Events below their causes", "AcceptedTransaction"].iter().all(|part| graph.contains(part));
     assert!(links.any(|link| is_payment(page(link))), "{list}");
 }
 

@@ -2,6 +2,7 @@
 //!
 //! It stands beside the records, so it changes neither steps nor fingerprint.
 
+mod breach;
 #[doc(hidden)]
 pub mod meaning;
 mod request;
@@ -13,8 +14,9 @@ use dacapo_core::{NodeName, Timestamp, finding::Source, readable::readable};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    breach::{Breach, Ending},
     request::Request,
-    stored::{DETAIL, PACKETS, STATES, STORY},
+    stored::{BREACH, DETAIL, PACKETS, STATES, STORY},
 };
 use crate::words::shortened;
 
@@ -47,6 +49,9 @@ pub struct Detail {
     /// What the handlers, routes and folds of services on a bus did, in order. Only reported states are stored.
     #[doc(hidden)]
     pub invocations: Vec<dacapo_core::invocation::Invocation>,
+    /// The id that has failed, if services on a bus have broken a rule.
+    #[doc(hidden)]
+    pub breach: Option<Breach>,
 }
 
 /// Something that a program did.
@@ -193,6 +198,7 @@ impl Detail {
         differing: Vec::new(),
         story: Vec::new(),
         invocations: Vec::new(),
+        breach: None,
     };
 
     /// The action with this id, unless it was left out.

@@ -21,6 +21,9 @@ pub const STORY: &str = "story.json";
 /// The one with a state that a program has reported in each line.
 #[doc(hidden)]
 pub const STATES: &str = "states.jsonl";
+/// The one with the id that has failed.
+#[doc(hidden)]
+pub const BREACH: &str = "breach.json";
 
 impl Detail {
     /// The actions of a recorded run. If they cannot be read, a note stands in their place.
@@ -39,13 +42,17 @@ impl Detail {
         let invocations = states.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let actions =
             if file.exists() { fs::read_to_string(file).and_then(read).unwrap_or_else(note) } else { Vec::new() };
-        Self { actions, story, invocations, ..Self::default() }
+        let breach = serde_json::from_slice(&fs::read(run.path.join(BREACH)).unwrap_or_default()).ok();
+        Self { actions, story, invocations, breach, ..Self::default() }
     }
 
-    /// Writes its files into the directory of a run. A run without programs has at most its story.
+    /// Writes its files into the directory of a run. A run without programs has at most its story and its breach.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
         if !self.story.is_empty() || !self.packets.is_empty() {
             fs::write(directory.join(STORY), serde_json::to_string(&self.story)? + "\n")?;
+        }
+        if let Some(breach) = &self.breach {
+            fs::write(directory.join(BREACH), serde_json::to_string(breach)? + "\n")?;
         }
         if self.packets.is_empty() {
             return Ok(());

@@ -5,6 +5,7 @@
 //! | `run.json` | the [`Manifest`]: what was run, how it ended, its faults, how to see it again |
 //! | `trace.jsonl` | every record, a line each, as [`dacapo_core::trace::encode`] writes them |
 //! | `log.db` | the log at the end of the run, as a store; absent if no bus took part |
+//! | `breach.json`, `check.db` | the id that has failed; the verdicts of the invariants on that log |
 //! | `detail.jsonl`, `story.json`, `packets.pcapng` | the [detail](crate::detail) of a run of programs |
 //!
 //! `dacapo_reporting::run::write` makes such a directory.

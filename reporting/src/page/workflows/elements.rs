@@ -5,11 +5,12 @@ use std::ops::Range;
 use dacapo_core::workflow::Variant;
 use maud::{Markup, html};
 
+pub(super) use crate::words::lasting;
 use crate::{
     ask::Ask,
     page::{PageContext, span, state},
     progress::{Progress, step_name},
-    words::{self, count, grouped, shortened},
+    words::{count, grouped, shortened},
     workflows::{Beginning, Campaigns, Row, Simulated, Workflow, awaited},
 };
 
@@ -80,8 +81,10 @@ impl Pages<'_> {
         let last = all.saturating_sub(1) / ROWS;
         let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last);
         let (from, to) = (number * ROWS, all.min((number + 1) * ROWS));
-        let [show, group] = ["show", "group"].map(|name| self.ask.get(name).unwrap_or_default());
-        let link = |number: usize| self.link(path, &[("show", show), ("group", group), ("page", &number.to_string())]);
+        let [show, group, cause] = ["show", "group", "cause"].map(|name| self.ask.get(name).unwrap_or_default());
+        let link = |number: usize| {
+            self.link(path, &[("show", show), ("group", group), ("cause", cause), ("page", &number.to_string())])
+        };
         let others = html! { @if last > 0 { nav.pages aria-label="Pages of the list" {
             @if number > 0 { a rel="prev" href=(link(number - 1)) { "Previous" } }
             span { (from + 1) " to " (to) " of " (grouped(all as u64)) }
@@ -121,7 +124,7 @@ pub(super) fn title(workflow: &Workflow) -> String {
         Progress::Failing => ("Fails at", awaited),
         Progress::Parked => ("Parked at", awaited),
         Progress::Unknown => ("Read up to", ending(workflow)),
-        Progress::Completed | Progress::Skipped | Progress::TimerFailed => ("Last step", ending(workflow)),
+        _ => ("Last step", ending(workflow)),
     };
     format!("{words} {}", step_name(step))
 }
@@ -136,14 +139,6 @@ fn ending(workflow: &Workflow) -> &str {
 
 pub(super) fn state_chip(progress: Progress) -> Markup {
     html! { @if progress > Progress::Unknown { (state::chip(progress)) } }
-}
-
-/// A span of time. A long one is in days.
-pub(super) fn lasting(us: u64) -> String {
-    match us / 3_600_000_000 {
-        0..48 => words::span(us),
-        hours => format!("{} d {} h", grouped(hours / 24), hours % 24),
-    }
 }
 
 /// The steps of a row in a line. Those that the usual variant lacks are marked.
@@ -176,7 +171,7 @@ pub(super) fn command(replay: &str) -> Markup {
 }
 
 /// A command with a button that copies it.
-pub(super) fn copyable(command: &str, what: &str) -> Markup {
+pub(crate) fn copyable(command: &str, what: &str) -> Markup {
     html! { div.command-line {
         code { (command) }
         button type="button" data-copy=(command) data-what=(what) hidden { "Copy" }

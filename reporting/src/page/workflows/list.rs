@@ -82,7 +82,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
     let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
     let body = html! {
         (pages.heading(&example_key(&census)))
-        (guess(&census))
+        (guess(context, &census))
         (span::read(context, ask, &["workflows"], &census))
         (span::form(context, ask, "workflows"))
         @if asked.is_empty() { (stuck_cards(&pages, &census)) }
@@ -101,12 +101,14 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
 }
 
 /// Says that the grouping is a guess, and offers a declaration if one holds for these workflows.
-fn guess(census: &Census) -> Markup {
+fn guess(context: &PageContext<'_>, census: &Census) -> Markup {
     let file = html! { code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } };
     html! { div.card #guess {
         h3 { "This grouping is a guess" }
         p { "It goes by causes, correlations and keys, so counts may be wrong, and a workflow that stops is not noticed." }
-        @if let Some(draft) = Draft::of(census) {
+        // A declaration that holds for a failed run would accept its bug.
+        @if context.run.as_ref().is_some_and(|run| run.manifest.violation.is_some()) {}
+        @else if let Some(draft) = Draft::of(census) {
             p {
                 "This declaration holds for the " (count(draft.completed as u64, "completed workflow", "completed workflows"))
                 " that it describes. Write it into " (file) ":"

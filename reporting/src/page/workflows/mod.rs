@@ -2,7 +2,7 @@
 
 mod beside;
 pub(crate) mod declared;
-mod elements;
+pub(super) mod elements;
 pub(crate) mod list;
 pub(crate) mod one;
 pub(crate) mod variant;

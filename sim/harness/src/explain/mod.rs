@@ -6,6 +6,7 @@
 //! | `steps` | the steps that belong to a violation |
 //! | `writes` | who wrote each event, knowing and demanding which version |
 //! | `subject` | the id that fails, and the events that its invariant saw |
+//! | `breach` | that id as the page of its run draws it |
 //! | `rule` | the request and the states of a violated rule |
 //! | `named_id` | the id in a message that names no key |
 //! | `origins` | the request behind each event |
@@ -23,6 +24,7 @@
 //! | `cause` | the statements and file calls of programs that led to it |
 //! | `output` | what programs wrote, and how they ended |
 
+mod breach;
 mod brief;
 mod calls;
 mod cause;
@@ -53,14 +55,15 @@ use dacapo_core::{
 use dacapo_picture::{detail::Detail, run::has_bus, words::clipped};
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
-use self::{brief::ToldEvents, origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
 pub(crate) use self::{
+    breach::of as breach_of,
     brief::text as brief_text,
     cause::add_undone,
     failing_id::FailingId,
     handlings::{callers::choose as choose_lines, sources::complete as complete_sources},
     needs::Needs,
 };
+use self::{brief::ToldEvents, origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
 pub use self::{
     key::{Decision, Race},
     steps::steps,

@@ -10,8 +10,8 @@ use crate::{
 };
 
 /// So many states are told, and so much of each value.
-const LOOKUPS_MAX: usize = 6;
-const VALUE_CHARS_MAX: usize = 300;
+pub(super) const LOOKUPS_MAX: usize = 6;
+pub(super) const VALUE_CHARS_MAX: usize = 300;
 
 /// There are none unless a rule is violated.
 pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {

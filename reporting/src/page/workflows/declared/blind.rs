@@ -16,9 +16,10 @@ pub(super) const NOT_JUDGED: &str = "not-judged";
 const NAMED_MAX: usize = 3;
 
 impl Judged<'_> {
-    /// A card for each declaration that leaves ids out, and one for the warnings.
-    pub(super) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+    /// A card for each declaration that leaves ids out, and one for the warnings. One run is too short for most of those.
+    pub(crate) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
         let (list, warnings) = (context.link(&["workflows"]), self.snapshot.warnings());
+        let idle: Vec<&str> = rows.iter().filter(|row| row.ids == 0).map(|row| row.name.as_str()).collect();
         Ok(html! {
             @for (declaration, row) in rows.iter().enumerate().filter(|(_, row)| row.not_judged > 0) { div.card.warn {
                 h3 { a href={ (list) "?show=" (NOT_JUDGED) } { (row.name) ": " (grouped(row.not_judged)) " not judged" } }
@@ -26,7 +27,8 @@ impl Judged<'_> {
                     p { (id(context, &listed.id)) " " bdi { (listed.reason.unwrap_or_default()) } }
                 }
             } }
-            @if !warnings.is_empty() { div.card.warn {
+            @if !idle.is_empty() && context.live { div.card.warn { h3 { "No id was judged" } p { "by " (idle.join(", ")) } } }
+            @if !warnings.is_empty() && context.live { div.card.warn {
                 h3 { "Rules may judge less than they seem to" }
                 @for warning in warnings.iter().take(NAMED_MAX) { p { bdi { (warning) } } }
                 @if warnings.len() > NAMED_MAX { p { "There are " (grouped(warnings.len() as u64)) " warnings. " code { "dacapo check" } " prints all." } }

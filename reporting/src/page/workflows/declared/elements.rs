@@ -1,6 +1,6 @@
 //! Elements that the pages of declared workflows share.
 
-use dacapo_check::{Selection, Snapshot, State, Status, Variant};
+use dacapo_check::{Problem, Selection, Snapshot, State, Status, Variant};
 use dacapo_core::WallTime;
 use dacapo_service::invariants::Path;
 use maud::{Markup, html};
@@ -14,6 +14,7 @@ use crate::{
             one::id_link,
         },
     },
+    site::RunningBus,
     words::{count, grouped, shortened},
     workflows::{Campaigns, InCampaign},
 };
@@ -24,6 +25,9 @@ pub(crate) struct Judged<'a> {
     pub(super) status: &'a Status,
     pub(super) campaigns: &'a Campaigns,
     pub(super) ask: &'a Ask,
+    pub(super) bus: Option<&'a dyn RunningBus>,
+    /// That of the run whose log it is.
+    pub(crate) violation: Option<Problem>,
 }
 
 impl Judged<'_> {
@@ -31,7 +35,7 @@ impl Judged<'_> {
         Pages { context, ask: self.ask, campaigns: self.campaigns }
     }
 
-    pub(super) fn name(&self, declaration: usize) -> &str {
+    pub(crate) fn name(&self, declaration: usize) -> &str {
         &self.snapshot.rules.list()[declaration].name
     }
 

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     export,
     page::{
-        PageContext, PageError, frame, parts, span,
+        PageContext, PageError, attention, frame, parts, span,
         workflows::{
             elements::{Pages, lasting, percent},
             list::NEVER_SIMULATED,
@@ -55,7 +55,7 @@ const TABS: [Tab; 7] = [
     Tab {
         parameter: "stuck",
         name: "Stuck",
-        explanation: "These ids of the whole log have been open for longer than their declaration allows. The oldest come first. An id counts once for each declaration.",
+        explanation: "These ids of the whole log have been open for longer than their declaration allows, grouped by cause. In the list, the oldest come first. An id counts once for each declaration.",
         lists: Lists::Ids(State::Stuck),
     },
     Tab {
@@ -109,17 +109,27 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
         None => {}
     }
-    let (pages, rows, lines) = (judged.pages(context), snapshot.rows()?, lines(judged)?);
+    let (rows, lines) = (snapshot.rows()?, lines(judged)?);
+    let problems = match tab.lists {
+        Lists::Ids(State::Violated) => judged.violated_list(context, &rows)?,
+        Lists::Ids(_) => judged.stuck_list(context, &rows)?,
+        _ if asked.is_empty() => {
+            let (overview, _) = attention::overview(context, judged.bus)?;
+            attention::list(context, &overview, Some(judged), judged.bus)?
+        }
+        _ => html! {},
+    };
+    let pages = judged.pages(context);
     let body = html! {
         (pages.heading("an id"))
         p.part { "The whole log: " (count(snapshot.position().0, "event", "events")) ", judged by " code { (snapshot.rules.name) } "." }
         @if let Lists::Variants(_) = tab.lists { (span::form(context, ask, "workflows")) }
-        @if asked.is_empty() { (judged.attention(context)?) } @else { (judged.alerts()) }
+        @if asked.is_empty() { h2.hidden { "What needs attention" } (problems) } @else { (judged.alerts()) }
         (tabs(&pages, &rows, &lines, asked))
         p.faint { (tab.explanation) }
         @match tab.lists {
             _ if asked == NEVER_SIMULATED && !campaigns.has_paths() => (Pages::no_campaign()),
-            Lists::Ids(state) => (judged.problems(context, &rows, state)?),
+            Lists::Ids(_) => { h2.hidden { (tab.name) } (problems) }
             Lists::NotJudged => (judged.not_judged(context, &rows)?),
             Lists::Variants(has) => (tables(judged, &pages, &lines, has)?),
         }

@@ -1,19 +1,16 @@
-//! The violated and the stuck ids of the whole log: as cards that group them by what they broke, and as a list.
+//! The violated and the stuck ids of the whole log: as a list, and the violated ones grouped by what they broke.
 
-use dacapo_check::{Group, Problem, Row, State};
+use dacapo_check::{Error, Group, Problem, Row, State, history::Inquiry};
 use dacapo_core::digest::digest_of;
 use maud::{Markup, html};
 
 use super::elements::{Judged, id};
 use crate::{
-    page::{PageContext, PageError},
+    page::{PageContext, PageError, attention},
     words::{count, grouped},
 };
 
-/// The oldest ids, which a group names.
-const NAMED_MAX: usize = 3;
-/// The groups of a card on the overview, and on the list of its state.
-const FEW_GROUPS: usize = 3;
+/// The groups of a card on the list of violated ids.
 const GROUPS_MAX: usize = 50;
 
 pub(super) fn number(row: &Row, state: State) -> u64 {
@@ -21,89 +18,93 @@ pub(super) fn number(row: &Row, state: State) -> u64 {
 }
 
 impl Judged<'_> {
-    /// A card for each declaration that has violated ids, and for each that has stuck ones.
-    pub(super) fn attention(&self, context: &PageContext<'_>) -> Result<Markup, PageError> {
-        let rows = self.snapshot.rows()?;
-        let idle: Vec<&str> = rows.iter().filter(|row| row.ids == 0).map(|row| row.name.as_str()).collect();
-        let all_hold = rows.iter().all(|row| row.violated + row.stuck == 0 && row.mistake.is_none());
-        let judges_all = rows.iter().all(|row| row.not_judged == 0);
-        let is_well = all_hold && idle.is_empty() && self.snapshot.lost_variables().is_empty();
-        Ok(html! {
-            (self.alerts())
-            div.cards #problems {
-                @for state in [State::Violated, State::Stuck] {
-                    @for broken in self.broken(&rows, state)? { (self.card(context, &broken, FEW_GROUPS)?) }
-                }
-                @if !idle.is_empty() { div.card.warn { h3 { "No id was judged" } p { "by " (idle.join(", ")) } } }
-                (self.blind_spots(context, &rows)?)
-                @if is_well { div.card.good {
-                    h3 { @if judges_all { "No id is violated or stuck" } @else { "No judged id is violated or stuck" } }
-                    p { "By " code { (self.snapshot.rules.name) } ", over " (count(self.snapshot.position().0, "event", "events")) "." }
-                } }
-            }
-        })
+    /// A card for each declaration that has violated ids, with at most so many groups.
+    pub(crate) fn violated(&self, context: &PageContext<'_>, rows: &[Row], max: usize) -> Result<Markup, PageError> {
+        Ok(html! { @for broken in self.broken(rows, State::Violated)? { (self.card(context, &broken, max)?) } })
     }
 
-    /// The groups of this state, and one page of its ids: of the group that is asked for, or else of all.
-    pub(super) fn problems(&self, context: &PageContext<'_>, rows: &[Row], state: State) -> Result<Markup, PageError> {
-        let all = self.broken(rows, state)?;
-        let mut groups = all.iter().flat_map(|broken| broken.groups.iter().map(move |group| (broken, group)));
-        let chosen = groups.find(|(broken, group)| Some(broken.id_of(group).as_str()) == self.ask.get("group"));
-        let number = chosen.map_or(all.iter().map(|broken| broken.ids).sum(), |(_, group)| group.ids.len() as u64);
-        let (range, other_pages) = self.pages(context).range_of(&["workflows"], number as usize);
-        let mut shown = Vec::new();
-        if let Some((broken, group)) = chosen {
-            for id in &group.ids[range] {
-                shown.extend(self.snapshot.problem(broken.declaration, id)?);
-            }
-        } else {
-            let mut skipped = range.start as u64;
-            for broken in &all {
-                shown.extend(self.snapshot.problems(broken.declaration, state, skipped, range.len() - shown.len())?);
-                skipped = skipped.saturating_sub(broken.ids);
-            }
+    pub(super) fn violated_list(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+        let page = self.page(context, rows, State::Violated, self.chosen_group(rows, State::Violated)?)?;
+        Ok(html! { div #problems { (self.violated(context, rows, GROUPS_MAX)?) } (self.table(context, &page)) })
+    }
+
+    /// The causes, and one page of ids: of the cause or the group that is asked for, or else of all.
+    pub(super) fn stuck_list(&self, context: &mut PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+        let (snapshot, (overview, _)) = (self.snapshot, attention::overview(context, self.bus)?);
+        let mut found = Inquiry::new(context.log.store(), &context.standing, &overview).attention(Some(snapshot))?;
+        found.causes.retain(|cause| !cause.ids.is_empty());
+        let mut chosen = self.chosen_group(rows, State::Stuck)?;
+        if let Some(cause) = found.causes.iter().find(|it| self.ask.get("cause") == Some(&attention::name_of(it))) {
+            let ids = cause.declarations.iter().flat_map(|place| cause.ids.iter().map(|id| (*place, id.clone())));
+            chosen = Some(Choice { title: cause.words(), ids: ids.collect() });
         }
-        Ok(html! {
-            div.cards #problems { @for broken in &all { (self.card(context, broken, GROUPS_MAX)?) } }
-            @if let Some((broken, group)) = chosen {
-                h2 #group { bdi { (group.message) } " " a.small href=(broken.link(context)) { "Show all" } }
+        let mut page = self.page(context, rows, State::Stuck, chosen)?;
+        let mut inquiry = Inquiry::new(context.log.store(), &context.standing, &overview);
+        for problem in &mut page.problems {
+            problem.cause = inquiry.cause_of(snapshot, &problem.id)?.map(|wait| wait.words(&problem.id));
+        }
+        let cards = attention::cause_cards(context, &found, Some((self, rows)), self.bus)?;
+        Ok(html! { div #problems { (cards) } (self.table(context, &page)) })
+    }
+
+    fn chosen_group(&self, rows: &[Row], state: State) -> Result<Option<Choice>, PageError> {
+        let Some(asked) = self.ask.get("group") else { return Ok(None) };
+        Ok(self.broken(rows, state)?.iter().find_map(|broken| {
+            let group = broken.groups.iter().find(|group| broken.id_of(group) == asked)?;
+            let ids = group.ids.iter().map(|id| (broken.declaration, id.clone())).collect();
+            Some(Choice { title: group.message.clone(), ids })
+        }))
+    }
+
+    fn page(&self, context: &PageContext<'_>, rows: &[Row], state: State, of: Option<Choice>) -> Result<Page, Error> {
+        let all = of.as_ref().map_or(rows.iter().map(|row| number(row, state) as usize).sum(), |it| it.ids.len());
+        let ((range, others), mut problems) = (self.pages(context).range_of(&["workflows"], all), Vec::new());
+        if let Some(Choice { title, ids }) = of {
+            for (declaration, id) in &ids[range] {
+                problems.extend(self.snapshot.problem(*declaration, id)?);
             }
-            @if shown.is_empty() { p.empty { "There is no such id." } } @else { (self.table(context, &shown)) }
-            (other_pages)
-        })
+            return Ok(Page { title: Some((title, link(context, state))), problems, others });
+        }
+        let mut skipped = range.start as u64;
+        for (declaration, row) in rows.iter().enumerate() {
+            problems.extend(self.snapshot.problems(declaration, state, skipped, range.len() - problems.len())?);
+            skipped = skipped.saturating_sub(number(row, state));
+        }
+        Ok(Page { title: None, problems, others })
     }
 
     fn broken(&self, rows: &[Row], state: State) -> Result<Vec<Broken>, PageError> {
         let mut all = Vec::new();
         for (declaration, row) in rows.iter().enumerate().filter(|(_, row)| number(row, state) > 0) {
             let groups = self.snapshot.groups(declaration, state)?;
-            all.push(Broken { declaration, name: row.name.clone(), state, ids: number(row, state), groups });
+            all.push(Broken { declaration, name: row.name.clone(), ids: number(row, state), groups });
         }
         Ok(all)
     }
 
     fn card(&self, context: &PageContext<'_>, broken: &Broken, groups_max: usize) -> Result<Markup, PageError> {
-        let oldest = self.snapshot.problems(broken.declaration, broken.state, 0, 1)?;
+        let oldest = self.snapshot.problems(broken.declaration, State::Violated, 0, 1)?;
+        let all = link(context, State::Violated);
         let shown = &broken.groups[..broken.groups.len().min(groups_max)];
         let others = broken.ids.saturating_sub(shown.iter().map(|group| group.ids.len() as u64).sum());
         Ok(html! { div.card.bad {
-            h3 { a href=(broken.link(context)) { (broken.name) ": " (grouped(broken.ids)) " " (broken.word()) } }
-            @if let Some(first) = oldest.first() { p.faint { "Since " (self.since(first.since)) } }
-            @for group in shown { div.group {
-                @let link = format!("{}&group={}#group", broken.link(context), broken.id_of(group));
+            h3 {
+                a href=(all) { (broken.name) ": " (grouped(broken.ids)) " violated" }
+                @if let Some(first) = oldest.first() { " " span.faint.small { "since " (self.since(first.since)) } }
+            }
+            @for group in shown { div {
+                @let link = format!("{all}&group={}#group", broken.id_of(group));
                 p { a.chip.bad href=(link) { (count(group.ids.len() as u64, "id", "ids")) } " " strong { bdi { (group.message) } } " " code.faint { (group.line) } }
-                ul.ids {
-                    @for name in group.ids.iter().take(NAMED_MAX) { li { (id(context, name)) } }
-                    @if group.ids.len() > NAMED_MAX { li { a href=(link) { "and " (grouped((group.ids.len() - NAMED_MAX) as u64)) " more" } } }
-                }
+                (attention::ids(context, &group.ids, &link))
                 (self.replay(&broken.name, &group.ids[0])?)
             } }
-            @if others > 0 { p.group { a href=(broken.link(context)) { (count(others, "further id", "further ids")) } } }
+            @if others > 0 { p { a href=(all) { (count(others, "further id", "further ids")) } } }
         } })
     }
 
-    fn table(&self, context: &PageContext<'_>, problems: &[Problem]) -> Markup {
-        html! { div.scroll { table.stacked #ids {
+    fn table(&self, context: &PageContext<'_>, Page { title, problems, others }: &Page) -> Markup {
+        html! { @if let Some((title, all)) = title { h2 #group { bdi { (title) } " " a.small href=(all) { "Show all" } } }
+        @if problems.is_empty() { p.empty { "There is no such id." } } @else { div.scroll { table.stacked #ids {
             thead { tr {
                 @for name in ["Id", "Invariant", "What is wrong"] { th scope="col" { (name) } }
                 th scope="col" { "Since (" span.zone { "UTC" } ")" }
@@ -111,10 +112,10 @@ impl Judged<'_> {
             tbody { @for problem in problems { tr {
                 td.nowrap { (id(context, &problem.id)) }
                 td { (problem.invariant) }
-                td.what { bdi { (problem.message) } }
+                td.what { bdi { (problem.message) } @if let Some(cause) = &problem.cause { ": " strong { (cause) } } }
                 td data-label="since" { (self.since(problem.since)) }
             } } }
-        } } }
+        } } } (others) }
     }
 }
 
@@ -122,20 +123,28 @@ impl Judged<'_> {
 struct Broken {
     declaration: usize,
     name: String,
-    state: State,
     ids: u64,
     groups: Vec<Group>,
 }
 
+struct Page {
+    /// That of a choice, and the address of all ids.
+    title: Option<(String, String)>,
+    problems: Vec<Problem>,
+    others: Markup,
+}
+
+/// The ids of one group or cause, each with the place of its declaration.
+struct Choice {
+    title: String,
+    ids: Vec<(usize, String)>,
+}
+
+fn link(context: &PageContext<'_>, state: State) -> String {
+    format!("{}?show={}", context.link(&["workflows"]), if state == State::Violated { "violated" } else { "stuck" })
+}
+
 impl Broken {
-    fn word(&self) -> &'static str {
-        if self.state == State::Violated { "violated" } else { "stuck" }
-    }
-
-    fn link(&self, context: &PageContext<'_>) -> String {
-        format!("{}?show={}", context.link(&["workflows"]), self.word())
-    }
-
     /// The name of a group in addresses.
     fn id_of(&self, group: &Group) -> String {
         format!("{:016x}", digest_of(0, &(&self.name, &group.line, &group.wording)))

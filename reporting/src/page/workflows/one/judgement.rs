@@ -1,33 +1,26 @@
 //! What the declarations say of one id.
 
-use std::collections::BTreeSet;
-
-use dacapo_check::{Dossier, Problem, Record, State};
-use dacapo_core::{Position, Version, WallTime, digest::digest_of};
+use dacapo_check::{Dossier, Problem, Record, State, history::History};
+use dacapo_core::{WallTime, digest::digest_of};
 use dacapo_service::invariants::Declaration;
 use maud::{Markup, html};
 
-use crate::{
-    history::{History, Subject},
-    log::Log,
-    page::{
-        PageContext, PageError,
-        violations::breaking_position,
-        workflows::declared::{
-            Judged,
-            elements::{chip, steps},
-        },
+use crate::page::{
+    PageContext, PageError,
+    violations::is_same,
+    workflows::declared::{
+        Judged,
+        elements::{chip, steps},
     },
 };
 
-/// These limit the reads of one page.
-const EVENTS_MAX: usize = 400;
+/// It limits the reads of one page.
 const PROBLEMS_MAX: usize = 12;
 
 pub(super) struct Judgement<'a> {
     pub(super) judged: &'a Judged<'a>,
-    dossier: Dossier,
-    /// Its own, and then those of other ids that its events have a part in.
+    pub(super) dossier: Dossier,
+    /// Its own.
     pub(super) problems: Vec<Problem>,
 }
 
@@ -47,6 +40,9 @@ impl<'a> Judgement<'a> {
         for declaration in dossier.records.keys() {
             problems.extend(judged.snapshot.problem(*declaration, id)?);
         }
+        let recorded =
+            judged.violation.as_ref().filter(|it| it.id == id && !problems.iter().any(|known| is_same(known, it)));
+        problems.extend(recorded.cloned());
         Ok(Self { judged, dossier, problems })
     }
 
@@ -58,8 +54,11 @@ impl<'a> Judgement<'a> {
     pub(super) fn rulings(&self) -> impl Iterator<Item = Ruling<'_>> {
         let snapshot = self.judged.snapshot;
         self.dossier.records.iter().map(move |(&place, record)| {
-            let (state, since) = snapshot.standing(place, record);
-            Ruling { place, declaration: &snapshot.rules.list()[place], record, state, since }
+            let ((state, since), declaration) = (snapshot.standing(place, record), &snapshot.rules.list()[place]);
+            // A run may know more than its log shows.
+            let problem = self.problems.iter().find(|problem| problem.invariant == declaration.name);
+            let state = problem.map_or(state, |problem| if problem.is_stuck { State::Stuck } else { State::Violated });
+            Ruling { place, declaration, record, state, since }
         })
     }
 
@@ -67,46 +66,12 @@ impl<'a> Judgement<'a> {
         self.rulings().any(|ruling| ruling.declaration.steps().is_some())
     }
 
-    /// Tells a subject its declarations, and the events that those have judged.
-    pub(super) fn describe(&self, log: &mut Log, subject: &mut Subject<'a>) -> Result<(), PageError> {
-        let all = self.judged.snapshot.rules.list();
-        subject.declarations = self.dossier.records.keys().map(|place| &all[*place]).collect();
-        subject.important = self.problems.iter().filter_map(|problem| problem.positions.last().copied()).collect();
-        subject.lacks_events = self.rulings().any(|ruling| ruling.record.events > ruling.record.trail.len() as u64);
-
-        // Those that lead to a problem come before the newest.
-        let of_problems = self.problems.iter().map(|problem| &problem.positions);
-        let trails = of_problems.chain(self.dossier.records.values().map(|record| &record.trail));
-        let mut positions: BTreeSet<Position> = BTreeSet::new();
-        for position in trails.flat_map(|trail| trail.iter().rev()) {
-            if positions.len() == EVENTS_MAX {
-                subject.lacks_events = true;
-                break;
-            }
-            positions.insert(*position);
-        }
-        for position in positions {
-            subject.events.extend(log.at(position)?);
-        }
-        let beginning = subject.events.first().filter(|first| first.version == Version(1) && self.has_workflow());
-        subject.first_key = beginning.map(|first| first.key.clone());
-        Ok(())
-    }
-
     /// An invariant may know the same events by another id, such as that of a payment or a shelf.
-    pub(super) fn add_problems_of_others(&mut self, history: &History) -> Result<(), PageError> {
+    pub(super) fn with_problems_of_others(&self, history: &History) -> Result<Vec<Problem>, PageError> {
         let newest_first = history.events.iter().rev().map(|event| event.position);
-        for found in self.judged.snapshot.problems_among(newest_first, PROBLEMS_MAX)? {
-            if !self.problems.iter().any(|known| (&known.id, &known.invariant) == (&found.id, &found.invariant)) {
-                self.problems.push(found);
-            }
-        }
-        Ok(())
-    }
-
-    /// The problems that the event at a position has caused.
-    pub(super) fn broken_at(&self, position: Position) -> impl Iterator<Item = &Problem> {
-        self.problems.iter().filter(move |problem| breaking_position(problem) == Some(position))
+        let mut others = self.judged.snapshot.problems_among(newest_first, PROBLEMS_MAX)?;
+        others.retain(|found| !self.problems.iter().any(|own| is_same(own, found)));
+        Ok([self.problems.clone(), others].concat())
     }
 
     /// Lists the declarations that judge the id, each with its path and what campaigns know of that.

@@ -14,22 +14,25 @@ mod judgement;
 mod verdict;
 mod waiting;
 
+use dacapo_check::{
+    Problem,
+    history::{History, Subject, Wait},
+};
 use dacapo_core::Key;
 use maud::{Markup, html};
 
 pub(crate) use self::address::{id_link, searched};
-use self::{guess::Guess, judgement::Judgement, waiting::Live};
+use self::{guess::Guess, judgement::Judgement};
 use super::{declared::Judged, elements::Pages};
 use crate::{
     ask::Ask,
     filter::{Filter, Term, What},
-    history::{History, Subject},
-    page::{PageContext, PageError, event, frame},
+    page::{PageContext, PageError, event, frame, violations::add_recorded},
     site::{Reply, RunningBus},
     workflows::Campaigns,
 };
 
-/// What the page is made from, besides the log.
+/// What a page is made from, besides the log.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
     pub(crate) ask: &'a Ask,
@@ -44,6 +47,8 @@ pub(crate) struct Sources<'a> {
 struct Known<'a> {
     id: &'a str,
     history: &'a History,
+    /// Its own, and then those of other ids that its events have a part in.
+    problems: &'a [Problem],
     judgement: Option<&'a Judgement<'a>>,
 }
 
@@ -76,7 +81,7 @@ pub(crate) fn of_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Resu
         Some(key) if !is_declared && sources.progress.is_none() => Guess::of_key(context, sources.ask, key)?,
         _ => None,
     };
-    page(context, sources, Subject { id, key, ..Subject::default() }, judgement, guess.as_ref())
+    page(context, sources, Subject::new(id, key), judgement.as_ref(), guess.as_ref())
 }
 
 /// Answers `/workflow/{event}`. It leads to the id of the event, unless only a guess tells which events belong together.
@@ -97,31 +102,40 @@ pub(crate) fn of_event(context: &mut PageContext<'_>, sources: Sources<'_>, id: 
         Some(judged) => Some(Judgement::without_id(judged)),
         None => None,
     };
-    page(context, sources, Subject { id: key.as_str(), key: owned, ..Subject::default() }, judgement, Some(&guess))
+    page(context, sources, Subject::new(key.as_str(), owned), judgement.as_ref(), Some(&guess))
 }
 
 fn page<'a>(
     context: &mut PageContext<'_>,
     sources: Sources<'_>,
     mut subject: Subject<'a>,
-    mut judgement: Option<Judgement<'a>>,
+    judgement: Option<&Judgement<'a>>,
     guess: Option<&Guess>,
 ) -> Result<Reply, PageError> {
-    if let Some(judgement) = &judgement {
-        judgement.describe(context.log, &mut subject)?;
+    if let Some(judgement) = judgement {
+        subject.describe(context.log.store(), judgement.judged.snapshot, &judgement.dossier, &judgement.problems)?;
     }
     if let Some(guess) = guess {
         subject.events.extend(guess.workflow.events.iter().cloned());
         subject.lacks_events |= guess.workflow.is_partial || guess.workflow.has_more;
     }
-    let history = History::read(context.log, &context.standing, &subject)?;
-    if let Some(judgement) = &mut judgement {
-        judgement.add_problems_of_others(&history)?;
+    let mut history = History::read(context.log.store(), &context.standing, &subject)?;
+    // If the bus cannot tell, the page has what the store knows.
+    if let Some(Ok(overview)) =
+        sources.bus.filter(|_| history.waits.iter().any(Wait::is_of_service)).map(RunningBus::overview)
+    {
+        history.consult(&overview);
     }
-    let known = Known { id: subject.id, history: &history, judgement: judgement.as_ref() };
+    let mut problems = judgement.map(|it| it.with_problems_of_others(&history)).transpose()?.unwrap_or_default();
+    add_recorded(context, &mut problems, &history.events, subject.id);
+    if problems.iter().any(|problem| problem.is_stuck && problem.id == subject.id) {
+        let cause = history.cause(context.log.store())?;
+        history.waits.splice(..0, cause.filter(|cause| cause.reason.is_final()));
+    }
+    let known = Known { id: subject.id, history: &history, problems: &problems, judgement };
     let graph = graph::show(context, &known)?;
     let pages = Pages { context, ask: sources.ask, campaigns: sources.campaigns };
-    let mut findings = verdict::findings(context, &known, &Live::of(sources.bus, &history))?;
+    let mut findings = verdict::findings(context, &known, sources.bus)?;
     // Before its verdict is known, no id is called at rest.
     findings.retain(|finding| sources.progress.is_none() || finding.rank != verdict::Rank::Neutral);
     let body = html! { div.one {

@@ -4,20 +4,23 @@
 //! * Red means that something is wrong, amber that something is awaited, and green that a declaration holds.
 //! * A page that has found something wrong shows no green.
 
-use dacapo_check::{Problem, State};
-use dacapo_core::{Event, recorded::Answered, timer};
+use dacapo_check::{Problem, State, history::History};
+use dacapo_core::{Event, recorded::Answered};
+use dacapo_picture::{
+    causes::{called, is_of_timer, step_name},
+    rails::anchor,
+    summary::summary,
+};
 use maud::{Markup, html};
 
 use super::{
     Known,
-    graph::{anchor, data},
     judgement::{Judgement, Ruling},
-    waiting::{self, Live},
+    waiting,
 };
 use crate::{
-    history::History,
     page::{PageContext, PageError, parts, violations::breaking_position, workflows::declared::elements},
-    progress::{called, step_name},
+    site::RunningBus,
 };
 
 /// So many events fit on a screen, so nobody needs a link to one of them.
@@ -62,14 +65,14 @@ impl Rank {
 pub(super) fn findings(
     context: &PageContext<'_>,
     known: &Known<'_>,
-    live: &Live<'_>,
+    bus: Option<&dyn RunningBus>,
 ) -> Result<Vec<Finding>, PageError> {
     let mut all: Vec<Finding> =
-        known.history.waits.iter().map(|wait| waiting::finding(context, known, live, wait)).collect();
+        known.history.waits.iter().map(|wait| waiting::finding(context, known.id, bus, wait)).collect();
+    for problem in known.problems {
+        all.push(of_problem(context, known, problem)?);
+    }
     if let Some(judgement) = known.judgement {
-        for problem in &judgement.problems {
-            all.push(of_problem(context, known, judgement, problem)?);
-        }
         all.extend(judgement.rulings().filter_map(|ruling| of_not_judged(&ruling)));
         all.extend(judgement.rulings().filter_map(|ruling| of_ruling(judgement, &ruling)));
     }
@@ -90,36 +93,30 @@ pub(super) fn cards(findings: &[Finding]) -> Markup {
     } } } }
 }
 
-fn of_problem(
-    context: &PageContext<'_>,
-    known: &Known<'_>,
-    judgement: &Judgement<'_>,
-    problem: &Problem,
-) -> Result<Finding, PageError> {
-    let judged = judgement.judged;
+fn of_problem(context: &PageContext<'_>, known: &Known<'_>, problem: &Problem) -> Result<Finding, PageError> {
     let breaking = breaking_position(problem).and_then(|position| known.history.index_of(position));
     let is_own = problem.id == known.id;
-    let ruling = judgement.rulings().find(|ruling| is_own && ruling.declaration.name == problem.invariant);
+    let mut rulings = known.judgement.iter().flat_map(|judgement| judgement.rulings());
+    let ruling = rulings.find(|ruling| is_own && ruling.declaration.name == problem.invariant);
     let details = html! {
         p {
             @if is_own { "It" } @else { (elements::id(context, &problem.id)) }
             @if problem.is_stuck { " is overdue by the rule " } @else { " has broken the rule " }
-            strong { (problem.invariant) } " (" code { (problem.line) } ")"
-            @if problem.is_stuck { ", and open since " } @else { " at " } (judged.since(problem.since)) "."
+            strong { (problem.invariant) } @if !problem.line.is_empty() { " (" code { (problem.line) } ")" }
+            @if problem.is_stuck { ", and open since " } @else { " at " } (parts::since(context, problem.since)) "."
             @if let Some(steps) = ruling.as_ref().and_then(Ruling::awaited_steps) { " It still awaits " strong { (steps) } "." }
         }
         @if let Some(index) = breaking { p {
             (origin(context, known.history, index)) (overtaken(context, known.history, index))
             @if known.history.events.len() > SHORT_EVENTS_MAX {
-                " " a href={ "#" (anchor(known.history.events[index].position)) } { "Show it in the graph" }
+                " " a href={ "#" (anchor(known.history.events[index].position)) } { "Show it below" }
             }
         } }
         @for lookup in &problem.read { p.faint {
             "The rule has read " (elements::id(context, &lookup.id)) ": "
             @match &lookup.state { Some(state) => code { bdi { (state) } }, None => "it had no event", }
         } }
-        @if problem.is_stuck && is_own && known.history.waits.is_empty() { (stranded(context, known.history)) }
-        (judged.replay(&problem.invariant, &problem.id)?)
+        @if let Some(judgement) = known.judgement { (judgement.judged.replay(&problem.invariant, &problem.id)?) }
     };
     let (rank, label) = if problem.is_stuck { (Rank::Stuck, "Stuck") } else { (Rank::Violated, "Violated") };
     Ok(Finding { rank, label, headline: html! { bdi { (problem.message) } }, details })
@@ -220,16 +217,9 @@ fn overtaken(context: &PageContext<'_>, history: &History, index: usize) -> Mark
     html! { @if let Some(other) = other { " " (link(context, other)) " came between the two." } }
 }
 
-/// Says where a stuck id has stopped, for which no work is open.
-fn stranded(context: &PageContext<'_>, history: &History) -> Markup {
-    html! { @if let Some(last) = history.steps().next_back() { p {
-        "No service, call or timer has work for it" @if history.is_partial { ", as far as it was read" }
-        ". Its last event is " (link(context, last)) ". " (data(context, last))
-    } } }
-}
-
-pub(super) fn is_of_timer(event: &Event) -> bool {
-    event.id.as_str().starts_with(timer::ID_PREFIX) && event.event_type.as_str() != timer::FAILED
+/// What an event says, if it has data.
+pub(super) fn data(context: &PageContext<'_>, event: &Event) -> Markup {
+    html! { @if event.data.as_str() != "null" { bdi.data { (summary(context.declared, event)) } } }
 }
 
 pub(super) fn link(context: &PageContext<'_>, event: &Event) -> Markup {

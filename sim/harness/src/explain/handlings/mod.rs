@@ -168,6 +168,12 @@ impl<'a> Handlings<'a> {
     }
 }
 
+/// The line that has emitted each of these events, where that is known.
+pub(super) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Option<Source>> {
+    let handlings = Handlings::of(past);
+    events.iter().map(|event| handlings.line_of(event).cloned()).collect()
+}
+
 /// The lines at which a run has emitted events with the type and the key of this one.
 fn emit_lines<'r>(run: &'r Invocation, event: &Event) -> Vec<Option<&'r Source>> {
     let alike =

@@ -15,7 +15,7 @@ const FIELDS_CHARS_MAX: usize = 70;
 const SENTENCES: [&str; 3] = ["message", "reason", "error"];
 
 /// The event's money and its sentence for people; the payload's fields if it has neither.
-pub(super) fn summary(declared: Option<&Declared>, event: &Event) -> String {
+pub fn summary(declared: Option<&Declared>, event: &Event) -> String {
     if let Some(Answered { status, request: Some(asked), .. }) = Answered::of(event) {
         return format!("{} → {status}", clipped(&asked.to_string(), FIELDS_CHARS_MAX));
     }

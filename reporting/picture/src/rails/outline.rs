@@ -1,14 +1,13 @@
-//! The lines in which a history is shown.
+//! The lines in which the events of an id are shown.
 //!
 //! * Lines follow the log. Only the record of a request moves up, before the events that it wrote.
 //! * The middle of a stretch that repeats is folded. So is the middle of a history that is still long.
 //! * A marked event is never folded, nor are its nearest causes and neighbours.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_core::Position;
+use dacapo_core::{Event, Position};
 
-use super::History;
 use crate::repeats;
 
 /// Lines that are shown at each end of a long history.
@@ -16,7 +15,10 @@ const END_LINES: usize = 50;
 /// Causes of a marked event that are shown, and lines on each side of it.
 const CONTEXT_LINES: usize = 3;
 
-pub(crate) enum Line {
+/// An event, or several that are folded.
+#[derive(Clone, Copy)]
+#[expect(missing_docs, reason = "each variant explains its fields")]
+pub enum Line {
     /// By its index. `cause` is the line of its nearest cause that is shown.
     Event { index: usize, cause: Option<usize> },
     /// So many events, from the one with this index.
@@ -30,13 +32,14 @@ enum Visibility {
     Cut,
 }
 
-pub(crate) fn outline(history: &History, marked: &BTreeSet<Position>) -> Vec<Line> {
-    let order = order(history);
+/// The events are in order, and `causes` is what [`crate::causes::among`] says of them.
+pub fn outline(events: &[Arc<Event>], causes: &[Option<usize>], marked: &BTreeSet<Position>) -> Vec<Line> {
+    let order = order(events, causes);
     let mut lines = Vec::new();
     // For each event: its line, or else that of its nearest cause that is shown.
     let mut anchors: Vec<Option<usize>> = vec![None; order.len()];
-    for (&index, visibility) in order.iter().zip(visibilities(history, &order, marked)) {
-        let cause = history.causes[index].and_then(|cause| anchors[cause]);
+    for (&index, visibility) in order.iter().zip(visibilities(events, causes, &order, marked)) {
+        let cause = causes[index].and_then(|cause| anchors[cause]);
         if visibility == Visibility::Shown {
             anchors[index] = Some(lines.len());
             lines.push(Line::Event { index, cause });
@@ -55,11 +58,11 @@ pub(crate) fn outline(history: &History, marked: &BTreeSet<Position>) -> Vec<Lin
 }
 
 /// The indices of the events, in the order of their lines.
-fn order(history: &History) -> Vec<usize> {
-    let mut order = Vec::with_capacity(history.events.len());
-    let mut is_placed = vec![false; history.events.len()];
-    for (index, cause) in history.causes.iter().enumerate() {
-        let request = cause.filter(|_| history.events[index].causation.is_none());
+fn order(events: &[Arc<Event>], causes: &[Option<usize>]) -> Vec<usize> {
+    let mut order = Vec::with_capacity(events.len());
+    let mut is_placed = vec![false; events.len()];
+    for (index, cause) in causes.iter().enumerate() {
+        let request = cause.filter(|_| events[index].causation.is_none());
         for next in request.into_iter().chain([index]) {
             if !std::mem::replace(&mut is_placed[next], true) {
                 order.push(next);
@@ -70,9 +73,14 @@ fn order(history: &History) -> Vec<usize> {
 }
 
 /// One for each place of `order`.
-fn visibilities(history: &History, order: &[usize], marked: &BTreeSet<Position>) -> Vec<Visibility> {
+fn visibilities(
+    events: &[Arc<Event>],
+    causes: &[Option<usize>],
+    order: &[usize],
+    marked: &BTreeSet<Position>,
+) -> Vec<Visibility> {
     let mut all = vec![Visibility::Shown; order.len()];
-    let types: Vec<&str> = order.iter().map(|index| history.events[*index].event_type.as_str()).collect();
+    let types: Vec<&str> = order.iter().map(|index| events[*index].event_type.as_str()).collect();
     for middle in repeats::middles(&types) {
         all[middle].fill(Visibility::Repeated);
     }
@@ -80,15 +88,15 @@ fn visibilities(history: &History, order: &[usize], marked: &BTreeSet<Position>)
     if shown.len() > 2 * END_LINES + CONTEXT_LINES {
         all[shown[END_LINES]..shown[shown.len() - END_LINES]].fill(Visibility::Cut);
     }
-    let mut causes = BTreeSet::new();
-    for index in marked.iter().filter_map(|position| history.index_of(*position)) {
-        causes.extend(std::iter::successors(history.causes[index], |cause| history.causes[*cause]).take(CONTEXT_LINES));
+    let mut near_causes = BTreeSet::new();
+    for index in (0..events.len()).filter(|index| marked.contains(&events[*index].position)) {
+        near_causes.extend(std::iter::successors(causes[index], |cause| causes[*cause]).take(CONTEXT_LINES));
     }
     for (place, index) in order.iter().enumerate() {
-        if marked.contains(&history.events[*index].position) {
+        if marked.contains(&events[*index].position) {
             all[place.saturating_sub(CONTEXT_LINES)..order.len().min(place + CONTEXT_LINES + 1)]
                 .fill(Visibility::Shown);
-        } else if causes.contains(index) {
+        } else if near_causes.contains(index) {
             all[place] = Visibility::Shown;
         }
     }

@@ -10,30 +10,30 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use crate::log::Log;
+use super::LogReader;
 
 /// Whether a reason only says where the error is.
-pub(crate) fn is_stand_in(reason: &str) -> bool {
+fn is_stand_in(reason: &str) -> bool {
     let mut hidden = reason.to_owned();
     hide_reason(&mut hidden);
     hidden == reason
 }
 
 /// Why a lane is parked, if it is. The stand-in stays if no `$Parked` tells of the lane's first open event.
-pub(crate) fn of_lane(log: &mut Log, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
+pub(super) fn of_lane(log: &mut dyn LogReader, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
     let error = if lane.parked.as_deref().is_some_and(is_stand_in) { latest_error(log, lane)? } else { None };
     Ok(error.or_else(|| lane.parked.clone()))
 }
 
 /// Replaces the stand-ins of these lanes.
-pub(crate) fn recall<'a>(log: &mut Log, lanes: impl Iterator<Item = &'a mut LaneRecord>) -> Result<(), StoreError> {
+pub fn recall<'a>(log: &mut dyn LogReader, lanes: impl Iterator<Item = &'a mut LaneRecord>) -> Result<(), StoreError> {
     for lane in lanes {
         lane.parked = of_lane(log, lane)?;
     }
     Ok(())
 }
 
-fn latest_error(log: &mut Log, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
+fn latest_error(log: &mut dyn LogReader, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
     let Some(failing) = log.first_open(lane)? else { return Ok(None) };
     let types = vec![EventType::of("$Parked")];
     let query = Query { causation: Some(failing.id.clone()), types, newest_first: true, ..Query::default() };

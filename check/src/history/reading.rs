@@ -15,26 +15,47 @@ use dacapo_core::{
     store::{Query, StoreError},
 };
 
-use super::{Owner, Subject};
-use crate::{
-    log::{Log, PAYLOAD_BYTES_MAX, payload_bytes},
-    progress::is_failing,
-};
+use super::{LogReader, Owner, Subject, progress::is_failing};
 
-/// The newest events that are read of an own key, and the first ones that are read besides.
-const KEY_EVENTS_MAX: usize = 20_000;
-const FIRST_EVENTS: usize = 20;
-/// Correlations that are read. Each may be a round trip to a database.
-const CORRELATIONS_MAX: usize = 200;
 /// After so many events of correlations, no further one is read.
 const CORRELATED_EVENTS_MAX: usize = 20_000;
-/// Failing keys whose waiting events are read, for an id with more correlations than that.
-const FAILING_KEYS_MAX: usize = 10;
-/// In large correlations: the steps that lead away from an own event, and the effects that are read one by one.
+/// Nor is an event after so many bytes of payloads. One may have a megabyte.
+const PAYLOAD_BYTES_MAX: usize = 64 << 20;
+/// In large correlations: the steps that lead away from an own event.
 const LINK_DEPTH_MAX: usize = 32;
-const LINKED_EFFECTS_MAX: usize = 400;
 
-#[derive(Default)]
+/// How much is read of one id.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    /// The events of one read.
+    page: usize,
+    /// The newest events of an own key.
+    key_events: usize,
+    /// Each may be a round trip to a database.
+    correlations: usize,
+    /// Of more events or correlations, so many of the first ones are read.
+    firsts: usize,
+    /// Failing keys whose waiting events are read, for an id with many correlations.
+    failing_keys: usize,
+    /// Events that are read one by one: those that declarations have judged, and effects in large correlations.
+    pub(super) single_events: usize,
+}
+
+impl Limits {
+    /// For the page of an id.
+    pub(super) const WHOLE: Self = Self {
+        page: PAGE_EVENTS_MAX,
+        key_events: 20_000,
+        correlations: 200,
+        firsts: 20,
+        failing_keys: 10,
+        single_events: 400,
+    };
+    /// For each id of a list.
+    pub(super) const BRIEF: Self =
+        Self { page: 100, key_events: 100, correlations: 8, firsts: 2, failing_keys: 0, single_events: 8 };
+}
+
 pub(super) struct Candidates {
     pub(super) events: BTreeMap<Position, Arc<Event>>,
     pub(super) own: BTreeSet<Position>,
@@ -42,17 +63,23 @@ pub(super) struct Candidates {
     pub(super) large: BTreeSet<CorrelationId>,
     pub(super) is_partial: bool,
     bytes: usize,
+    limits: Limits,
 }
 
 impl Candidates {
-    pub(super) fn read(log: &mut Log, standing: &Standing, subject: &Subject<'_>) -> Result<Self, StoreError> {
-        let mut candidates = Self::default();
+    pub(super) fn read(
+        log: &mut dyn LogReader,
+        standing: &Standing,
+        subject: &Subject<'_>,
+    ) -> Result<Self, StoreError> {
+        let (events, own, large) = Default::default();
+        let mut candidates = Self { events, own, large, is_partial: false, bytes: 0, limits: subject.limits };
         candidates.read_own(log, subject)?;
         let own: Vec<Arc<Event>> = candidates.events.values().cloned().collect();
         candidates.own = candidates.events.keys().copied().collect();
         for (number, event) in one_of_each_correlation(log, standing, subject, &own)?.into_iter().enumerate() {
             let is_full = candidates.events.len() - own.len() >= CORRELATED_EVENTS_MAX;
-            if number >= CORRELATIONS_MAX || is_full || candidates.bytes >= PAYLOAD_BYTES_MAX {
+            if number >= subject.limits.correlations || is_full || candidates.bytes >= PAYLOAD_BYTES_MAX {
                 candidates.is_partial = true;
                 break;
             }
@@ -64,7 +91,7 @@ impl Candidates {
         Ok(candidates)
     }
 
-    fn read_own(&mut self, log: &mut Log, subject: &Subject<'_>) -> Result<(), StoreError> {
+    fn read_own(&mut self, log: &mut dyn LogReader, subject: &Subject<'_>) -> Result<(), StoreError> {
         self.add(&subject.events);
         let mut has_key = false;
         if let Some(key) = &subject.key {
@@ -73,7 +100,7 @@ impl Candidates {
             self.add(&events);
         }
         if let Some(key) = subject.first_key.as_ref().filter(|key| Some(*key) != subject.key.as_ref()) {
-            let newest = log.ask(&Query { key: Some(key.clone()), newest_first: true, ..Query::default() })?.events;
+            let newest = log.ask(&self.newest_of(key))?.events;
             if newest.iter().all(|event| subject.owner_of(event) != Owner::Other) {
                 let events = self.events_of_key(log, key)?;
                 has_key = true;
@@ -85,12 +112,16 @@ impl Candidates {
         Ok(())
     }
 
-    fn events_of_key(&mut self, log: &mut Log, key: &Key) -> Result<Vec<Arc<Event>>, StoreError> {
-        let mut query = Query { key: Some(key.clone()), newest_first: true, ..Query::default() };
+    fn newest_of(&self, key: &Key) -> Query {
+        Query { key: Some(key.clone()), newest_first: true, limit: self.limits.page, ..Query::default() }
+    }
+
+    fn events_of_key(&mut self, log: &mut dyn LogReader, key: &Key) -> Result<Vec<Arc<Event>>, StoreError> {
+        let mut query = self.newest_of(key);
         let (mut events, mut bytes) = (Vec::new(), self.bytes);
-        while events.len() < KEY_EVENTS_MAX && bytes < PAYLOAD_BYTES_MAX {
+        while events.len() < self.limits.key_events && bytes < PAYLOAD_BYTES_MAX {
             let page = log.ask(&query)?;
-            bytes += payload_bytes(&page.events);
+            bytes += page.events.iter().map(|event| event.data.as_str().len()).sum::<usize>();
             events.extend(page.events);
             if page.next.is_none() {
                 return Ok(events);
@@ -98,13 +129,13 @@ impl Candidates {
             query.cursor = page.next;
         }
         self.is_partial = true;
-        events.extend(log.key(key, Version::ZERO, FIRST_EVENTS)?.0);
+        events.extend(log.of_key(key, Version::ZERO, self.limits.firsts)?.0);
         Ok(events)
     }
 
     /// Reads the correlation of an own event. Of a large one it reads the first page, and the page after that event.
-    fn read_correlation(&mut self, log: &mut Log, own: &Event) -> Result<(), StoreError> {
-        let query = Query { correlation: Some(own.correlation.clone()), ..Query::default() };
+    fn read_correlation(&mut self, log: &mut dyn LogReader, own: &Event) -> Result<(), StoreError> {
+        let query = Query { correlation: Some(own.correlation.clone()), limit: self.limits.page, ..Query::default() };
         let first = log.ask(&query)?;
         self.add(&first.events);
         let Some(read_to) = first.next else { return Ok(()) };
@@ -113,30 +144,30 @@ impl Candidates {
         Ok(())
     }
 
-    fn follow_causes(&mut self, log: &mut Log, mut effects: Vec<Arc<Event>>) -> Result<(), StoreError> {
+    fn follow_causes(&mut self, log: &mut dyn LogReader, mut effects: Vec<Arc<Event>>) -> Result<(), StoreError> {
         let mut seen: BTreeSet<EventId> = effects.iter().map(|event| event.id.clone()).collect();
         for _ in 0..LINK_DEPTH_MAX {
             let causes = effects.iter().rev().filter_map(|event| event.causation.clone());
             let unseen = causes.filter(|cause| seen.insert(cause.clone()));
-            effects = log.events(unseen.take(PAGE_EVENTS_MAX))?.into_values().collect();
+            effects = log.by_ids(unseen.take(self.limits.page).collect())?.into_values().collect();
             self.add(&effects);
         }
         self.is_partial |= !effects.is_empty();
         Ok(())
     }
 
-    fn follow_effects(&mut self, log: &mut Log, mut causes: Vec<Arc<Event>>) -> Result<(), StoreError> {
+    fn follow_effects(&mut self, log: &mut dyn LogReader, mut causes: Vec<Arc<Event>>) -> Result<(), StoreError> {
         let (mut seen, mut reads) = (self.own.clone(), 0);
         for _ in 0..LINK_DEPTH_MAX {
             let mut produced = BTreeSet::new();
             for batch in causes.chunks(PAGE_EVENTS_MAX) {
-                produced.extend(log.completions(batch)?.into_iter().flat_map(|completion| completion.produced));
+                produced.extend(log.completions_of(batch)?.into_iter().flat_map(|completion| completion.produced));
             }
             causes.clear();
             for position in produced.into_iter().rev().filter(|position| seen.insert(*position)) {
                 if let Some(known) = self.events.get(&position) {
                     causes.push(Arc::clone(known));
-                } else if reads < LINKED_EFFECTS_MAX && self.bytes < PAYLOAD_BYTES_MAX {
+                } else if reads < self.limits.single_events && self.bytes < PAYLOAD_BYTES_MAX {
                     reads += 1;
                     let effect = log.at(position)?;
                     self.add(effect.as_slice());
@@ -161,25 +192,25 @@ impl Candidates {
 
 /// An own event of each correlation, in the order in which those are read.
 fn one_of_each_correlation<'e>(
-    log: &mut Log,
+    log: &mut dyn LogReader,
     standing: &Standing,
     subject: &Subject<'_>,
     own: &'e [Arc<Event>],
 ) -> Result<Vec<&'e Arc<Event>>, StoreError> {
-    let mut seen = BTreeSet::new();
+    let (limits, mut seen) = (subject.limits, BTreeSet::new());
     let firsts: Vec<&Arc<Event>> = own.iter().filter(|event| seen.insert(&event.correlation)).collect();
-    if firsts.len() <= CORRELATIONS_MAX / 10 {
+    if firsts.len() <= limits.firsts {
         return Ok(firsts);
     }
     let mut urgent: BTreeSet<CorrelationId> = BTreeSet::new();
-    for lane in standing.lanes.iter().filter(|lane| is_failing(lane)).take(FAILING_KEYS_MAX) {
-        let (waiting, _) = log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), PAGE_EVENTS_MAX)?;
+    for lane in standing.lanes.iter().filter(|lane| is_failing(lane)).take(limits.failing_keys) {
+        let (waiting, _) = log.of_key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), PAGE_EVENTS_MAX)?;
         urgent.extend(waiting.iter().map(|event| event.correlation.clone()));
     }
     let important = own.iter().filter(|event| subject.important.contains(&event.position));
     let waiting = firsts.iter().copied().filter(|event| urgent.contains(&event.correlation));
-    let ends = firsts.iter().copied().take(FIRST_EVENTS).chain(own.iter().rev());
+    let ends = firsts.iter().copied().take(limits.firsts).chain(own.iter().rev());
     let mut seen = BTreeSet::new();
-    let ordered = important.chain(waiting.take(FIRST_EVENTS)).chain(ends);
+    let ordered = important.chain(waiting.take(limits.firsts)).chain(ends);
     Ok(ordered.filter(|event| seen.insert(&event.correlation)).collect())
 }

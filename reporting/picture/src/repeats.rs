@@ -10,7 +10,7 @@ const PERIOD_MAX: usize = 24;
 const ROUNDS_MIN: usize = 6;
 
 /// The middles of the repeating stretches, in order.
-pub(crate) fn middles<T: PartialEq>(items: &[T]) -> Vec<Range<usize>> {
+pub fn middles<T: PartialEq>(items: &[T]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut start = 0;
     while start < items.len() {

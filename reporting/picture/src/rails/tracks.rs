@@ -6,28 +6,21 @@
 
 use maud::{Markup, html};
 
-const TRACKS_MAX: usize = 5;
-const TRACK_WIDTH: i32 = 26;
+use super::{Order, Row, Tone};
+
+/// The number of tracks and the width of each. A tree is deeper than a log is wide, and its rows are indented.
+const OF_LOG: (usize, i32) = (5, 26);
+const OF_TREE: (usize, i32) = (9, 18);
 /// The height of a node's middle in its row.
 const NODE_Y: i32 = 22;
 const BEND: i32 = 12;
 /// The colours of the stylesheet: `.r0` to `.r3`.
 const COLOURS: usize = 4;
 
-/// What stands in a row.
-#[derive(Clone, Copy)]
-pub(crate) struct Stop {
-    /// An earlier row.
-    pub(crate) cause: Option<usize>,
-    /// Rows of one correlation have the same number.
-    pub(crate) colour: usize,
-    /// None for a row that the rails only pass.
-    pub(crate) shape: Option<Shape>,
-    pub(crate) is_wrong: bool,
-}
-
+/// The sign of a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
+#[expect(missing_docs, reason = "each is what its name says")]
+pub enum Shape {
     Event,
     Request,
     Timer,
@@ -37,14 +30,14 @@ pub(crate) enum Shape {
 }
 
 /// The picture of a row.
-pub(crate) struct Rail {
-    pub(crate) picture: Markup,
-    /// The row has a cause, and no rail from it.
-    pub(crate) is_detached: bool,
+pub(super) struct Rail {
+    pub(super) picture: Markup,
+    /// A rail leads to the row.
+    pub(super) has_cause: bool,
 }
 
 /// For each track, the row whose effects it leads to.
-type Tracks = [Option<usize>; TRACKS_MAX];
+type Tracks = [Option<usize>; OF_TREE.0];
 
 struct Placed {
     above: Tracks,
@@ -55,23 +48,25 @@ struct Placed {
     from: Option<usize>,
 }
 
-/// One for each stop.
-pub(crate) fn draw(stops: &[Stop]) -> Vec<Rail> {
-    let placed = place(stops);
-    let width = TRACK_WIDTH * placed.iter().map(|row| row.track as i32 + 1).max().unwrap_or(1);
-    let rail = |(stop, row): (&Stop, &Placed)| Rail {
-        picture: picture(stops, stop, row, width),
-        is_detached: stop.cause.is_some() && row.from.is_none(),
+/// One for each row.
+pub(super) fn draw(stops: &[Row], order: Order) -> Vec<Rail> {
+    let (tracks_max, track_width) = if order == Order::Causes { OF_TREE } else { OF_LOG };
+    let placed = place(stops, tracks_max);
+    let widest = placed.iter().map(|row| row.track).max().unwrap_or(0);
+    let rail = |(stop, row): (&Row, &Placed)| {
+        let last_used = row.above.iter().rposition(Option::is_some).unwrap_or(0).max(row.track);
+        let tracks = 1 + if order == Order::Causes { last_used } else { widest };
+        Rail { picture: picture(stops, stop, row, track_width, tracks), has_cause: row.from.is_some() }
     };
     stops.iter().zip(&placed).map(rail).collect()
 }
 
 /// A node by itself, for a legend.
-pub(crate) fn sample(shape: Shape, is_wrong: bool) -> Markup {
+pub(super) fn sample(shape: Shape, is_wrong: bool) -> Markup {
     html! { svg.rail width="22" height="22" viewBox="-11 -11 22 22" aria-hidden="true" { g.r0 { (node(shape, is_wrong)) } } }
 }
 
-fn place(stops: &[Stop]) -> Vec<Placed> {
+fn place(stops: &[Row], tracks_max: usize) -> Vec<Placed> {
     let mut last_effects: Vec<Option<usize>> = vec![None; stops.len()];
     for (row, stop) in stops.iter().enumerate() {
         if let Some(cause) = stop.cause {
@@ -89,23 +84,23 @@ fn place(stops: &[Stop]) -> Vec<Placed> {
         let is_last_effect = stop.cause.is_some_and(|cause| last_effects[cause] == Some(row));
         let track = match from {
             Some(from) if is_last_effect => from,
-            _ => (from.unwrap_or(0)..TRACKS_MAX).find(|track| tracks[*track].is_none()).unwrap_or(TRACKS_MAX),
+            _ => (from.unwrap_or(0)..tracks_max).find(|track| tracks[*track].is_none()).unwrap_or(tracks_max),
         };
-        if let Some(holder) = tracks.get_mut(track) {
-            *holder = last_effects[row].map(|_| row);
+        if track < tracks_max {
+            tracks[track] = last_effects[row].map(|_| row);
         }
         placed.push(Placed { above, below: tracks, track, from });
     }
     placed
 }
 
-fn picture(stops: &[Stop], stop: &Stop, row: &Placed, width: i32) -> Markup {
-    let x = |track: usize| TRACK_WIDTH * track as i32 + TRACK_WIDTH / 2;
-    let class = |stop: &Stop| format!("r{}", stop.colour % COLOURS);
-    html! { svg.rail width=(width) aria-hidden="true" {
+fn picture(stops: &[Row], stop: &Row, row: &Placed, track_width: i32, tracks: usize) -> Markup {
+    let x = |track: usize| track_width * track as i32 + track_width / 2;
+    let class = |stop: &Row| format!("r{}", stop.colour % COLOURS);
+    html! { svg.rail width=(track_width * tracks as i32) aria-hidden="true" {
         @for (track, holder) in row.above.iter().enumerate() {
             @if let Some(holder) = holder.filter(|_| row.below[track] == *holder) {
-                line .(class(&stops[holder])) .folded[stop.shape.is_none()] x1=(x(track)) x2=(x(track)) y2="100%" {}
+                line .(class(&stops[holder])) .folded[stop.tone == Tone::Fold] x1=(x(track)) x2=(x(track)) y2="100%" {}
             }
         }
         @if let Some(shape) = stop.shape { g class=(class(stop)) {
@@ -115,7 +110,7 @@ fn picture(stops: &[Stop], stop: &Stop, row: &Placed, width: i32) -> Markup {
                 path.track.awaited[shape == Shape::Awaited] d={ "M" (from) " 0" (bend) "V" (NODE_Y) } {}
             }
             @if row.below.get(row.track).is_some_and(Option::is_some) { line x1=(own) x2=(own) y1=(NODE_Y) y2="100%" {} }
-            g transform={ "translate(" (own) " " (NODE_Y) ")" } { (node(shape, stop.is_wrong)) }
+            g transform={ "translate(" (own) " " (NODE_Y) ")" } { (node(shape, stop.tone == Tone::Wrong)) }
         } }
     } }
 }

@@ -1,0 +1,244 @@
+//! The history of one id: its events from all correlations, with their causes and effects.
+//!
+//! * An event is the id's *own* if it is on the id's key, or if a declaration gives it that id.
+//! * The causes and the effects of own events belong to the history. An effect that is declared to be another id's does not.
+//! * So does the rest of their correlations, unless a correlation is *shared* with other ids, as a batch or an import is.
+//! * The cost does not grow with the log. A history says if it is not whole.
+//!
+//! | module | its job |
+//! |---|---|
+//! | `reader`, `reading` | a store or a bus as a log; the events that may belong to a history |
+//! | `progress`, `waits`, `parked_reasons` | which events are open; what has failed, and what is awaited |
+//! | `reason`, `silence` | the words for a cause; where an id has stopped, for which no work is open |
+//! | `attention` | the stuck ids and the troubles of services, grouped by cause |
+
+mod attention;
+pub mod parked_reasons;
+pub mod progress;
+mod reader;
+mod reading;
+mod reason;
+mod silence;
+mod waits;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_backends::{Standing, overview::Overview};
+use dacapo_core::{
+    CorrelationId, Event, EventType, Key, Position, Version, bookkeeping::is_bookkeeping, store::StoreError,
+};
+use dacapo_picture::causes::{self, called};
+use dacapo_service::invariants::Declaration;
+
+pub(crate) use self::reader::BusReader;
+pub use self::{
+    attention::{Attention, Cause, Inquiry},
+    reader::{LogReader, standing_of},
+    reason::Reason,
+    waits::{Wait, waits_among},
+};
+use self::{
+    progress::Obstacles,
+    reading::{Candidates, Limits},
+};
+use crate::{Dossier, Problem, Snapshot};
+
+/// A correlation with more events that are unrelated to the id is shared.
+const UNRELATED_MAX: usize = 30;
+
+/// What is known of an id before its history is read.
+pub struct Subject<'a> {
+    pub id: &'a str,
+    /// All events of this key are its own.
+    pub key: Option<Key>,
+    /// So are those of this key, unless one of them is another id's.
+    first_key: Option<Key>,
+    /// Further own events.
+    pub events: Vec<Arc<Event>>,
+    /// The correlations of these own events are read before all others.
+    important: BTreeSet<Position>,
+    /// The declarations that judge it.
+    declarations: Vec<&'a Declaration>,
+    /// It may have own events that are not in `events`.
+    pub lacks_events: bool,
+    limits: Limits,
+}
+
+#[non_exhaustive]
+pub struct History {
+    /// In the order of the log.
+    pub events: Vec<Arc<Event>>,
+    /// For each event, the index of its cause, or of the record of the request that wrote it.
+    pub causes: Vec<Option<usize>>,
+    pub own: BTreeSet<Position>,
+    /// The correlations whose other events are left out.
+    pub shared: BTreeSet<CorrelationId>,
+    /// The worst first.
+    pub waits: Vec<Wait>,
+    /// A limit has left events unread.
+    pub is_partial: bool,
+    events_read: usize,
+}
+
+/// Whose an event is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    Subject,
+    Other,
+    Unknown,
+}
+
+impl History {
+    pub fn read(log: &mut dyn LogReader, standing: &Standing, subject: &Subject<'_>) -> Result<Self, StoreError> {
+        let candidates = Candidates::read(log, standing, subject)?;
+        let all: Vec<Arc<Event>> = candidates.events.into_values().collect();
+        let owner = |event: &Arc<Event>| {
+            if candidates.own.contains(&event.position) { Owner::Subject } else { subject.owner_of(event) }
+        };
+        let owners: Vec<Owner> = all.iter().map(owner).collect();
+        let all_causes = causes::among(&all);
+        let is_related = related(&all_causes, &owners);
+        let mut shared = shared_correlations(&all, &owners, &is_related);
+        shared.extend(candidates.large);
+
+        let is_kept = |index: &usize| is_related[*index] || !shared.contains(&all[*index].correlation);
+        let kept: Vec<usize> = (0..all.len()).filter(is_kept).collect();
+        let events: Vec<Arc<Event>> = kept.iter().map(|index| Arc::clone(&all[*index])).collect();
+        let causes: Vec<_> = kept.iter().map(|index| kept.binary_search(&all_causes[*index]?).ok()).collect();
+        let own = kept.iter().filter(|index| owners[**index] == Owner::Subject).map(|index| all[*index].position);
+        let obstacles = Obstacles::among(log, standing, &events)?;
+        let (own, waits) = (own.collect(), waits_among(log, standing, &events, &obstacles)?);
+        Ok(Self { events, causes, own, shared, waits, is_partial: candidates.is_partial, events_read: all.len() })
+    }
+
+    /// Adds what only a running bus knows: who has no instance, and how the attempts of calls have ended.
+    pub fn consult(&mut self, overview: &Overview) {
+        for wait in &mut self.waits {
+            wait.consult(overview);
+        }
+        self.waits.sort_by_key(|wait| wait.reason.urgency());
+    }
+
+    /// Why a stuck id does not go on. A timer is the cause only if there is no other.
+    pub fn cause(&self, log: &mut dyn LogReader) -> Result<Option<Wait>, StoreError> {
+        let worst = self.waits.first().cloned();
+        if worst.as_ref().is_some_and(|wait| !matches!(wait.reason, Reason::Timer { .. })) {
+            return Ok(worst);
+        }
+        let silence = silence::of(log, self)?;
+        let is_only_untaken = matches!(&silence, Some(Wait { reason: Reason::Untaken { .. }, .. }));
+        Ok(if is_only_untaken { worst.or(silence) } else { silence.or(worst) })
+    }
+
+    pub fn index_of(&self, position: Position) -> Option<usize> {
+        self.events.binary_search_by_key(&position, |event| event.position).ok()
+    }
+
+    /// Its own events without bookkeeping, in order.
+    pub fn steps(&self) -> impl DoubleEndedIterator<Item = &Arc<Event>> {
+        self.events.iter().filter(|event| self.own.contains(&event.position) && !is_bookkeeping(&event.event_type))
+    }
+}
+
+impl<'a> Subject<'a> {
+    pub fn new(id: &'a str, key: Option<Key>) -> Self {
+        let (events, important, declarations) = Default::default();
+        Self { id, key, first_key: None, events, important, declarations, lacks_events: false, limits: Limits::WHOLE }
+    }
+
+    /// Adds its declarations, and the events that those have judged.
+    pub fn describe(
+        &mut self,
+        log: &mut dyn LogReader,
+        snapshot: &'a Snapshot<'_>,
+        dossier: &Dossier,
+        problems: &[Problem],
+    ) -> Result<(), StoreError> {
+        let records = || dossier.records.values();
+        self.declarations = dossier.records.keys().map(|place| &snapshot.rules.list()[*place]).collect();
+        self.important = problems.iter().filter_map(|problem| problem.positions.last().copied()).collect();
+        self.lacks_events = records().any(|record| record.events > record.trail.len() as u64);
+
+        // Those that lead to a problem come before the newest.
+        let trails = problems.iter().map(|problem| &problem.positions).chain(records().map(|record| &record.trail));
+        let mut positions: BTreeSet<Position> = records().filter_map(|record| record.trail.first().copied()).collect();
+        for position in trails.flat_map(|trail| trail.iter().rev()) {
+            if positions.len() >= self.limits.single_events {
+                self.lacks_events = true;
+                break;
+            }
+            positions.insert(*position);
+        }
+        for position in positions {
+            self.events.extend(log.at(position)?);
+        }
+        let has_workflow = self.declarations.iter().any(|declaration| declaration.steps().is_some());
+        let beginning = self.events.first().filter(|first| first.version == Version(1) && has_workflow);
+        self.first_key = beginning.map(|first| first.key.clone());
+        Ok(())
+    }
+
+    fn owner_of(&self, event: &Event) -> Owner {
+        let ids: BTreeSet<String> = self.declarations.iter().flat_map(|declared| declared.ids_of(event)).collect();
+        if ids.contains(self.id) {
+            Owner::Subject
+        } else if ids.is_empty() {
+            Owner::Unknown
+        } else {
+            Owner::Other
+        }
+    }
+}
+
+/// For each event, whether it is an own one, or a cause or an effect of one.
+fn related(causes: &[Option<usize>], owners: &[Owner]) -> Vec<bool> {
+    let mut effects = vec![Vec::new(); causes.len()];
+    for (index, cause) in causes.iter().enumerate() {
+        if let Some(cause) = cause {
+            effects[*cause].push(index);
+        }
+    }
+    let own: Vec<usize> = (0..owners.len()).filter(|index| owners[*index] == Owner::Subject).collect();
+    let mut is_related: Vec<bool> = owners.iter().map(|owner| *owner == Owner::Subject).collect();
+    let mut open = own.clone();
+    while let Some(index) = open.pop() {
+        for &effect in &effects[index] {
+            if !is_related[effect] && owners[effect] != Owner::Other {
+                is_related[effect] = true;
+                open.push(effect);
+            }
+        }
+    }
+    for mut index in own {
+        while let Some(cause) = causes[index].filter(|cause| !is_related[*cause]) {
+            is_related[cause] = true;
+            index = cause;
+        }
+    }
+    is_related
+}
+
+/// The correlations with an unrelated event that is another id's or has the type of an own step, or with many unrelated ones.
+fn shared_correlations(events: &[Arc<Event>], owners: &[Owner], is_related: &[bool]) -> BTreeSet<CorrelationId> {
+    let mut own_types: BTreeSet<&EventType> = BTreeSet::new();
+    for (event, owner) in events.iter().zip(owners) {
+        // All calls to one external service have one type.
+        let is_telling = !is_bookkeeping(&event.event_type) && called(event.event_type.as_str()).is_none();
+        if *owner == Owner::Subject && is_telling {
+            own_types.insert(&event.event_type);
+        }
+    }
+    let mut unrelated: BTreeMap<&CorrelationId, usize> = BTreeMap::new();
+    let mut shared = BTreeSet::new();
+    for (index, event) in events.iter().enumerate().filter(|(index, _)| !is_related[*index]) {
+        let number = unrelated.entry(&event.correlation).or_default();
+        *number += 1;
+        if *number > UNRELATED_MAX || owners[index] == Owner::Other || own_types.contains(&event.event_type) {
+            shared.insert(event.correlation.clone());
+        }
+    }
+    shared
+}

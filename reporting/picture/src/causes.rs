@@ -1,0 +1,73 @@
+//! What caused an event: another event, a request, a timer or a call.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{Event, EventId, bookkeeping::CALL_REQUESTED, recorded::Answered, timer};
+use serde_json::Value;
+
+/// What an event asks of an external service.
+#[non_exhaustive]
+pub struct Call {
+    /// The name of that service.
+    pub outside: String,
+    /// Such as `POST /charges`.
+    pub request: String,
+    /// The type of its response.
+    pub answer: Option<String>,
+}
+
+impl Call {
+    /// None unless the event asks for a call.
+    pub fn of(event: &Event) -> Option<Self> {
+        let outside = called(event.event_type.as_str())?.to_owned();
+        let data: Value = event.data.to().unwrap_or_default();
+        let words = ["method", "path"].map(|name| data["call"]["request"][name].as_str().unwrap_or_default());
+        let answer = data["answer"].as_str().map(str::to_owned);
+        Some(Self { outside, request: words.join(" ").trim().to_owned(), answer })
+    }
+}
+
+/// For each of these events, which are in order: the index of its cause, or of the record of the request that wrote it.
+pub fn among(events: &[Arc<Event>]) -> Vec<Option<usize>> {
+    let by_id: BTreeMap<&EventId, usize> = events.iter().enumerate().map(|(index, event)| (&event.id, index)).collect();
+    let mut causes: Vec<_> = events.iter().map(|event| by_id.get(event.causation.as_ref()?).copied()).collect();
+    // No request has written the events from here on.
+    let mut unclaimed = 0;
+    for (index, event) in events.iter().enumerate() {
+        let (is_its, candidates) = (wrote(event), unclaimed..index);
+        for written in candidates.rev().take_while(|before| is_its(&events[*before])) {
+            (causes[written], unclaimed) = (Some(index), index);
+        }
+    }
+    causes
+}
+
+/// Tells whether an event was written by the request that `answer` records. Such events stand just before it.
+pub fn wrote(answer: &Event) -> impl Fn(&Event) -> bool {
+    // Older versions did not keep the number; the events of a batch have one time.
+    let emitted = Answered::of(answer).map(|answered| answered.request.map(|asked| asked.emitted));
+    move |event| {
+        event.position < answer.position
+            && event.causation.is_none()
+            && (&event.source, &event.correlation) == (&answer.source, &answer.correlation)
+            && emitted.is_some_and(|emitted| {
+                emitted.map_or(event.time == answer.time, |emitted| answer.position.0 - event.position.0 <= emitted)
+            })
+    }
+}
+
+/// Whether a timer has appended the event.
+pub fn is_of_timer(event: &Event) -> bool {
+    event.id.as_str().starts_with(timer::ID_PREFIX) && event.event_type.as_str() != timer::FAILED
+}
+
+/// The external service that events of this type call.
+pub fn called(event_type: &str) -> Option<&str> {
+    let names = event_type.strip_prefix(CALL_REQUESTED)?;
+    Some(names.split_once('.').map_or(names, |(_, outside)| outside))
+}
+
+/// A type as a step: `OrderPaid`, or `call to psp`.
+pub fn step_name(event_type: &str) -> String {
+    called(event_type).map_or_else(|| event_type.to_owned(), |outside| format!("call to {outside}"))
+}

@@ -1,0 +1,136 @@
+//! What the rails of ids, keys and correlations say of an event: who wrote and handled it, what is wrong, what is awaited.
+
+use std::sync::Arc;
+
+use dacapo_check::{
+    Problem,
+    history::{Reason, Wait},
+};
+use dacapo_core::{Event, Position, bookkeeping::REQUEST_ANSWERED};
+use dacapo_picture::{
+    causes::{Call, step_name},
+    rails::{Notes, Row, Shape, Tone},
+};
+use maud::{Markup, html};
+
+use super::{PageContext, PageError, forged, parts, personal, violations::breaking_position};
+use crate::{
+    outcomes::{Handling, Outcomes, State},
+    words::count,
+};
+
+/// Which handlers a row names. That one emits nothing is usual, and mostly not worth the room.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Handlers {
+    /// Those that have emitted something, and all of the event at this position.
+    Active(Option<Position>),
+    /// All, with their instances.
+    All,
+}
+
+pub(super) struct Annotator<'a> {
+    pub(super) context: &'a PageContext<'a>,
+    /// The id or key that the page is about, which rows do not repeat.
+    pub(super) subject: &'a str,
+    pub(super) outcomes: &'a Outcomes,
+    pub(super) problems: &'a [Problem],
+    pub(super) waits: &'a [Wait],
+    pub(super) handlers: Handlers,
+}
+
+impl Annotator<'_> {
+    pub(super) fn notes(&self, event: &Event, names_correlation: bool) -> Notes {
+        let (context, mut notes) = (self.context, Notes::default());
+        notes.link = Some(context.event(event));
+        notes.errors = self.errors(event);
+        notes.chips = html! { (personal::chip(event)) (forged::chip(context, event)) (parts::conflicts(self.outcomes.conflicts(event.position))) };
+        notes.by = html! {
+            (parts::service(context, event.source.as_str()))
+            @if event.event_type.as_str() != REQUEST_ANSWERED && event.key.as_str() != self.subject { span { "on " (parts::key(context, &event.key)) } }
+            @for handling in self.outcomes.of(event.position) { (self.handled(event, handling)) }
+            @if names_correlation { span { "correlation " (parts::correlation(context, &event.correlation)) } }
+        };
+        notes
+    }
+
+    /// A row for each thing that will follow an event. Nothing follows a failure by itself.
+    pub(super) fn awaited(&self, event: &Event, cause: usize, colour: usize) -> Vec<Row> {
+        let words = self.waits_at(event).filter_map(|wait| match (&wait.reason, Call::of(event)) {
+            (reason, _) if reason.has_failed() || reason.is_final() => None,
+            (Reason::Timer { step }, _) => {
+                Some(html! { strong { (step) } " " span.data.dated { "from the timer, at " (parts::time(wait.due?)) } })
+            }
+            (_, Some(Call { outside, answer, .. })) => {
+                Some(html! { strong { (answer.unwrap_or_default()) } " " span.data { "the response of " (outside) } })
+            }
+            (reason, None) => {
+                Some(html! { strong { (reason.service()?) } " " span.data { "has not handled " (event.event_type) } })
+            }
+        });
+        let placed = |words| {
+            let mut row = awaited_row(&words);
+            (row.cause, row.colour) = (Some(cause), colour);
+            row
+        };
+        words.map(placed).collect()
+    }
+
+    /// What is wrong with an event: the rules that it has broken, and the errors that stop it.
+    pub(super) fn errors(&self, event: &Event) -> Markup {
+        html! {
+            @for problem in self.problems.iter().filter(|it| breaking_position(it) == Some(event.position)) { p.error {
+                strong { "Breaks the rule " (problem.invariant) @if problem.id != self.subject { " for " bdi { (problem.id) } } ": " } bdi { (problem.message) }
+            } }
+            @for Wait { reason, failure, .. } in self.waits_at(event).filter(|it| it.reason.has_failed() || it.reason.is_final()) { p.error {
+                strong {
+                    @if let Some((failing, _)) = failure.as_ref().filter(|(failing, _)| failing.position != event.position) {
+                        "behind " (step_name(failing.event_type.as_str())) ", "
+                    }
+                    (reason)
+                }
+                @if let Reason::Parked { error, .. } = reason { ": " bdi { (error) } }
+            } }
+        }
+    }
+
+    fn waits_at(&self, event: &Event) -> impl Iterator<Item = &Wait> {
+        self.waits.iter().filter(move |wait| wait.event.position == event.position)
+    }
+
+    /// A completion is plain text. Green would say that the handler did right.
+    fn handled(&self, event: &Event, handling: &Handling) -> Markup {
+        let State::Completed { produced, attempt, instance, .. } = &handling.state else {
+            let is_told = self.waits_at(event).any(|wait| wait.reason.service() == Some(&handling.service));
+            return html! { @if !is_told { (parts::outcome_chips(std::slice::from_ref(handling))) } };
+        };
+        let tells_silence = self.handlers == Handlers::Active(Some(event.position));
+        html! { @if !produced.is_empty() || *attempt > 1 || tells_silence || self.handlers == Handlers::All { span {
+            "handled by " (handling.service) @if let Some(instance) = instance.as_ref().filter(|_| self.handlers == Handlers::All) { " (" (instance) ")" }
+            @if *attempt > 1 { " at attempt " (attempt) }
+            @if produced.is_empty() && tells_silence { ", which emitted nothing" }
+        } } }
+    }
+}
+
+pub(super) fn fold_words(events: usize, is_repeat: bool) -> String {
+    let (before, one, many) =
+        if is_repeat { ("the same repeats for ", "event", "events") } else { ("", "more event", "more events") };
+    format!("… {before}{}", count(events as u64, one, many))
+}
+
+pub(super) fn awaited_row(words: &Markup) -> Row {
+    Row::new(Some(Shape::Awaited), Tone::Plain, html! { p { span.kind { "Awaited" } " " (words) } })
+}
+
+/// The events of an id or a key with the refused requests that name it, in order.
+pub(super) fn with_refusals(
+    context: &mut PageContext<'_>,
+    id: &str,
+    events: &[Arc<Event>],
+) -> Result<Vec<Arc<Event>>, PageError> {
+    let mut all = context.log.refusals(id, events.first().map_or(Position::ZERO, |first| first.position))?;
+    all.extend_from_slice(events);
+    all.sort_by_key(|event| event.position);
+    all.dedup_by_key(|event| event.position);
+    Ok(all)
+}
