@@ -25,8 +25,9 @@ jobs:
       - uses: actions/checkout@v4
         with: { persist-credentials: false }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # By itself, so that missing tools for PGO fail the release.
-      - run: binary=$(tools/pgo/build) && DACAPO_BINARY=$binary tools/package packages
+      # Each by itself, since `tools/package` would only warn of clients that do not build, and of missing tools for PGO.
+      - run: service/build-clients target/clients
+      - run: binary=$(tools/pgo/build) && DACAPO_BINARY=$binary DACAPO_CLIENTS=target/clients tools/package packages
       - name: The tag is the version, and the binary simulates
         run: |
           python3 -m venv installed
@@ -40,7 +41,7 @@ jobs:
       - run: |
           tar --create --gzip --directory packages --file "packages/dacapo-container-$(uname --machine).tar.gz" container
           rm -r packages/container
-          mv packages/cli/* packages/
+          mv packages/cli/* packages/npm/* packages/
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}

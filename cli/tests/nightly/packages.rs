@@ -92,9 +92,12 @@ fn pip_and_npm_install_the_binary_from_one_file() {
     let Some(_) = crate::support::languages::built() else { return };
     let scratch = Scratch::new("wrapped");
     let commands = "python3 -m pip install --quiet --no-index --target pip \"$1\"/cli/*.whl
-        npm install --offline --no-audit --prefix npm \"$1\"/cli/*.tgz";
+        npm install --offline --no-audit --prefix npm \"$1\"/cli/*.tgz
+        npm install --offline --no-audit --prefix own \"$1\"/npm/dacapo-linux-*.tgz";
     succeeds(Command::new("sh").args(["-ec", commands, "sh"]).arg(packages()).current_dir(scratch.path()));
-    for (folder, binary) in [("pip", "bin/dacapo"), ("npm", "node_modules/.bin/dacapo")] {
+    for (folder, binary) in
+        [("pip", "bin/dacapo"), ("npm", "node_modules/.bin/dacapo"), ("own", "node_modules/.bin/dacapo")]
+    {
         works(&scratch.path().join(folder).join(binary), &scratch.path().join(folder));
     }
 }
