@@ -21,10 +21,10 @@ pub(crate) const LAST: usize = 998;
 
 /// The groups, each with its verbs. `serviced` is in none, since it is only for those who come from the old platform.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Start here", &["sim", "replay", "serve", "view", "new", "demo"]),
+    ("Start here", &["sim", "replay", "serve", "check", "view", "new", "demo"]),
     ("Study a failure", &["bugs", "shrink", "blame", "diff", "export", "list"]),
     ("Operate the bus", &["service", "publish", "bridge", "types", "retry", "skip", "pause"]),
-    ("Inspect the bus", &["events", "state", "why", "check"]),
+    ("Inspect the bus", &["events", "state", "why"]),
     ("Keep a store safe", &["backup", "restore", "verify", "copy", "accept-loss"]),
     ("Forget a person", &["personal", "forget"]),
     ("Change services", &["rehearse", "fork", "join", "readers", "retire"]),

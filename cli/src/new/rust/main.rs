@@ -14,7 +14,7 @@ use tokio::{net::TcpListener, sync::oneshot};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
-    let runner = ServiceRunner::new(shop::shop(), &env::var("DACAPO_BUS").unwrap_or("ws://127.0.0.1:7171".into()));
+    let runner = ServiceRunner::new(shop::shop(), &env::var("DACAPO_BUS").unwrap_or("http://127.0.0.1:7171".into()));
     // Add your own routes and middleware here. Route traffic by /readyz, and restart by /health_check.
     let app = Router::new().merge(runner.router()).merge(runner.health_router());
     let listener = TcpListener::bind(env::var("LISTEN").unwrap_or("127.0.0.1:8080".into())).await?;
