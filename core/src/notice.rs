@@ -18,6 +18,15 @@ pub struct Notice {
     pub needs_action: bool,
 }
 
+/// What to do about a courier that is paused since its log may have been restored.
+pub(crate) fn how_to_decide(courier: &str) -> String {
+    format!(
+        "After a restore, a resume sends calls twice: follow \"Maintenance, or a restore of data\" in docs/reference/restores.md. \
+         After maintenance such as pg_repack, run `dacapo pause --resume {}`",
+        quoted(courier)
+    )
+}
+
 impl Notice {
     /// The types of the events that have one.
     pub const TYPES: &[&str] = &["$Parked", PAUSED, RESUMED, "$Retried", "$Skipped", "$TypeNotTaken", "$TypesChanged"];
@@ -47,10 +56,8 @@ impl Notice {
                 field("reason")
             ),
             PAUSED if data["by"] == PAUSED_FOR_DOUBT => format!(
-                "the calls of {service} are paused, since the log's rows were inserted anew while no bus ran; after \
-                 maintenance such as pg_repack, run `dacapo pause --resume {}`; after a restore of data, first follow \
-                 \"Check calls before they are sent\" in docs/reference/restores.md",
-                quoted(&service)
+                "the calls of {service} are paused, since the log's rows were inserted anew while no bus ran. {}",
+                how_to_decide(&service)
             ),
             PAUSED => format!(
                 "an operator has paused {service}, so it gets no events until `dacapo pause --resume {}`",

@@ -25,12 +25,6 @@ pub struct Entry {
     pub durable: Moment,
 }
 
-/// Whether two events are the same, but for values that were forgotten since the first was durable.
-pub(crate) fn is_shown_by(durable: &Event, shown: &Event) -> bool {
-    use dacapo_core::personal::{FORGOTTEN, stored};
-    durable == shown || (shown.attributes.get(FORGOTTEN).is_some() && stored(durable) == stored(shown))
-}
-
 /// How a service ended an event.
 #[derive(Debug, Clone)]
 pub struct Done {

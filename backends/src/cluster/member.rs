@@ -3,7 +3,7 @@
 use std::{
     fmt,
     future::ready,
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -163,7 +163,7 @@ pub(crate) struct Node {
     /// None while the database does not tell.
     pub(crate) replication: FairWatch<Option<Replication>>,
     pub(super) database_clock: FairWatch<DatabaseClock>,
-    pub(super) commits_at_takeover: AtomicU64,
+    pub(super) is_doubt_decided: AtomicBool,
 }
 
 impl Member {
@@ -178,7 +178,7 @@ impl Member {
             losses: FairWatch::new(0),
             replication: FairWatch::new(None),
             database_clock: FairWatch::new(DatabaseClock::Unread),
-            commits_at_takeover: AtomicU64::new(0),
+            is_doubt_decided: AtomicBool::new(false),
         };
         let (orders, ordered) = mpsc::unbounded_channel();
         Self { node: Arc::new(node), orders, ordered: Mutex::new(Some(ordered)) }
@@ -222,7 +222,6 @@ impl Node {
             match order {
                 Order::Lead(reply) => match self.stand_by(holder, || !reply.is_closed()).await {
                     Ok(Some((row, recovered))) => {
-                        self.note_takeover(&row);
                         self.role.set(Role::Leader(row.tenure));
                         // A server that does not wait any more is ending, and gives up next.
                         let _ = reply.send(Ok(recovered));

@@ -8,7 +8,7 @@ use dacapo_core::{
     bus::hide_reason,
     limits::{BATCH_EVENTS_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX},
     origin::Origin,
-    personal::{Book, Salts},
+    personal::{AffectedKeys, Book, Change, Salts},
     store::{Commit, Completion, Ended, LaneChange, LaneRecord, ServiceRecord, Store as _, StoreError, SystemEvent},
 };
 
@@ -17,6 +17,9 @@ use crate::{
     SqliteStore, location,
     sqlite::{ChainHead, Unnamed},
 };
+
+/// What is forgotten so that instances drop all their states. It has the form of a handle, and nothing is about it.
+const NEW_LOG: &str = "$copy/new-log";
 
 pub(super) struct Writer<'a> {
     target: &'a Target<'a>,
@@ -30,6 +33,8 @@ pub(super) struct Writer<'a> {
     tokens: TokenBook,
     /// Moves personal fields out of the events.
     separates: Option<(Book, Salts)>,
+    /// A forgetting names its keys. Separating may take values from others too.
+    names_keys: bool,
     /// The first event of each lane that is left open.
     open_lanes: BTreeMap<ServiceName, BTreeMap<Key, (Position, Version)>>,
     open: u64,
@@ -59,6 +64,7 @@ impl<'a> Writer<'a> {
             reserved: BTreeMap::new(),
             tokens: TokenBook::default(),
             separates: personal.map(|book| (book, crate::personal::salts())),
+            names_keys: false,
             open_lanes: BTreeMap::new(),
             open: 0,
             completions: 0,
@@ -83,6 +89,7 @@ impl<'a> Writer<'a> {
             *head = head.next();
             event.version = *head;
             self.tokens.apply(&event);
+            self.names_keys |= AffectedKeys::named_in(&event).is_some();
         }
         self.bytes += event.data.as_str().len();
         self.commit.events.push(Arc::new(event));
@@ -175,6 +182,9 @@ impl<'a> Writer<'a> {
         taken: Position,
         same: Option<ChainHead>,
     ) -> Result<Made, StoreError> {
+        if self.names_keys && self.separates.is_some() {
+            self.say(Change::Forgotten(vec![Key::of(NEW_LOG)]).event(None))?;
+        }
         self.say(origin.event())?;
         self.flush()?;
         let Self { file, completions, open, voided, .. } = self;

@@ -25,6 +25,10 @@ pub struct Pause {
 
 impl fmt::Display for Pause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.by.as_deref() == Some(dacapo_core::bus::PAUSED_FOR_DOUBT) {
+            return f
+                .write_str("by the bus, since the log may have been restored (read docs/reference/restores.md first)");
+        }
         write!(f, "by {}", readable(self.by.as_deref().unwrap_or("an operator")))
     }
 }

@@ -5,8 +5,8 @@
 //!   `pg_repack` gives it another transaction. Replicas, `VACUUM FULL` and `pg_upgrade` keep both, and so does a physical backup,
 //!   whose restore is not noticed.
 //! * It stands in `terms`, under a number that no bus asks for. A new table would need new rights for whoever makes the dumps.
-//! * The empty type `after_tables` is made after the tables, and a dump makes it before them. That tells of a dump whose ids have
-//!   come out as before. A role that may not make it does without.
+//! * The empty type `after_tables` is made after the tables, and a dump makes it before them. That tells of a dump whatever its ids are.
+//!   A role that may not make it does without, and goes by the witness.
 //! * A dump loads its rows before it adds the keys. So a witness that is newer than its table's key has not come with one: it was
 //!   [inserted anew](crate::cluster), by maintenance or by a restore of data alone.
 //! * A log of release 0.6.0 or before has no witness. It counts as restored if its tables were made in the order of a dump,
@@ -188,7 +188,7 @@ pub(super) fn term_of_restore() -> Term {
 }
 
 fn certain_restore() -> String {
-    let has_sign = format!("({WITNESS_HAS_MOVED} OR {TYPE_IS_BEFORE_TABLES} IS TRUE)");
+    let has_sign = format!("coalesce({TYPE_IS_BEFORE_TABLES}, {WITNESS_HAS_MOVED})");
     let is_loaded = format!("({WITNESS_IS_IN_OTHER_TABLE} OR {has_sign} AND {WITNESS_PRECEDES_KEY} IS NOT FALSE)");
     format!("(CASE WHEN {WITNESS_HAS_MOVED} IS NULL THEN {IS_UNTOUCHED_DUMP} ELSE {is_loaded} END)")
 }

@@ -197,9 +197,12 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
     let result = loop {
         shared.phase.set(if full_disk.is_some() { Phase::Full } else { Phase::Recovering });
         let recovering = async {
+            // A bus that has taken a term must renew the records of untried calls. Only a standby may wait for ever.
+            let must_finish = shared.node().is_none() && shared.world.hooks.allows_routines();
             tokio::select! {
                 biased;
                 () = shutdown.requested() => Ok(None),
+                () = std::future::ready(()), if must_finish => recover(&shared).await.map(Some),
                 recovered = recover(&shared) => recovered.map(Some),
             }
         };

@@ -60,6 +60,7 @@ impl Bus {
             draining,
             accounts_for_calls: _, // It never changes.
             knows_routines: _,     // Nor does this.
+            suspects_restore: _,   // No search has it.
             records_due,
             outbox,
             gather,

@@ -68,7 +68,7 @@ pub use io::{
     Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
     TypesStatus,
 };
-pub(crate) use pauses::PAUSED_FOR_DOUBT;
+pub use pauses::PAUSED_FOR_DOUBT;
 pub(crate) use probes::PROBED_BY;
 
 use crate::{
@@ -124,6 +124,8 @@ pub struct Bus {
     accounts_for_calls: bool,
     /// False only in the runs of older plans; see [`Bus::without_routines`].
     knows_routines: bool,
+    /// Its log may have been restored, and nobody has decided yet; see [`pauses`].
+    suspects_restore: bool,
     /// The couriers whose [record of untried calls](untried_calls) is to be written.
     records_due: BTreeSet<ServiceName>,
     /// As of the current input.
@@ -182,6 +184,7 @@ impl Bus {
             draining: false,
             accounts_for_calls: true,
             knows_routines: true,
+            suspects_restore: false,
             records_due: BTreeSet::new(),
             outbox: Outbox::default(),
             gather: GroupCommit::new(recovered.term),

@@ -4,7 +4,8 @@
 //! * A courier holds calls that wait for their turn, so it is asked to give those back.
 //! * The calls of a paused courier can be skipped, and a parked lane can be retried or skipped. A retry waits for the resume.
 //! * Pausing or resuming twice is harmless, and is audited twice.
-//! * A bus that cannot tell whether its log was restored pauses all couriers, so that a person decides on their calls.
+//! * A bus that cannot tell whether its log was restored pauses all couriers, so that a person decides on their calls. Until
+//!   the first resume, it also pauses those that register.
 
 use super::{AdminAnswer, Bus, ConnId, admin::no_such_service, audit::say_who, calls::makes_calls, existing::Existing};
 use crate::{
@@ -14,19 +15,26 @@ use crate::{
 };
 
 /// Stands for the operator in the pauses of a bus that cannot tell whether its log was restored.
-pub(crate) const PAUSED_FOR_DOUBT: &str = "$possible-restore";
+#[doc(hidden)]
+pub const PAUSED_FOR_DOUBT: &str = "$possible-restore";
 
 impl Bus {
     /// The same bus with all couriers paused by its first commit, since its log may have been restored.
     #[doc(hidden)]
     #[must_use]
     pub fn with_couriers_paused(mut self) -> Self {
-        let couriers = self.services.values().filter(|service| makes_calls(service));
-        for name in couriers.map(|courier| courier.name.clone()).collect::<Vec<_>>() {
-            self.set_paused(&name, true, Some(&TokenName::of(PAUSED_FOR_DOUBT)));
+        self.suspects_restore = true;
+        for name in self.services.keys().cloned().collect::<Vec<_>>() {
+            self.pause_if_in_doubt(&name);
         }
         self.run_until_idle();
         self
+    }
+
+    pub(super) fn pause_if_in_doubt(&mut self, name: &ServiceName) {
+        if self.suspects_restore && self.services.existing(name).is_some_and(makes_calls) {
+            self.set_paused(name, true, Some(&TokenName::of(PAUSED_FOR_DOUBT)));
+        }
     }
 
     pub(super) fn set_paused(&mut self, name: &ServiceName, is_paused: bool, by: Option<&TokenName>) -> AdminAnswer {
@@ -38,6 +46,7 @@ impl Bus {
         if is_paused {
             self.recall_calls(name);
         } else {
+            self.suspects_restore = false;
             self.probe_soon(name);
             self.dirty.insert(name.clone());
         }

@@ -299,6 +299,7 @@ impl Bus {
         self.mark(marks::SERVICE_REGISTERED);
         let data = serde_json::json!({ "service": name, "start": start });
         self.system_event(name, "$ServiceRegistered", None, &data);
+        self.pause_if_in_doubt(name);
         self.plan_record(name);
         self.dirty.insert(name.clone());
     }

@@ -77,7 +77,8 @@ impl Bus {
         let Some(service) = self.services.get(name) else { return Outlook::default() };
         let is_probed = service.lanes.get(key).is_some_and(|lane| service.probes(lane, &self.config.limits));
         let next_probe_ms = service.probing.next_at.map(|at| self.until_ms(at));
-        Outlook { is_paused: service.is_paused, retries_parked: service.retries_parked(), is_probed, next_probe_ms }
+        let (is_paused, suspects_restore) = (service.is_paused, self.suspects_restore);
+        Outlook { is_paused, retries_parked: service.retries_parked(), is_probed, next_probe_ms, suspects_restore }
     }
 
     pub(super) fn call_facts(&self, name: &ServiceName, key: &Key) -> Option<OpenCall> {

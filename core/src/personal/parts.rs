@@ -194,12 +194,26 @@ pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut 
 }
 
 /// Whether data that is sent again is that of this event. Forgotten fields are left out of the comparison.
-pub fn is_repeated(known: &Event, sent: &Data) -> bool {
+pub(crate) fn is_repeated(known: &Event, sent: &Data) -> bool {
     let mut text = Cow::Borrowed(sent.as_str());
     for part in parts(known).iter().filter(|part| part.salted.is_none()) {
         text = fields::replaced(text.into_owned(), &part.field, |_| part.kind.stand_in()).into();
     }
     json::same(&text, known.data.as_str())
+}
+
+/// Whether an event has this data, but for the values that it says are forgotten. It needs no parts.
+pub fn has_data(event: &Event, data: &Data) -> bool {
+    let Some(forgotten) = event.attributes.get(FORGOTTEN) else { return event.data == *data };
+    let hide = |text, field| fields::replaced(text, field, |value| Kind::of(value).stand_in());
+    json::same(&forgotten.split(',').fold(data.as_str().to_owned(), hide), event.data.as_str())
+}
+
+/// Whether two events are the same, but for the values that the second says are forgotten.
+pub fn is_shown_by(known: &Event, shown: &Event) -> bool {
+    let Some(forgotten) = shown.attributes.get(FORGOTTEN) else { return known == shown };
+    let attributes = known.attributes.set(FORGOTTEN, Some(forgotten));
+    has_data(shown, &known.data) && *shown == Event { data: shown.data.clone(), attributes, ..known.clone() }
 }
 
 /// A text about an event, such as a handler's error, with the names of its personal fields in the place of their values.

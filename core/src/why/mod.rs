@@ -100,6 +100,7 @@ pub struct OpenFacts {
 /// Whether a lane goes on by itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Outlook {
     /// An operator has paused its service.
     pub is_paused: bool,
@@ -109,6 +110,9 @@ pub struct Outlook {
     pub is_probed: bool,
     /// Milliseconds until the bus tries one of the service's parked keys.
     pub next_probe_ms: Option<u64>,
+    /// The bus has paused its couriers, since the log may have been restored.
+    #[serde(skip)]
+    pub(crate) suspects_restore: bool,
 }
 
 /// What a store tells of a lane.

@@ -81,6 +81,14 @@ pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook
         why.why = format!("{} An operator has paused {service}, so nothing more is delivered.", why.why);
         return why;
     }
+    if outlook.suspects_restore {
+        let sentence = format!("The log may have been restored, so nothing of the lane {key} is delivered.");
+        return put_together(
+            facts,
+            ground,
+            (Cause::BackingOff, sentence, format!("{}.", crate::notice::how_to_decide(service.as_str()))),
+        );
+    }
     let sentence = format!("An operator has paused {service}, so nothing of the lane {key} is delivered.");
     let mut help = format!("`dacapo pause --resume {service}` ends the pause.");
     if ground.waiting.first().is_some_and(|first| is_call_of(service, &first.event_type)) {

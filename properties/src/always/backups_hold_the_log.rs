@@ -8,11 +8,11 @@ use dacapo_core::{
     Key, Position, ServiceName, Timestamp,
     digest::StableHasher,
     event::Event,
+    personal::is_shown_by,
     store::{Commit, Completion, LaneChange, LaneRecord, Recovered, ServiceRecord},
     trace::{Record, What},
 };
 
-use crate::log::is_shown_by;
 use crate::{
     kinds::Kinds,
     known::Known,

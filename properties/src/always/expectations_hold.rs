@@ -358,7 +358,7 @@ impl Batch {
             }
             if new.event_type != event.event_type
                 || new.key != event.key
-                || !dacapo_core::personal::is_repeated(event, &new.data)
+                || !dacapo_core::personal::has_data(event, &new.data)
             {
                 return Err(format!("event {} was sent with another type, key or payload", new.id));
             }

@@ -373,7 +373,7 @@ impl Sent<'_> {
         let Some(entry) = self.log().at(event.position) else {
             return self.too_early(&format!("{what} with event {}", event.id), event.position);
         };
-        if !Arc::ptr_eq(&entry.event, event) && !crate::log::is_shown_by(&entry.event, event) {
+        if !Arc::ptr_eq(&entry.event, event) && !dacapo_core::personal::is_shown_by(&entry.event, event) {
             let message = format!(
                 "{} sent {what} with event {} at position {}, but what stands there ({}) is {:?}, and not {event:?}",
                 self.node(),

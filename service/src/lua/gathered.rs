@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, Key, Position, Version, glob};
+use dacapo_core::{Event, Key, Position, Version, digest::digest_of, glob};
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -48,6 +48,11 @@ pub(super) const MARKED_UNTIL: &str = "\u{2}marked until";
 
 /// How the name of such a mark begins.
 pub(super) const LINKED: &str = "\u{2}linked ";
+
+/// A name may be made of a personal value, so its mark has only a short hash. A collision costs no more than a whole fold.
+fn mark_of(name: &str) -> String {
+    format!("{LINKED}{:08x}", digest_of(0, name) as u32)
+}
 
 fn name_of_found(position: Position) -> String {
     hidden("found", &format!("{:020}", position.0))
@@ -220,7 +225,7 @@ impl Gathered {
 
     /// Marks a name as linked.
     pub(super) fn link(&mut self, name: &str, change: &mut Change) {
-        let mark = [LINKED, name].concat();
+        let mark = mark_of(name);
         if !self.lacks_marks && !self.tables.is_in_memory(&mark) {
             let value = Some(Arc::new(Value::Bool(true)));
             self.tables.set(mark.clone(), value.clone());
@@ -230,7 +235,7 @@ impl Gathered {
 
     /// Whether a key's value comes from its own events alone, and nothing else comes from those.
     pub(super) fn stands_alone(&self, key: &Key) -> bool {
-        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&[LINKED, key.as_str()].concat()).is_none()
+        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&mark_of(key.as_str())).is_none()
     }
 
     /// Replaces the values of keys that stand alone, and drops what is remembered of their events.

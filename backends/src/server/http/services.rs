@@ -80,7 +80,11 @@ pub(super) async fn resume(
     uri: Uri,
 ) -> Result<Response, HttpError> {
     Fields::of(&uri, &[])?;
-    ask(&shared, permit, Admin::Resume { service: name(path(service)?)? }, 0).await
+    let resumed = ask(&shared, permit, Admin::Resume { service: name(path(service)?)? }, 0).await?;
+    if let Some(node) = shared.node() {
+        node.end_doubt().await;
+    }
+    Ok(resumed)
 }
 
 /// Lets a service do without an event of a key that it cannot read.

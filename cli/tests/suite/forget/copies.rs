@@ -58,7 +58,10 @@ fn an_error_from_before_the_declaration_is_forgotten_in_a_fork() {
     ends(0, here, &format!("personal Placed name --bus {}", bus.url));
     drop((service, bus));
 
+    ends(0, here, "forget user-2 --db bus.db");
     ends(0, here, "fork bus.db new.db --personal --redeliver");
+    let forgettings = ends(0, here, "events --db new.db --json type:$Forgotten");
+    assert!(forgettings.contains("$copy/new-log"), "no list of keys hides what the fork has moved: {forgettings}");
     ends(0, here, "forget user-1 --db new.db");
     assert!(ends(0, here, "why --db new.db").contains("user-1"), "its key stays parked");
     assert!(!holders(here, "Lovelace").iter().any(|file| file.starts_with("new.db")));

@@ -25,3 +25,16 @@ fn a_service_with_personal_fields_keeps_every_promise() {
     let forgetting = "sim --services services --workload workload.lua --seeds 4 --faults person-forgotten --no-shrink";
     assert!(ends(1, &here.join("stock"), forgetting).contains("`count` is missing"), "its form refuses the stand-in");
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_program_on_the_bus_meets_forgettings_on_request() {
+    use crate::support::{counts, trial::assert_prints};
+
+    let Some(subject) = counts::Subject::in_python("forgotten") else { return };
+    let personal = "service.personal(\"Asked\", [\"name\"])\nasyncio.run";
+    subject.trial.write("counts.py", &counts::PYTHON.replace("asyncio.run", personal));
+    let workload = counts::WORKLOAD.replace("source = \"test\"", "source = \"test\", data = { name = \"Ada\" }");
+    subject.trial.write("w.lua", &workload.replace("n // 2 / 2", "n * 0.6"));
+    assert_prints(&subject.simulated(&["--faults", "person-forgotten", "--stats"]), 0, &["person-forgotten"]);
+}

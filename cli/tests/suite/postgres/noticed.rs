@@ -99,10 +99,21 @@ fn rows_that_were_inserted_anew_pause_the_couriers_unless_a_bus_has_watched() {
 
     assert_eq!(bus.running.end(), Some(0));
     server.sql(REINSERT);
+    server.sql("REINDEX TABLE CONCURRENTLY dacapo_main.terms");
     let mut bus = serve();
     bus.until("$service/shop.mail", |events| events.iter().any(|it| it["data"]["by"] == "$possible-restore"));
     assert_eq!(bus.running.end(), Some(0));
-    assert_eq!(pauses(&serve()), 1, "it is decided once");
+
+    let mut bus = serve();
+    std::fs::write(scratch.join("late.lua"), script.replace("shop", "late")).expect("is written");
+    let _late = process::service(&scratch, &bus, "late.lua", &["--outside", "mail=http://127.0.0.1:9"]);
+    bus.until("$service/late.mail", |events| events.iter().any(|it| it["type"] == "$Paused"));
+    assert!(
+        ends(0, &scratch, &format!("why --service late.mail --bus {}", bus.url)).contains("may have been restored")
+    );
+    ends(0, &scratch, &format!("pause --resume shop.mail --bus {}", bus.url));
+    assert_eq!(bus.running.end(), Some(0));
+    assert_eq!(pauses(&serve()), 2, "it is decided");
     assert!(term(&server.url()) < RESTORED);
 }
 

@@ -7,6 +7,7 @@
 
 mod redis;
 mod saved;
+mod scrub;
 mod sqlite;
 mod writer;
 

@@ -18,6 +18,7 @@ use serde_json::Value;
 use super::{
     Change, Opened, Snapshot, StoreError,
     saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved},
+    scrub::{SPARE_TABLE, scrub},
     writer::{Keeper, Writer},
 };
 use crate::service::Checkpoint;
@@ -91,6 +92,8 @@ fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
     connection.pragma_update(None, "fullfsync", true)?;
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "NORMAL")?;
+    // Scrubbing relies on free pages that hold nothing.
+    connection.pragma_update(None, "secure_delete", true)?;
     let schema: i64 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
     let made_by: Option<u32> = match schema {
         SCHEMA => connection.query_row("SELECT code FROM about", [], |row| row.get(0)).optional()?,
@@ -100,7 +103,7 @@ fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
         connection.execute_batch(CHECKPOINT)?;
     } else {
         let transaction = connection.transaction()?;
-        for table in ["about", "state", "gathered", "versions", "live", "checkpoint"] {
+        for table in ["about", "state", "gathered", "versions", "live", "checkpoint", SPARE_TABLE] {
             transaction.execute_batch(&format!("DROP TABLE IF EXISTS {table}"))?;
         }
         transaction.execute_batch(TABLES)?;
@@ -108,6 +111,7 @@ fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
         transaction.execute("INSERT INTO about VALUES (1, ?1, 0)", [code])?;
         transaction.pragma_update(None, "user_version", SCHEMA)?;
         transaction.commit()?;
+        connection.execute_batch("VACUUM")?;
     }
     Ok(connection)
 }
@@ -250,17 +254,15 @@ impl Keeper for File {
         for table in ["state", "gathered", "versions", "checkpoint"] {
             transaction.execute(&format!("DELETE FROM {table}"), [])?;
         }
-        transaction.execute("UPDATE about SET position = 0", [])?;
+        transaction.execute_batch(&format!("DROP TABLE IF EXISTS {SPARE_TABLE}; UPDATE about SET position = 0"))?;
         transaction.commit()?;
-        drop(connection);
-        self.scrub()
-    }
-
-    /// Free pages and the write-ahead log may hold values that were forgotten.
-    fn scrub(&mut self) -> Result<(), StoreError> {
-        let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        // Free pages and the write-ahead log may hold values that were forgotten.
         connection.execute_batch("VACUUM")?;
         connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
         Ok(())
+    }
+
+    fn scrub(&mut self) -> Result<(), StoreError> {
+        Ok(scrub(&self.connection)?)
     }
 }

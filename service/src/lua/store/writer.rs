@@ -7,7 +7,7 @@ use std::{
     collections::VecDeque,
     io,
     sync::{
-        Mutex,
+        Arc, Mutex,
         mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel},
     },
     thread::{self, JoinHandle},
@@ -58,7 +58,8 @@ pub(super) trait Keeper: Send + 'static {
 enum Message {
     Change(Change, Option<Checkpoint>),
     Clear,
-    Scrub,
+    /// It holds [`Writer::scrubs`] until it is done.
+    Scrub(Arc<()>),
     /// Is answered when all before it is written.
     Flush(Sender<()>),
 }
@@ -73,6 +74,8 @@ pub(super) struct Writer {
     end_within: Option<Duration>,
     /// What was found.
     checkpoint: Option<Checkpoint>,
+    /// Has a further owner for each scrub that is not done.
+    scrubs: Arc<()>,
 }
 
 impl Writer {
@@ -90,11 +93,15 @@ impl Writer {
             done: Mutex::new(done),
             end_within: K::END_WITHIN,
             checkpoint,
+            scrubs: Arc::default(),
         })
     }
 
-    /// Waits until all is written that it was given. False if that takes too long.
+    /// Waits until all is written that it was given. False if that takes too long, or would.
     pub(super) fn flush(&self) -> bool {
+        if Arc::strong_count(&self.scrubs) > 1 {
+            return false;
+        }
         let (written, wait) = channel();
         self.tell(Message::Flush(written));
         wait.recv_timeout(FLUSH_WITHIN).is_ok()
@@ -127,7 +134,7 @@ impl StateStore for Writer {
 
     fn overwrite(&self, change: Change, event: Option<&Event>) -> bool {
         self.tell(Message::Change(change, event.map(Checkpoint::of)));
-        self.tell(Message::Scrub);
+        self.tell(Message::Scrub(Arc::clone(&self.scrubs)));
         true
     }
 }
@@ -164,8 +171,8 @@ impl<K: Keeper> Work<K> {
             self.take_what_came();
             let done = match first {
                 Message::Clear => self.until_done(Keeper::clear),
-                Message::Scrub if self.waiting.iter().any(|later| matches!(later, Message::Scrub)) => true,
-                Message::Scrub => self.until_done(Keeper::scrub),
+                Message::Scrub(_) if self.waiting.iter().any(|later| matches!(later, Message::Scrub(_))) => true,
+                Message::Scrub(_pending) => self.until_done(Keeper::scrub),
                 Message::Flush(written) => {
                     // Whoever asked may have given up.
                     let _ = written.send(());

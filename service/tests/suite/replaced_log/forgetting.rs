@@ -115,3 +115,19 @@ fn so_it_is_if_a_release_without_marks_has_followed_a_part_of_it() {
     forget(&mut log, "ann");
     assert_eq!(begin(&file, log).followed, [0]);
 }
+
+#[test]
+fn no_page_of_a_large_store_keeps_a_forgotten_value() {
+    let (file, mut log) = (File::new("forgetting-large"), owners());
+    let purses = || (0..1_500).map(|n| n * 617 % 1_500);
+    for n in purses() {
+        append(&mut log, &format!("p{n}"), "Moved", &json!({ "by": format!("Owner{n}x") }));
+    }
+    drop(begin(&file, log.clone()));
+    let forgotten = || purses().filter(|n| n % 10 == 0);
+    forgotten().for_each(|n| forget(&mut log, &format!("p{n}")));
+    let mut played = begin(&file, log);
+    assert_eq!((played.owner("p1"), &played.followed), (json!("Owner1x"), &vec![1_504]));
+    drop(played);
+    assert_eq!((forgotten().find(|n| holds(&file, &format!("Owner{n}x"))), holds(&file, "Owner1499x")), (None, true));
+}
