@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, path::Path};
 
 use crate::tree::{anchors, files, read};
 
-/// The pages below `docs/` that a release has, and that have moved since.
+/// The pages below `docs/` to which a released binary or package points, and that have moved since.
 /// Each is a stub now, of which `tools/book/build` makes a redirect.
 const MOVED: &[&str] = &[
     "CALLS.md",
@@ -21,22 +21,8 @@ const MOVED: &[&str] = &[
     "RUST.md",
     "YOUR-TEST.md",
     "guides/clients.md",
-    "guides/fix-or-accept.md",
-    "guides/forks.md",
-    "guides/mocks.md",
     "guides/postgresql.md",
     "guides/workflows.md",
-    "internals/old-platform.md",
-    "internals/simulation-rules.md",
-    "internals/simulator.md",
-    "reference/compose-keys.md",
-    "reference/example-bank.md",
-    "reference/exit-codes.md",
-    "reference/findings.md",
-    "reference/fixtures.md",
-    "reference/kafka.md",
-    "reference/scheduled-jobs.md",
-    "reference/source-lines.md",
 ];
 
 /// The pages below `docs/` that have not moved, by their paths from there.
@@ -88,6 +74,15 @@ fn what_a_release_prints_still_leads_to_a_page() {
     let sections = anchors(&read("ARCHITECTURE.md"));
     for section in ["what-is-promised", "the-rules-of-the-bus", "the-rules-of-services"] {
         assert!(sections.contains(section), "ARCHITECTURE.md lacks {section}");
+    }
+}
+
+#[test]
+fn every_redirect_leads_from_a_former_page_to_a_present_one() {
+    let redirects: toml::Table = read("tools/book/redirects.toml").parse().expect("is TOML");
+    for (former, page) in &redirects {
+        assert!(!files().contains(&Path::new("docs").join(former)), "docs/{former} is there, and is redirected");
+        assert!(page_text(page.as_str().expect("a path")).starts_with("# "), "{former} does not lead to a page");
     }
 }
 
