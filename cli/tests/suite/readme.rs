@@ -108,7 +108,7 @@ fn the_campaign_that_is_shown_prints_what_it_shows() {
 
 #[test]
 fn the_failure_that_is_shown_names_the_promise_in_its_words() {
-    let whole = Page::of("docs/guides/failures.md");
+    let whole = Page::of("bank/README.md");
     // Shrinking takes most of a minute. `commands` runs the campaign without that.
     let shrinks = dacapo_testkit::repeats(false, true) || std::env::var_os("DACAPO_UPDATE_README").is_some();
     let printed = (dacapo_core::planted::BUILT_IN && shrinks).then(|| {

@@ -104,6 +104,9 @@ fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
         let failed = run(&scratch, &arguments(line));
         assert_eq!(code(&failed), 1, "{failed:?}");
         assert_shows(&shown(block), &stdout(&failed));
+        if line == FAILURE {
+            assert_shows(&Page::of("docs/guides/failures.md").block(block)[1..].join("\n"), &stdout(&failed));
+        }
     }
 
     let start = |line: &str| Running::start(&scratch, &arguments(line));

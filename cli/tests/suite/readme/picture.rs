@@ -1,4 +1,4 @@
-//! The manual's picture: two instances that decide on the same state, drawn from the run that its command finds.
+//! The picture in the bank's README: two instances that decide on the same state, drawn from the run that its command finds.
 
 use std::{fmt::Write as _, fs, path::Path};
 
