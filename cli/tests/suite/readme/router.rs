@@ -18,7 +18,7 @@ async fn authenticate(mut request: axum::extract::Request) -> Result<axum::extra
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().init();
-    let runner = ServiceRunner::new(greeter(), "ws://127.0.0.1:7171");
+    let runner = ServiceRunner::new(greeter(), "http://127.0.0.1:7171");
     let app = Router::new()
         .nest("/api", runner.router().route_layer(map_request(authenticate)))
         .merge(runner.health_router());

@@ -29,8 +29,8 @@ fn the_tutorial_of_a_saga_fits_its_template() {
         assert!(fs::read_to_string(shop.join(file)).expect("is there").contains(&shown), "{file} lacks {shown}");
     }
     let tests = fs::read_to_string(shop.join("src/tests.rs")).expect("is there");
-    for name in ["fold", "rules in Rust"] {
-        let shown = Page::of("docs/guides/invariants.md").block(name).join("\n");
+    for (guide, name) in [("invariants", "fold"), ("invariants", "rules in Rust"), ("actions", "typed actions")] {
+        let shown = Page::of(&format!("docs/guides/{guide}.md")).block(name).join("\n");
         assert!(tests.contains(&shown), "the template lacks {shown}");
     }
     symlink(root(), scratch.join("dacapo")).expect("can be made");
