@@ -135,7 +135,7 @@ impl Attributes {
         Ok(Self((!all.is_empty()).then(|| Arc::new(all))))
     }
 
-    /// The same with one more.
+    /// Adds an attribute.
     ///
     /// # Errors
     /// When the name or the value is not one, or they would be too large.
@@ -145,7 +145,7 @@ impl Attributes {
         Self::of(all)
     }
 
-    /// The same in the trace of what caused the event, unless it names one of its own.
+    /// Puts the event in the trace of what caused it, unless it names one of its own.
     #[must_use]
     pub fn caused_by(self, cause: &Self) -> Self {
         if cause.is_empty() || self.get(TRACEPARENT).is_some() {
@@ -157,7 +157,7 @@ impl Attributes {
         })
     }
 
-    /// The same with this value under a name, or without the name. Nothing is checked.
+    /// These attributes with this value under a name, or without the name. Nothing is checked.
     pub(crate) fn set(&self, name: &str, value: Option<&str>) -> Self {
         if self.get(name) == value {
             return self.clone();

@@ -24,7 +24,7 @@ pub trait Details: Default + PartialEq + Serialize + DeserializeOwned {
         Self::try_read(field).unwrap_or_default()
     }
 
-    /// The same, with an error if they are damaged, as by text that was appended to the field.
+    /// Reads a field's details, with an error if they are damaged, as by text that was appended to the field.
     fn try_read(field: &str) -> Result<Self, String> {
         let Some((_, details)) = field.split_once(SEPARATOR) else { return Ok(Self::default()) };
         serde_json::from_str(details).map_err(|error| format!("{error} in `{details}`"))

@@ -16,7 +16,7 @@ use crate::{
     attributes::Attributes,
     json,
     names::{CorrelationId, EventId, EventType, Key, Position, Source, Version},
-    personal::Separated,
+    personal::SplitData,
     time::WallTime,
 };
 
@@ -28,7 +28,7 @@ pub struct Data(Text);
 enum Text {
     Plain(Arc<RawValue>),
     /// With [personal](crate::personal) fields.
-    Separated(Arc<Separated>),
+    Separated(Arc<SplitData>),
 }
 
 impl Data {
@@ -101,11 +101,11 @@ impl Data {
         self.raw().get()
     }
 
-    pub(crate) fn of_separated(separated: Separated) -> Self {
+    pub(crate) fn of_separated(separated: SplitData) -> Self {
         Self(Text::Separated(Arc::new(separated)))
     }
 
-    pub(crate) fn separated(&self) -> Option<&Separated> {
+    pub(crate) fn separated(&self) -> Option<&SplitData> {
         match &self.0 {
             Text::Plain(_) => None,
             Text::Separated(separated) => Some(separated),
@@ -186,7 +186,7 @@ impl Default for Data {
     }
 }
 
-/// The same as [`Data::of`].
+/// Converts a value by [`Data::of`].
 impl<T: Serialize + ?Sized> From<&T> for Data {
     #[track_caller]
     fn from(value: &T) -> Self {
@@ -338,37 +338,37 @@ impl NewEvent {
         }
     }
 
-    /// The same, accepted only if the key is at this version; 0 means that it has no event.
+    /// The event is accepted only if the key is at this version; 0 means that it has no event.
     #[must_use]
     pub fn expecting(self, head: Version) -> Self {
         Self { expectation: Expectation::Version(head), ..self }
     }
 
-    /// The same, with this expectation.
+    /// Sets the event's expectation.
     #[must_use]
     pub fn with_expectation(self, expectation: Expectation) -> Self {
         Self { expectation, ..self }
     }
 
-    /// The same, published by this source.
+    /// Sets the source that publishes the event.
     #[must_use]
     pub fn with_source(self, source: Source) -> Self {
         Self { source: Some(source), ..self }
     }
 
-    /// The same, as part of this correlation.
+    /// Makes the event part of this correlation.
     #[must_use]
     pub fn with_correlation(self, correlation: CorrelationId) -> Self {
         Self { correlation: Some(correlation), ..self }
     }
 
-    /// The same, caused by this event of the same correlation.
+    /// Names the event's cause, which is of the same correlation.
     #[must_use]
     pub fn with_causation(self, cause: EventId) -> Self {
         Self { causation: Some(cause), ..self }
     }
 
-    /// The same, with these attributes.
+    /// Sets the event's attributes.
     #[must_use]
     pub fn with_attributes(self, attributes: Attributes) -> Self {
         Self { attributes, ..self }
@@ -398,7 +398,7 @@ pub enum Receipt {
         /// When, by the bus's wall clock.
         time: WallTime,
     },
-    /// The same event was in the log already; here is where.
+    /// The event was in the log already; here is where.
     Duplicate {
         /// Where it was accepted first.
         position: Position,
@@ -446,7 +446,7 @@ pub enum Refusal {
     /// Not everyone could read the payload: it is nested deeper than the limit, or has half of a character, or a number
     /// that is too large. A reason that this version does not know is read as this one.
     DataTooDeep,
-    /// The same id stands twice in the batch.
+    /// One id stands twice in the batch.
     IdTwiceInBatch,
     /// Some ids of the batch are in the log, and others are not.
     BatchPartlyKnown,

@@ -47,7 +47,7 @@ pub fn matches(pattern: &str, text: &str) -> bool {
     fits(pattern, text, false)
 }
 
-/// The same with `?` for any single character, as in Redis's `KEYS`. Sets in brackets are not taken.
+/// Matches like [`matches()`], with `?` for any single character, as in Redis's `KEYS`. Sets in brackets are not taken.
 pub fn matches_redis(pattern: &str, text: &str) -> bool {
     fits(pattern, text, true)
 }

@@ -237,12 +237,12 @@ pub struct Limits {
     /// Frames that one connection may send in a second; beyond it the bus reads slower, and nothing is lost. 0: as many
     /// as it takes.
     pub frames_per_second_max: u64,
-    /// The same, of bytes.
+    /// Bytes that one connection may send in a second; beyond it the bus reads slower. 0: no limit.
     pub bytes_per_second_max: u64,
     /// Frames and requests in a second of all who show the same token together; beyond it the bus reads slower. 0: as
     /// many as it takes.
     pub token_frames_per_second_max: u64,
-    /// The same, of bytes.
+    /// Bytes in a second of all who show one token; beyond it the bus reads slower. 0: no limit.
     pub token_bytes_per_second_max: u64,
 }
 

@@ -12,7 +12,7 @@ const KEY: &str = "$origin";
 /// Stands in a completion in the place of an instance: the event was open when the log was forked.
 pub const FORKED_BY: &str = "$fork";
 
-/// The same: the event was before the service's beginning in the store that it came from.
+/// Stands in a completion for an instance: the event was before the service's beginning in the store that it came from.
 pub const JOINED_BY: &str = "$join";
 
 /// How a bus refuses what a timer has decided, on a log that [holds them](Origin::holds_timers).

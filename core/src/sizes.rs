@@ -14,10 +14,10 @@ impl<const N: usize> Default for SizesTold<N> {
 impl<const N: usize> SizesTold<N> {
     /// Whether this is news: it has doubled since it was told, or is beyond its limit, which is always told.
     pub fn is_news(&mut self, place: usize, size: u64, limit: u64) -> bool {
-        let told = &mut self.0[place];
-        let news = size > limit || (size > 0 && size / 2 >= *told);
+        let reported = &mut self.0[place];
+        let news = size > limit || (size > 0 && size / 2 >= *reported);
         if news {
-            *told = size;
+            *reported = size;
         }
         news
     }
@@ -29,9 +29,9 @@ mod tests {
 
     #[test]
     fn a_size_is_told_when_it_has_doubled_and_whenever_it_is_beyond_its_limit() {
-        let mut told = SizesTold::<1>::default();
+        let mut reported = SizesTold::<1>::default();
         let sizes = [0, 1, 1, 2, 3, 4, 3, 2, 7, 9, 8, 9, 20, 10];
-        let news: Vec<u64> = sizes.into_iter().filter(|size| told.is_news(0, *size, 8)).collect();
+        let news: Vec<u64> = sizes.into_iter().filter(|size| reported.is_news(0, *size, 8)).collect();
         assert_eq!(news, [1, 2, 4, 9, 9, 20, 10]);
     }
 }

@@ -267,7 +267,7 @@ pub enum Read {
         /// At most so many.
         limit: usize,
     },
-    /// The same of one key, up to a position. Answered by [`Page::Undone`].
+    /// Events of one key that the service takes and has not ended, up to a position. Answered by [`Page::Undone`].
     Lane {
         /// The service.
         service: ServiceName,
@@ -514,7 +514,7 @@ pub trait Reader: Send {
         let _ = (to, bytes_per_second);
         Err(StoreError::NotAStore("this kind of store cannot be backed up while it is in use".to_owned()))
     }
-    /// The same, for as long as `go_on` says so. A backup that is stopped leaves no file, and is an error that says so.
+    /// Makes a backup while `go_on` says so. A backup that is stopped leaves no file, and is an error that says so.
     /// A store that cannot stop in the midst of it makes it to its end.
     fn back_up_while(
         &mut self,

@@ -40,7 +40,7 @@ pub struct AccessToken {
 
 /// What `$TokenMade` says.
 #[derive(Debug, Serialize, Deserialize)]
-struct Made {
+struct NewToken {
     hash: SecretHash,
     rights: Grant,
     #[serde(default)]
@@ -51,7 +51,7 @@ struct Made {
 
 /// What `$TokenRevoked` says.
 #[derive(Debug, Serialize, Deserialize)]
-struct Revoked {
+struct Revocation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     by: Option<String>,
 }
@@ -73,7 +73,7 @@ pub fn made(
     granted(name, hash, rights.into(), expires, by, head)
 }
 
-/// The same as [`made`], for a token whose reading may be limited.
+/// The event of [`made`], for a token whose reading may be limited.
 pub fn granted(
     name: &TokenName,
     hash: SecretHash,
@@ -86,7 +86,7 @@ pub fn granted(
         key: token_key(name),
         event_type: EventType::of(MADE),
         expectation: Expectation::Version(head),
-        data: Data::of(&Made { hash, rights, expires, by }),
+        data: Data::of(&NewToken { hash, rights, expires, by }),
     }
 }
 
@@ -96,7 +96,7 @@ pub fn revoked(token: &AccessToken, by: Option<String>) -> SystemEvent {
         key: token_key(&token.name),
         event_type: EventType::of(REVOKED),
         expectation: Expectation::Version(token.version),
-        data: Data::of(&Revoked { by }),
+        data: Data::of(&Revocation { by }),
     }
 }
 
@@ -132,8 +132,8 @@ impl TokenBook {
         if let Some(former) = self.by_name.get(&name) {
             self.by_hash.remove(&former.hash);
         }
-        match (event.event_type.as_str(), event.data.to::<Made>()) {
-            (MADE, Ok(Made { hash, rights: grant, expires, .. })) => {
+        match (event.event_type.as_str(), event.data.to::<NewToken>()) {
+            (MADE, Ok(NewToken { hash, rights: grant, expires, .. })) => {
                 let rights = grant.rights.clone();
                 if grant.read_types.is_empty() {
                     self.limited.remove(&name);

@@ -162,7 +162,7 @@ impl Bus {
                 event: first.event,
                 previous: first.previous,
                 attempts: 0,
-                matched: super::moves::Matched::Due,
+                verdict: super::moves::MoveVerdict::Due,
             });
             service.pending += 1;
             self.ended(name, key, position, Ending { produced, ..Ending::skipped() });

@@ -40,7 +40,7 @@ type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 impl Bus {
     /// Lets a call's copy say what this bus knows of it, and notes the delivery.
-    pub(super) fn tell_history(
+    pub(super) fn add_history(
         &mut self,
         name: &ServiceName,
         deliver: &mut Deliver,

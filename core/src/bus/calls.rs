@@ -18,7 +18,7 @@ use super::{
     Bus, ConnId, Output,
     admin::{Release, error, not_parked},
     batch::{Facts, Origin, Outcome},
-    deliver::Lost,
+    deliver::WithdrawalReason,
     existing::Existing,
     judge::Message,
     reads::Purpose,
@@ -48,7 +48,7 @@ pub(super) struct GivingUp {
 
 /// What the bus reads of a courier's response.
 #[derive(Deserialize)]
-pub(super) struct Responded {
+pub(super) struct CallResponse {
     pub(super) status: Option<u16>,
     error: Option<String>,
     #[serde(default)]
@@ -57,7 +57,7 @@ pub(super) struct Responded {
 
 impl Bus {
     /// Adds the time to a call that leaves for its courier.
-    pub(super) fn tell_time(&self, output: &mut Output) {
+    pub(super) fn add_time(&self, output: &mut Output) {
         if let Output::Send { conn, frame: FromBus::Deliver(deliver) } = output
             && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
             && self.conns.get(conn).is_some_and(|state| state.is_courier)
@@ -78,7 +78,7 @@ impl Bus {
         if is_call_of(&call.event_type, name)
             && self.is_courier(name, instance)
             && let [response] = events
-            && let Ok(Responded { status, error, in_doubt: true }) = response.data.to()
+            && let Ok(CallResponse { status, error, in_doubt: true }) = response.data.to()
         {
             let why = status.map_or(error.unwrap_or_default(), |status| format!("status {status}"));
             let why: String = crate::personal::redacted(&why, call).chars().take(PAUSE_REASON_CHARS_MAX).collect();
@@ -104,7 +104,7 @@ impl Bus {
         if !gives_back {
             self.note_attempt(name, key, pause);
         }
-        self.withdraw(name, key, Lost::Returned);
+        self.withdraw(name, key, WithdrawalReason::Returned);
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.call.untried_through = nack.is_untried().then_some(nack.token.attempt);
         if nack.is_untried() {
@@ -137,7 +137,7 @@ impl Bus {
     pub(super) fn return_calls(&mut self, name: &ServiceName, instance: &InstanceName) {
         if self.services.existing(name).is_some_and(makes_calls) {
             for key in self.lanes_of(name, instance) {
-                self.withdraw(name, &key, Lost::Returned);
+                self.withdraw(name, &key, WithdrawalReason::Returned);
             }
         }
     }
@@ -209,13 +209,12 @@ impl Bus {
             .open
             .front()
             .is_some_and(|open| self.now.monotonic.since(open.since) > self.config.limits.delivery_deadline);
-        let is_in_trouble = lane.paused.is_some() || is_kept || is_unserved(service);
-        if !is_in_trouble || lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging)
-        {
+        let is_held_up = lane.paused.is_some() || is_kept || is_unserved(service);
+        if !is_held_up || lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging) {
             return;
         }
         let sent = self.sent_deliveries(name, key);
-        self.withdraw(name, key, Lost::Returned);
+        self.withdraw(name, key, WithdrawalReason::Returned);
         if let Some(lane) = self.lane_mut(name, key) {
             lane.parked = Some("an operator is giving up its first call".to_owned());
         }

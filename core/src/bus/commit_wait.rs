@@ -111,7 +111,7 @@ fn sync_of(commit: &Commit, took: Duration) -> Duration {
 }
 
 impl Bus {
-    /// The same bus, whose commits may wait for publishers. Without this, a commit is output as soon as none is under way.
+    /// Lets commits wait for publishers. Without this, a commit is output as soon as none is under way.
     #[doc(hidden)]
     #[must_use]
     pub fn with_commit_wait(mut self) -> Self {
@@ -119,7 +119,7 @@ impl Bus {
         self
     }
 
-    /// The same bus, whose commits do not wait where a sync takes less than 2 ms: for the runs of older plans.
+    /// Lets no commit wait where a sync takes less than 2 ms: for the runs of older plans.
     #[doc(hidden)]
     #[must_use]
     pub fn without_least_commit_wait(mut self) -> Self {

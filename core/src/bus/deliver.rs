@@ -22,7 +22,7 @@ use crate::{
 
 /// Why an owner lost its open deliveries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lost {
+pub(super) enum WithdrawalReason {
     /// The owner left or reconnected: not the event's fault, but counted, in case the event is what kills it.
     Disconnected,
     /// The lane failed; that is counted elsewhere.
@@ -43,7 +43,7 @@ pub(super) struct Ending<'a> {
 }
 
 /// Open deliveries that have left for their owner, with its connection.
-pub(super) struct Sent(Option<ConnId>, Vec<(Position, Token)>);
+pub(super) struct SentDeliveries(Option<ConnId>, Vec<(Position, Token)>);
 
 impl Ending<'_> {
     pub(super) fn skipped() -> Self {
@@ -238,7 +238,7 @@ impl Bus {
             if let FromBus::Deliver(deliver) = &mut frame
                 && self.conns.get(&conn).is_some_and(|state| state.is_courier)
             {
-                self.tell_history(name, deliver, index == 0, is_untried);
+                self.add_history(name, deliver, index == 0, is_untried);
             }
             let output = Output::Send { conn, frame };
             if held_by.is_some() {
@@ -292,7 +292,7 @@ impl Bus {
         let last = lane.pending.len() == 1 && !lane.spilled && !lane.listed;
         self.mark(marks::DEADLINE_PASSED);
         if last && self.config.planted.is(Bug::LastEventLost) {
-            self.withdraw(name, key, Lost::Failed);
+            self.withdraw(name, key, WithdrawalReason::Failed);
             self.forget_last(name, key);
             return;
         }
@@ -316,8 +316,8 @@ impl Bus {
     }
 
     /// Takes the open deliveries of a lane back. They will be delivered again from the first on, in order.
-    pub(super) fn withdraw(&mut self, name: &ServiceName, key: &Key, lost: Lost) {
-        let keeps_credit = lost == Lost::Failed && self.config.planted.is(Bug::CreditLostAfterNack);
+    pub(super) fn withdraw(&mut self, name: &ServiceName, key: &Key, reason: WithdrawalReason) {
+        let keeps_credit = reason == WithdrawalReason::Failed && self.config.planted.is(Bug::CreditLostAfterNack);
         let unordered = self.config.planted.is(Bug::RedeliveryUnordered);
         let window = Window::from(&self.config.limits);
         let Some(Service { lanes, instances, .. }) = self.services.existing_mut(name) else { return };
@@ -338,7 +338,7 @@ impl Bus {
         }
         let first = lane.pending.front().filter(|_| !is_sent(&open[0]));
         let untried = first.filter(|it| lane.call.untried_through == Some(it.attempts)).map(|it| it.event.position);
-        let went_with_it = lost == Lost::Disconnected && open.front().is_some_and(is_sent);
+        let went_with_it = reason == WithdrawalReason::Disconnected && open.front().is_some_and(is_sent);
         let was_suspect = lane.is_suspect(window);
         if went_with_it {
             lane.disconnects += 1;
@@ -360,25 +360,25 @@ impl Bus {
         if went_with_it && was_suspect {
             self.clear_suspects(name);
         }
-        if too_many && lost == Lost::Disconnected && key.is_reserved() {
+        if too_many && reason == WithdrawalReason::Disconnected && key.is_reserved() {
             self.skip_system_event(name, key);
-        } else if too_many && lost == Lost::Disconnected {
+        } else if too_many && reason == WithdrawalReason::Disconnected {
             self.mark(marks::PARKED_BY_DISCONNECTS);
             self.park(name, key, "its instances disconnected too often while they handled its first event");
         }
     }
 
     /// What a lane's owner has to be told if its open deliveries are withdrawn now.
-    pub(super) fn sent_deliveries(&self, name: &ServiceName, key: &Key) -> Sent {
+    pub(super) fn sent_deliveries(&self, name: &ServiceName, key: &Key) -> SentDeliveries {
         let found = self.services.existing(name).and_then(|service| Some((service, service.lanes.existing(key)?)));
-        let Some((service, lane)) = found else { return Sent(None, Vec::new()) };
+        let Some((service, lane)) = found else { return SentDeliveries(None, Vec::new()) };
         let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn);
         let durable = Some(self.knowledge.durable_sequence);
         let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
-        Sent(conn, sent.map(|(pending, open)| (pending.event.position, open.token)).collect())
+        SentDeliveries(conn, sent.map(|(pending, open)| (pending.event.position, open.token)).collect())
     }
 
-    pub(super) fn fence(&mut self, Sent(conn, deliveries): Sent, reason: &str) {
+    pub(super) fn fence(&mut self, SentDeliveries(conn, deliveries): SentDeliveries, reason: &str) {
         let Some(conn) = conn else { return };
         for (position, token) in deliveries {
             self.send(conn, Fenced { position, token, reason: reason.to_owned() });
@@ -404,7 +404,7 @@ impl Bus {
 
     /// The first event of a lane failed: a nack, a deadline, or a conflict without progress.
     pub(super) fn fail_lane(&mut self, name: &ServiceName, key: &Key, reason: &str) {
-        self.withdraw(name, key, Lost::Failed);
+        self.withdraw(name, key, WithdrawalReason::Failed);
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.paused = None;
         if lane.probe.is_under_way() {

@@ -82,7 +82,7 @@ impl Bus {
             timers,
             dirty,
             apart,
-            sizes_told: _, // For people.
+            size_notes: _, // For people.
         } = self;
         let base = Base {
             now: now.monotonic,
@@ -104,11 +104,11 @@ impl Bus {
         let tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, heard, reads, is_early, pauses, is_courier, retries_parked, told_by } = conn;
+            let Conn { instance, last_seen, reads, is_early, pauses, is_courier, retries_parked, barrier } = conn;
             if *is_early {
-                told_by.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
+                barrier.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, reads, pauses, is_courier, retries_parked, base.now.since(*heard)).hash(to);
+            (id, instance, reads, pauses, is_courier, retries_parked, base.now.since(*last_seen)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);
@@ -237,7 +237,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         probing,
         in_doubt,
         system_events_skipped: _,
-        sizes_told: _, // For people.
+        size_notes: _, // For people.
     } = service;
     (name, types, head, frontier, loaded, outstanding, pending, turn, unowned.ranked_in(unowned), suspects, epoch)
         .hash(to);

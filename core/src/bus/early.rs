@@ -95,7 +95,7 @@ impl Bus {
         let (limits, durable) = (&self.config.limits, Some(self.knowledge.durable_sequence));
         // Otherwise a disk that stalls would let a whole backlog gather, and a crash would repeat all of it.
         let ahead_max = limits.commit_events_max.min(limits.send_queue_bytes_max / BYTES_PER_ANSWER);
-        owner.conn.and_then(|conn| self.conns.get(&conn)).is_some_and(|conn| conn.is_early && conn.told_by <= durable)
+        owner.conn.and_then(|conn| self.conns.get(&conn)).is_some_and(|conn| conn.is_early && conn.barrier <= durable)
             && lane.open.back().is_none_or(|last| last.held_by <= durable)
             && lane.pending.get(lane.open.len()).is_some_and(|next| next.attempts == 0)
             && self.gather.commit.completions.len() < ahead_max

@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
 
-use super::numbered::Numbered;
+use super::numbered::NumberedMap;
 
 /// Look-ups that find something, or a mistake of ours.
 pub(super) trait Existing<K, V> {
@@ -45,9 +45,9 @@ macro_rules! existing_in {
 }
 
 existing_in!(BTreeMap);
-existing_in!(Numbered);
+existing_in!(NumberedMap);
 
-/// The same for a value that is in no map.
+/// Checks that a value which is in no map exists.
 #[track_caller]
 pub(super) fn existing<T>(value: Option<T>, what: &str) -> Option<T> {
     debug_assert!(value.is_some(), "{what} is missing");

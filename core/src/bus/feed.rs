@@ -13,7 +13,7 @@ use super::{
     Bus,
     existing::Existing,
     group_commit::ByType,
-    moves::Matched,
+    moves::MoveVerdict,
     reads::Purpose,
     service::{LaneReading, Pending},
 };
@@ -113,7 +113,7 @@ impl Bus {
         if !lane.spilled && event.version <= lane.loaded_version() {
             return; // The lane was read from the log beyond what the service had looked at.
         }
-        let pending = Pending { event, previous, attempts: 0, matched: Matched::Due };
+        let pending = Pending { event, previous, attempts: 0, verdict: MoveVerdict::Due };
         if lane.spilled {
             if let Some(reading) = &mut lane.reading {
                 if reading.overflown || reading.arriving.len() >= limits.lane_pending_max {
@@ -246,7 +246,7 @@ impl Bus {
         self.mark(marks::SPILLED_LANE_READ);
         let read = events.into_iter().map(|UnhandledEvent { event, previous }| {
             let attempts = attempts.remove(&event.version).unwrap_or_default();
-            Pending { event, previous, attempts, matched: Matched::Due }
+            Pending { event, previous, attempts, verdict: MoveVerdict::Due }
         });
         let mut loaded: Vec<Pending> = read.collect();
         // Of a former life of the bus, the failures alone are known.

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::{Bus, ConnId, batch::Facts, deliver::Lost, moves::UNMATCHED, reads::Purpose};
+use super::{Bus, ConnId, batch::Facts, deliver::WithdrawalReason, moves::UNMATCHED, reads::Purpose};
 use crate::{
     event::{Event, NewEvent, Refusal},
     names::{Key, Version},
@@ -27,7 +27,7 @@ pub(super) struct Personal {
 }
 
 impl Bus {
-    /// The same with these salts for personal values. Without them, forgotten values could be guessed.
+    /// Sets the salts for personal values. Without them, forgotten values could be guessed.
     #[must_use]
     pub fn with_salts(mut self, salts: Salts) -> Self {
         self.personal.salts = salts;
@@ -182,7 +182,7 @@ impl Bus {
             }
         }
         for (name, key) in lanes {
-            self.withdraw(&name, &key, Lost::Failed);
+            self.withdraw(&name, &key, WithdrawalReason::Failed);
             self.enqueue(&name, &key);
         }
         for (conn, position, token) in fenced {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Bus, Output, service::Service, takers::Wanted};
+use super::{Bus, Output, service::Service, takers::WaitingLanes};
 use crate::{names::Key, trace::What};
 
 impl Bus {
@@ -67,7 +67,7 @@ impl Bus {
             );
         }
         assert_eq!(
-            service.wanted.values().map(Wanted::len).sum::<usize>(),
+            service.wanted.values().map(WaitingLanes::len).sum::<usize>(),
             service.count_lanes(|lane| lane.wants.is_some()),
             "{name}: each lane that waits for a type stands in line once"
         );
@@ -100,7 +100,7 @@ impl Bus {
             ("services", self.services.len(), limits.services_max),
         ];
         for (place, (name, size, limit)) in fixed.into_iter().enumerate() {
-            if self.sizes_told.is_news(place, size as u64, limit as u64) {
+            if self.size_notes.is_news(place, size as u64, limit as u64) {
                 sizes.push((name.to_owned(), size as u64, limit as u64));
             }
         }
@@ -109,7 +109,7 @@ impl Bus {
             let of_service =
                 [("pending", service.pending, pending_max), ("idle lanes", service.idle.len(), limits.idle_lanes_max)];
             for (place, (name, size, limit)) in of_service.into_iter().enumerate() {
-                if service.sizes_told.is_news(place, size as u64, limit as u64) {
+                if service.size_notes.is_news(place, size as u64, limit as u64) {
                     sizes.push((format!("{name} of {}", service.name), size as u64, limit as u64));
                 }
             }

@@ -120,7 +120,7 @@ impl KeyTimers {
 }
 
 impl Bus {
-    /// The same for a fork that [holds its timers](crate::origin::Origin::holds_timers): they are kept, and none fires.
+    /// Keeps timers and fires none, for a fork that [holds its timers](crate::origin::Origin::holds_timers).
     #[must_use]
     pub fn with_timers_held(mut self) -> Self {
         self.key_timers.are_held = true;

@@ -159,7 +159,7 @@ pub struct Bus {
     dirty: BTreeSet<ServiceName>,
     /// Of the planted bug `completion-apart`.
     apart: Vec<Apart>,
-    sizes_told: SizesTold<5>,
+    size_notes: SizesTold<5>,
 }
 
 impl Bus {
@@ -206,7 +206,7 @@ impl Bus {
             system_events: 0,
             timers,
             apart: Vec::new(),
-            sizes_told: SizesTold::default(),
+            size_notes: SizesTold::default(),
         };
         if heads.contains_key(&crate::personal::key()) {
             bus.read_book(crate::Version::ZERO);
@@ -226,14 +226,14 @@ impl Bus {
         bus
     }
 
-    /// The same bus, which delivers calls as they are in the log: for the runs of older plans.
+    /// Makes the bus deliver calls as they are in the log: for the runs of older plans.
     #[doc(hidden)]
     #[must_use]
     pub fn without_call_history(self) -> Self {
         Self { accounts_for_calls: false, ..self }
     }
 
-    /// The same bus, which records no untried calls, names no keys in a forgetting, and does not probe after an ordinary
+    /// The bus then records no untried calls, names no keys in a forgetting, and does not probe after an ordinary
     /// success: for the runs of older plans.
     #[doc(hidden)]
     #[must_use]
@@ -280,11 +280,11 @@ impl Bus {
         self.poll_said().map(|(output, _)| output)
     }
 
-    /// The same, with the delivery that it is about if it is an error that answers a delivery: a driver that writes
+    /// The next output and, if it is an error that answers a delivery, that delivery: a driver that writes
     /// frames puts it beside them, as [`Refused`](crate::wire::Refused).
     pub fn poll_said(&mut self) -> Option<(Output, Option<Position>)> {
         let QueuedOutput { mut output, about } = self.outbox.pop()?;
-        self.tell_time(&mut output);
+        self.add_time(&mut output);
         Some((output, about))
     }
 
@@ -316,7 +316,7 @@ impl Bus {
 
     fn frame(&mut self, conn: ConnId, frame: ToBus) {
         let Some(state) = self.conns.get_mut(&conn) else { return }; // It was closed.
-        state.heard = self.now.monotonic;
+        state.last_seen = self.now.monotonic;
         match frame {
             ToBus::Hello(hello) => self.hello(conn, hello),
             ToBus::Ready(_) => self.ready(conn),
@@ -492,7 +492,7 @@ impl Bus {
         if !early::may_be_passed(&frame)
             && let Some(state) = self.conns.get_mut(&conn)
         {
-            state.told_by = self.gather.barrier();
+            state.barrier = self.gather.barrier();
         }
         self.outbox.push(self.gather.barrier(), Output::Send { conn, frame });
     }

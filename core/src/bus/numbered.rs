@@ -8,14 +8,14 @@ use std::hash::Hash;
 use crate::unordered::Unordered;
 
 #[derive(Debug, Clone)]
-pub(super) struct Numbered<K: Hash + Ord, V> {
+pub(super) struct NumberedMap<K: Hash + Ord, V> {
     entries: Vec<(K, V)>,
     numbers: Unordered<K, usize>,
     /// The number that is tried first. It may be another key's by now.
     last: usize,
 }
 
-impl<K: Hash + Ord + Clone, V> Numbered<K, V> {
+impl<K: Hash + Ord + Clone, V> NumberedMap<K, V> {
     pub(super) fn new() -> Self {
         Self { entries: Vec::new(), numbers: Unordered::default(), last: 0 }
     }
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn it_answers_as_a_sorted_map_does() {
-        let (mut map, mut model) = (Numbered::new(), BTreeMap::new());
+        let (mut map, mut model) = (NumberedMap::new(), BTreeMap::new());
         for step in 0..20_000_u64 {
             let key = digest_of(1, &step) % 9;
             match digest_of(2, &step) % 12 {

@@ -19,7 +19,7 @@ use crate::{
 pub const PAUSED_FOR_DOUBT: &str = "$possible-restore";
 
 impl Bus {
-    /// The same bus with all couriers paused by its first commit, since its log may have been restored.
+    /// Pauses all couriers by the bus's first commit, since its log may have been restored.
     #[doc(hidden)]
     #[must_use]
     pub fn with_couriers_paused(mut self) -> Self {

@@ -13,7 +13,7 @@ use std::{cmp::Reverse, time::Duration};
 
 use super::{
     Bus,
-    deliver::Lost,
+    deliver::WithdrawalReason,
     existing::Existing,
     service::{Lane, Service},
     timers::Timer,
@@ -214,7 +214,7 @@ impl Bus {
             return;
         }
         let sent = self.sent_deliveries(name, key);
-        self.withdraw(name, key, Lost::Returned);
+        self.withdraw(name, key, WithdrawalReason::Returned);
         self.cancel_backoff(name, key);
         self.unload(name, key);
         self.leave_line(name, key);

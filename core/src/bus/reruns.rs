@@ -12,7 +12,7 @@
 use super::{
     Bus,
     batch::Origin,
-    calls::{Responded, is_call_of},
+    calls::{CallResponse, is_call_of},
 };
 use crate::{
     attributes::{Attributes, BAGGAGE},
@@ -73,7 +73,7 @@ fn mark_of(event: &NewEvent, origin: &Origin<'_>) -> &'static str {
     let has_own_key = event.event_type.as_str().starts_with(CALL_REQUESTED) && event.attributes.get(PLACE).is_none();
     let Some(cause) = origin.handled.as_ref().filter(|_| !has_own_key) else { return REPEATS };
     let is_response = origin.service.is_some_and(|service| is_call_of(&cause.event_type, service));
-    let lacks_status = is_response && matches!(event.data.to(), Ok(Responded { status: None, .. }));
+    let lacks_status = is_response && matches!(event.data.to(), Ok(CallResponse { status: None, .. }));
     if lacks_status || cause.attributes.get(OWN_KEYS_REPEAT).is_some() { OWN_KEYS_REPEAT } else { REPEATS }
 }
 

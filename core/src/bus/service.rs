@@ -17,10 +17,10 @@ use super::{
     existing::Existing,
     feed::Arriving,
     line::{Line, Ticket},
-    moves::Matched,
-    numbered::Numbered,
+    moves::MoveVerdict,
+    numbered::NumberedMap,
     probes::{Probe, Probing},
-    takers::Wanted,
+    takers::WaitingLanes,
     types::LastChange,
     untried_calls::CallsInDoubt,
 };
@@ -46,7 +46,7 @@ pub(super) struct Service {
     /// Where a `hello` last added types. Up to here, the `previous` of an event in memory may not know of them.
     pub(super) widened_at: Position,
     /// Lanes that wait for an instance that takes their first event; see [`takers`](super::takers).
-    pub(super) wanted: BTreeMap<EventType, Wanted>,
+    pub(super) wanted: BTreeMap<EventType, WaitingLanes>,
     /// The head of the service's own key, on which its system events stand.
     pub(super) head: KeyHead,
     /// F as last written to a commit.
@@ -57,7 +57,7 @@ pub(super) struct Service {
     /// What is loaded, not done, and in no listed lane: the first of it holds the frontier back.
     pub(super) outstanding: BTreeMap<Position, Key>,
     /// Lanes with something to do.
-    pub(super) lanes: Numbered<Key, Box<Lane>>,
+    pub(super) lanes: NumberedMap<Key, Box<Lane>>,
     /// Lanes without work whose owner is remembered.
     pub(super) idle: Idle,
     /// Events in the lanes' memory.
@@ -81,7 +81,7 @@ pub(super) struct Service {
     /// Of a courier.
     pub(super) in_doubt: CallsInDoubt,
     pub(super) system_events_skipped: u64,
-    pub(super) sizes_told: SizesTold<2>,
+    pub(super) size_notes: SizesTold<2>,
 }
 
 impl Service {
@@ -100,7 +100,7 @@ impl Service {
             loaded: record.frontier,
             reading: None,
             outstanding: BTreeMap::new(),
-            lanes: Numbered::new(),
+            lanes: NumberedMap::new(),
             idle: Idle::default(),
             pending: 0,
             resumed: BTreeSet::new(),
@@ -111,7 +111,7 @@ impl Service {
             suspects: BTreeSet::new(),
             epoch: 0,
             system_events_skipped: 0,
-            sizes_told: SizesTold::default(),
+            size_notes: SizesTold::default(),
         }
     }
 
@@ -272,7 +272,7 @@ pub(super) struct Pending {
     pub(super) previous: Version,
     /// How often it was delivered. What was taken back before it was sent is no delivery.
     pub(super) attempts: u32,
-    pub(super) matched: Matched,
+    pub(super) verdict: MoveVerdict,
 }
 
 /// How much of a lane may be open.

@@ -2,7 +2,7 @@
 
 use super::{
     Bus, ConnId, Output,
-    deliver::Lost,
+    deliver::WithdrawalReason,
     existing::Existing,
     line::Line,
     service::{Instance, Service, sorted},
@@ -24,8 +24,8 @@ use crate::{
 pub(super) struct Conn {
     /// The instance that speaks on it, once it has said hello.
     pub(super) instance: Option<(ServiceName, InstanceName)>,
-    /// When something was last heard on it.
-    pub(super) heard: Timestamp,
+    /// When something was last received on it.
+    pub(super) last_seen: Timestamp,
     /// Reads that are open.
     pub(super) reads: usize,
     /// Its instance has asked for [early](super::early) deliveries.
@@ -37,7 +37,7 @@ pub(super) struct Conn {
     /// Its instance has asked for [probes](super::probes).
     pub(super) retries_parked: bool,
     /// The commit behind which a frame waits that no delivery may pass.
-    pub(super) told_by: Option<u64>,
+    pub(super) barrier: Option<u64>,
 }
 
 impl Bus {
@@ -53,10 +53,10 @@ impl Bus {
             self.outbox.push_now(Output::Close { conn });
             return;
         }
-        let heard = self.now.monotonic;
-        let former = self.conns.insert(conn, Conn { heard, ..Conn::default() });
+        let last_seen = self.now.monotonic;
+        let former = self.conns.insert(conn, Conn { last_seen, ..Conn::default() });
         debug_assert!(former.is_none(), "a connection's number is used once");
-        self.timers.arm(heard + self.config.limits.heartbeat_deadline, Timer::Heartbeat(conn));
+        self.timers.arm(last_seen + self.config.limits.heartbeat_deadline, Timer::Heartbeat(conn));
     }
 
     /// The connection ended; its instance may come back within its grace.
@@ -89,7 +89,7 @@ impl Bus {
                 .and_then(|lane| lane.open.front())
                 .is_some_and(|first| first.held_by > durable)
             {
-                self.withdraw(&service, &key, Lost::Disconnected);
+                self.withdraw(&service, &key, WithdrawalReason::Disconnected);
                 self.enqueue(&service, &key);
             }
         }
@@ -103,7 +103,7 @@ impl Bus {
 
     pub(super) fn heartbeat_due(&mut self, conn: ConnId) {
         let Some(state) = self.conns.get(&conn) else { return }; // It was closed.
-        let deadline = state.heard + self.config.limits.heartbeat_deadline;
+        let deadline = state.last_seen + self.config.limits.heartbeat_deadline;
         if deadline > self.now.monotonic {
             self.timers.arm(deadline, Timer::Heartbeat(conn));
             return;
@@ -169,7 +169,7 @@ impl Bus {
                 }
                 // The old session's tokens are void: what it has open comes again under the new one.
                 for key in self.lanes_of(&name, &instance_name) {
-                    self.withdraw(&name, &key, Lost::Disconnected);
+                    self.withdraw(&name, &key, WithdrawalReason::Disconnected);
                     self.enqueue(&name, &key);
                 }
             }
@@ -244,7 +244,7 @@ impl Bus {
         };
         if let Some(service) = self.services.existing_mut(service) {
             service.instances.insert(name.clone(), instance);
-            service.wanted.values_mut().for_each(|wanted| wanted.told = false);
+            service.wanted.values_mut().for_each(|wanted| wanted.is_reported = false);
         }
         self.dirty.insert(service.clone()); // Its window may have widened.
     }
@@ -348,7 +348,7 @@ impl Bus {
             if self.config.planted.is(Bug::StickyLost) {
                 break;
             }
-            self.withdraw(name, key, Lost::Disconnected);
+            self.withdraw(name, key, WithdrawalReason::Disconnected);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(gone) = service.instances.remove_existing(instance_name) else { return };

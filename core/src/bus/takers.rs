@@ -11,14 +11,14 @@ use crate::names::{EventType, InstanceName, Key, ServiceName};
 
 /// The lanes that wait for an instance that takes one type, in the order in which they began to.
 #[derive(Debug, Clone, Default, Hash)]
-pub(super) struct Wanted {
+pub(super) struct WaitingLanes {
     in_log: VecDeque<Key>,
     pub(super) in_memory: VecDeque<Key>,
     /// A `$TypeNotTaken` has said so, since the last instance joined.
-    pub(super) told: bool,
+    pub(super) is_reported: bool,
 }
 
-impl Wanted {
+impl WaitingLanes {
     pub(super) fn len(&self) -> usize {
         self.in_log.len() + self.in_memory.len()
     }
@@ -68,7 +68,7 @@ impl Bus {
         }
         let keys = std::mem::take(&mut wanted.in_memory);
         wanted.in_log.extend(keys.iter().cloned());
-        if takers().next().is_none() && !std::mem::replace(&mut wanted.told, true) {
+        if takers().next().is_none() && !std::mem::replace(&mut wanted.is_reported, true) {
             let data = serde_json::json!({ "service": name, "type": event_type, "key": wanted.in_log.front() });
             self.system_event(name, "$TypeNotTaken", None, &data);
         }

@@ -12,11 +12,11 @@ use super::{
     AdminAnswer, Bus, ConnId, TypeStatus, TypesEdit, TypesStatus,
     admin::{error, no_such_service},
     audit::say_who,
-    deliver::Lost,
+    deliver::WithdrawalReason,
     existing::Existing,
     reads::Purpose,
     service::{Lane, Service, sorted},
-    takers::Wanted,
+    takers::WaitingLanes,
 };
 use crate::{
     limits::TYPES_PER_SERVICE_MAX,
@@ -131,7 +131,7 @@ impl Bus {
             event_type: event_type.clone(),
             since: *since,
             instances: service.connected_takers(event_type).cloned().collect(),
-            lanes_waiting: service.wanted.get(event_type).map_or(0, Wanted::len),
+            lanes_waiting: service.wanted.get(event_type).map_or(0, WaitingLanes::len),
         });
         let given_up = sorted(last.given_up.clone());
         AdminAnswer::Types(TypesStatus { service: name.clone(), types: types.collect(), given_up })
@@ -211,7 +211,7 @@ impl Bus {
         let Some(service) = self.services.existing(name) else { return };
         let keys: Vec<Key> = service.lanes.sorted().map(|(key, _)| key.clone()).collect();
         for key in &keys {
-            self.withdraw(name, key, Lost::Failed);
+            self.withdraw(name, key, WithdrawalReason::Failed);
             self.cancel_backoff(name, key);
         }
         let Some(service) = self.services.existing_mut(name) else { return };

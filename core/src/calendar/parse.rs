@@ -12,7 +12,7 @@ const FRACTION_DIGITS: usize = 6;
 pub struct ParsedTime {
     /// The time, with zeros for the digits that the text lacks. Digits beyond microseconds are cut off.
     pub time: WallTime,
-    /// The same with nines for the digits that a fraction lacks. A time without a fraction is not rounded.
+    /// The time, with nines for the digits that a fraction lacks. A time without a fraction is not rounded.
     pub rounded_up: WallTime,
     /// The form of the text, for callers whose protocol allows only some.
     pub form: TimeForm,

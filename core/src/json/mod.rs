@@ -100,7 +100,7 @@ pub fn flaw(text: &str) -> Option<Unreadable> {
 /// The text as everyone can read it: with U+FFFD for half of a character, and the largest number for a larger one. It
 /// is the text itself if nothing is wrong with it, and in nearly all cases. Depth stays as it is.
 pub fn readable(text: &str) -> Cow<'_, str> {
-    let (mut mended, mut done) = (String::new(), 0);
+    let (mut fixed, mut done) = (String::new(), 0);
     walk(text, |at, flaw| {
         let instead = match flaw {
             Flaw::HalfCharacter => REPLACEMENT.to_owned(),
@@ -108,16 +108,16 @@ pub fn readable(text: &str) -> Cow<'_, str> {
             Flaw::HugeNumber => LARGEST.to_owned(),
             Flaw::TooDeep => return ControlFlow::Continue(()),
         };
-        mended.push_str(&text[done..at.start]);
-        mended.push_str(&instead);
+        fixed.push_str(&text[done..at.start]);
+        fixed.push_str(&instead);
         done = at.end;
         ControlFlow::Continue(())
     });
     if done == 0 {
         return Cow::Borrowed(text);
     }
-    mended.push_str(&text[done..]);
-    Cow::Owned(mended)
+    fixed.push_str(&text[done..]);
+    Cow::Owned(fixed)
 }
 
 /// The text on one line, for formats whose lines are values. A payload keeps the text that it came as, line breaks
@@ -127,7 +127,7 @@ pub fn one_line(text: String) -> String {
 }
 
 /// Tells of every flaw of a text whose grammar is right. Everything that it tells of is ASCII.
-fn walk(text: &str, mut tell: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()>) {
+fn walk(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()>) {
     let bytes = text.as_bytes();
     let (mut at, mut depth) = (0, 0_usize);
     while let Some(byte) = bytes.get(at) {
@@ -140,7 +140,7 @@ fn walk(text: &str, mut tell: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()>)
                         b'"' => break,
                         b'\\' => {
                             let (length, half) = escape(&bytes[at..]);
-                            if half && tell(at..at + length, Flaw::HalfCharacter).is_break() {
+                            if half && report(at..at + length, Flaw::HalfCharacter).is_break() {
                                 return;
                             }
                             at += length;
@@ -172,7 +172,7 @@ fn walk(text: &str, mut tell: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()>)
                 None
             }
         };
-        if flaw.is_some_and(|flaw| tell(begin..at, flaw).is_break()) {
+        if flaw.is_some_and(|flaw| report(begin..at, flaw).is_break()) {
             return;
         }
     }
@@ -206,7 +206,7 @@ fn is_huge(number: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> Option<String> {
+    fn reported(text: &str) -> Option<String> {
         flaw(text).map(|unreadable| unreadable.to_string())
     }
 
@@ -220,7 +220,7 @@ mod tests {
             assert!(serde_json::from_str::<serde_json::Value>(half).is_err(), "{half}");
         }
         for whole in [r#""\ud83d\ude00""#, r#""\\ud83d""#, r#""😀 \u00e9 \"\\""#, r#"["\\", "\\\\ud83d"]"#] {
-            assert_eq!(told(whole), None, "{whole}");
+            assert_eq!(reported(whole), None, "{whole}");
         }
     }
 
@@ -232,17 +232,17 @@ mod tests {
         }
         let fraction = format!("0.{digits}");
         for right in ["1e308", LARGEST, "1e-400", "0e999", &digits[..300], &fraction, r#""1e400""#] {
-            assert_eq!(told(right), None, "{right}");
+            assert_eq!(reported(right), None, "{right}");
         }
-        assert!(told("[1,1e999]").expect("is huge").contains("the number 1e999 at line 1 column 4"));
+        assert!(reported("[1,1e999]").expect("is huge").contains("the number 1e999 at line 1 column 4"));
     }
 
     #[test]
     fn depth_is_that_of_brackets_outside_of_texts() {
         let nested = |depth: usize| format!("{}1{}", "[".repeat(depth), "]".repeat(depth));
-        assert_eq!(told(&nested(100)), None);
-        assert!(told(&nested(101)).expect("is deeper").contains("column 101"));
-        assert_eq!(told(&format!("[\"\\\"{}\"]", "[".repeat(500))), None);
+        assert_eq!(reported(&nested(100)), None);
+        assert!(reported(&nested(101)).expect("is deeper").contains("column 101"));
+        assert_eq!(reported(&format!("[\"\\\"{}\"]", "[".repeat(500))), None);
     }
 
     #[test]

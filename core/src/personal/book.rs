@@ -172,7 +172,7 @@ impl Book {
         }
     }
 
-    /// The same for one batch, which may come of handling an event. A kept answer is about all persons of its batch, and
+    /// Separates one batch, which may come of handling an event. A kept answer is about all persons of its batch, and
     /// about these; another copy is about those whose values it has from the batch or that event.
     pub(crate) fn separate<'a>(
         &self,

@@ -30,7 +30,7 @@ pub use change::{Change, Rule};
 pub use copies::is_handle;
 pub use leave_out::LeaveOut;
 pub use parts::{Part, Salts, Value, has_parts, parts, shown, stored, stored_attributes, values, without};
-pub(crate) use parts::{Separated, is_repeated, redacted};
+pub(crate) use parts::{SplitData, is_repeated, redacted};
 #[doc(hidden)]
 pub use parts::{has_data, is_shown_by};
 pub use search::{Findings, Place, Search};

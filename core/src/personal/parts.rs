@@ -66,7 +66,7 @@ pub struct Value<'a> {
 }
 
 /// What the data of the shown form carries.
-pub(crate) struct Separated {
+pub(crate) struct SplitData {
     pub(crate) shown: Box<RawValue>,
     stored: Data,
     parts: Vec<Part>,
@@ -102,7 +102,7 @@ pub fn parts(event: &Event) -> &[Part] {
 
 /// The event as its row has it, and as checksum and chain cover it.
 pub fn stored(event: &Event) -> Cow<'_, Event> {
-    let Some(Separated { stored, parts, .. }) = event.data.separated() else { return Cow::Borrowed(event) };
+    let Some(SplitData { stored, parts, .. }) = event.data.separated() else { return Cow::Borrowed(event) };
     let attributes = event.attributes.set(FORGOTTEN, None).set(PARTS, Some(Data::of(parts).as_str()));
     Cow::Owned(Event { data: stored.clone(), attributes, ..event.clone() })
 }
@@ -155,7 +155,7 @@ pub fn without(event: &Event, is_forgotten: impl Fn(&Key) -> bool) -> Option<Eve
 /// The event without the values of some parts; none if it has none of them.
 pub(super) fn without_parts(event: &Event, is_forgotten: impl Fn(&Part) -> bool) -> Option<Event> {
     let goes = |part: &Part| part.salted.is_some() && is_forgotten(part);
-    let Separated { stored, parts, .. } = event.data.separated().filter(|it| it.parts.iter().any(goes))?;
+    let SplitData { stored, parts, .. } = event.data.separated().filter(|it| it.parts.iter().any(goes))?;
     let mut parts = parts.clone();
     parts.iter_mut().filter(|part| goes(part)).for_each(|part| part.salted = None);
     Some(assembled(event, stored.clone(), parts).expect("a value took the place of a value"))
@@ -251,5 +251,5 @@ fn assembled(event: &Event, stored: Data, parts: Vec<Part>) -> Option<Event> {
         // Beyond the limit of attributes no client could read the event.
         attributes = attributes.clone().with(FORGOTTEN, &gone.join(",")).unwrap_or(attributes);
     }
-    Some(Event { data: Data::of_separated(Separated { shown, stored, parts }), attributes, ..event.clone() })
+    Some(Event { data: Data::of_separated(SplitData { shown, stored, parts }), attributes, ..event.clone() })
 }

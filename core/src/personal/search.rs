@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// A shorter value may stand in a stranger's copy as a word of another meaning.
-const TELLING_BYTES: usize = 6;
+const DISTINCTIVE_BYTES: usize = 6;
 
 /// Copies whose fate waits for the end of a search. Further ones stay, and are named.
 const DOUBTFUL_MAX: usize = 100_000;
@@ -34,7 +34,7 @@ pub struct Search {
     next: Option<Query>,
     /// Each with its person and field.
     values: BTreeSet<(Words, Key, String)>,
-    /// The same of fields that no declaration covers. They may be a namesake's, so their copies are named, and not deleted.
+    /// Values of fields that no declaration covers. They may be a namesake's, so copies are named, not deleted.
     uncovered: BTreeSet<(Words, Key, String)>,
     /// Those that others have in their declared fields as well, such as the name of a town.
     shared: BTreeSet<String>,
@@ -119,8 +119,8 @@ impl Search {
 
     /// What it has found.
     pub fn findings(mut self) -> Findings {
-        let is_telling = |value: &String| value.len() >= TELLING_BYTES && !self.shared.contains(value);
-        let theirs = self.doubtful.iter().filter(|(_, value, _)| is_telling(value));
+        let is_distinctive = |value: &String| value.len() >= DISTINCTIVE_BYTES && !self.shared.contains(value);
+        let theirs = self.doubtful.iter().filter(|(_, value, _)| is_distinctive(value));
         self.findings.copies.extend(theirs.map(|(handle, ..)| handle.clone()));
         for (handle, _, place) in self.doubtful {
             if !self.findings.copies.contains(&handle) {

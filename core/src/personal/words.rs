@@ -60,7 +60,7 @@ impl Readings {
 }
 
 /// What an escape stands for.
-enum Escaped {
+enum EscapeValue {
     Byte(u8),
     Letter(char),
 }
@@ -69,10 +69,10 @@ enum Escaped {
 fn unescaped(mut text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     while let Some(first) = text.chars().next() {
-        let (escaped, rest) = escape(text).unwrap_or((Escaped::Letter(first), &text[first.len_utf8()..]));
-        match escaped {
-            Escaped::Byte(byte) => bytes.push(byte),
-            Escaped::Letter(letter) => bytes.extend(letter.encode_utf8(&mut [0; 4]).bytes()),
+        let (value, rest) = escape(text).unwrap_or((EscapeValue::Letter(first), &text[first.len_utf8()..]));
+        match value {
+            EscapeValue::Byte(byte) => bytes.push(byte),
+            EscapeValue::Letter(letter) => bytes.extend(letter.encode_utf8(&mut [0; 4]).bytes()),
         }
         text = rest;
     }
@@ -82,9 +82,9 @@ fn unescaped(mut text: &str) -> String {
 }
 
 /// The escape with which a text begins, and what follows it.
-fn escape(text: &str) -> Option<(Escaped, &str)> {
-    let byte = |(number, rest)| Some((Escaped::Byte(u8::try_from(number).ok()?), rest));
-    let letter = |number, rest| Some((Escaped::Letter(char::from_u32(number)?), rest));
+fn escape(text: &str) -> Option<(EscapeValue, &str)> {
+    let byte = |(number, rest)| Some((EscapeValue::Byte(u8::try_from(number).ok()?), rest));
+    let letter = |number, rest| Some((EscapeValue::Letter(char::from_u32(number)?), rest));
     let enclosed = |text, radix, end| {
         let (number, rest) = digits(text, radix, 1..=7)?;
         letter(number, rest.strip_prefix(end)?)
@@ -98,20 +98,20 @@ fn escape(text: &str) -> Option<(Escaped, &str)> {
         let (high, rest) = digits(rest, 16, 4..=4)?;
         letter(high, rest).or_else(|| {
             let (low, rest) = digits(rest.strip_prefix("\\u")?, 16, 4..=4)?;
-            Some((Escaped::Letter(char::decode_utf16([high as u16, low as u16]).next()?.ok()?), rest))
+            Some((EscapeValue::Letter(char::decode_utf16([high as u16, low as u16]).next()?.ok()?), rest))
         })
     } else if let Some(rest) = after("\\") {
         match rest.chars().next()? {
             '0'..='9' => byte(digits(rest, 10, 1..=3)?),
-            'n' | 'r' | 't' => Some((Escaped::Letter(' '), &rest[1..])),
-            plain @ ('\\' | '"' | '/') => Some((Escaped::Letter(plain), &rest[1..])),
+            'n' | 'r' | 't' => Some((EscapeValue::Letter(' '), &rest[1..])),
+            plain @ ('\\' | '"' | '/') => Some((EscapeValue::Letter(plain), &rest[1..])),
             _ => None,
         }
     } else if let Some(rest) = after("&#") {
         rest.strip_prefix(['x', 'X']).map_or_else(|| enclosed(rest, 10, ';'), |rest| enclosed(rest, 16, ';'))
     } else {
         let named = ["amp;", "lt;", "gt;", "quot;", "apos;", "nbsp;"];
-        Some((Escaped::Letter('&'), named.iter().find_map(|name| after("&")?.strip_prefix(name))?))
+        Some((EscapeValue::Letter('&'), named.iter().find_map(|name| after("&")?.strip_prefix(name))?))
     }
 }
 

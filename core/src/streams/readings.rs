@@ -40,7 +40,7 @@ impl Reading {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Noted {
+struct ReadingList {
     readings: Vec<Reading>,
 }
 
@@ -55,7 +55,7 @@ pub struct Readings {
 impl Readings {
     /// Takes in what an event of [`READINGS_NOTED`] lists, unless something newer is known.
     pub fn apply(&mut self, event: &Event) {
-        for reading in event.data.to::<Noted>().into_iter().flat_map(|noted| noted.readings) {
+        for reading in event.data.to::<ReadingList>().into_iter().flat_map(|list| list.readings) {
             let known = self.all.entry((reading.reader.clone(), reading.event_type.clone())).or_insert(reading.clone());
             (known.position, known.time) = (known.position.max(reading.position), known.time.max(reading.time));
         }
@@ -98,7 +98,7 @@ impl Readings {
             key: Key::of(super::KEY),
             event_type: EventType::of(READINGS_NOTED),
             expectation: Expectation::Any,
-            data: Data::of(&Noted { readings: self.all().filter(|it| !it.is_private).cloned().collect() }),
+            data: Data::of(&ReadingList { readings: self.all().filter(|it| !it.is_private).cloned().collect() }),
         })
     }
 

@@ -12,7 +12,7 @@ use crate::{names::NodeName, time::Timestamp};
 pub const NULL: &str = "null";
 
 /// Longer values are cut where they are told.
-const TOLD_CHARS_MAX: usize = 60;
+const SHOWN_CHARS_MAX: usize = 60;
 
 /// What an entry says of its operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -151,7 +151,7 @@ fn asked(f: &str, key: Option<&str>, value: &str) -> String {
 
 /// A value as people are told it: cut, if it is long.
 pub fn told(value: &str) -> String {
-    match value.char_indices().nth(TOLD_CHARS_MAX) {
+    match value.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &value[..end]),
         None => value.to_owned(),
     }
@@ -270,8 +270,8 @@ mod tests {
         ];
         let record = |(step, what)| Record { step, at: Timestamp(step), node: NodeName::of("client-0"), what };
         let history = History::of(&(1..).zip(whats).map(record).collect::<Vec<_>>());
-        let told: Vec<String> = history.operations.iter().map(ToString::to_string).collect();
-        assert_eq!(told, ["write 3 → no answer", "read → 3"]);
+        let lines: Vec<String> = history.operations.iter().map(ToString::to_string).collect();
+        assert_eq!(lines, ["write 3 → no answer", "read → 3"]);
         let [("history.json", text)] = &history.files(&[3])[..] else { panic!("there is one key") };
         let saved: Vec<Value> = serde_json::from_str(text).unwrap();
         let saved: Vec<String> =

@@ -145,7 +145,7 @@ pub enum Cause {
     BackingOff,
     /// An instance has its first event, and has not answered.
     Delivered,
-    /// The same, and its last completion met another version than it expected.
+    /// An instance has its first event, and its last completion met another version than it expected.
     Conflict,
     /// The bus itself has it in hand: it waits for a commit.
     Committing,

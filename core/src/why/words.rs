@@ -14,7 +14,7 @@ pub fn explain(facts: &LaneFacts, ground: &Ground) -> Why {
     put_together(facts, ground, cause(facts, ground))
 }
 
-/// The same, knowing which instances take which type: only those count that could get the lane's first event.
+/// Says why, knowing which instances take which type: only those count that could get the lane's first event.
 pub fn explain_with_types(facts: &LaneFacts, ground: &Ground, types: &TypesStatus) -> Why {
     let mut facts = facts.clone();
     let first = ground.waiting.first();

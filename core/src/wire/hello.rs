@@ -22,7 +22,7 @@ const LIST_TYPES: &str = "$list_types";
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
-#[serde(from = "Written", into = "Written")]
+#[serde(from = "WireHello", into = "WireHello")]
 pub struct Hello {
     /// The service that it is an instance of.
     pub service: ServiceName,
@@ -42,7 +42,7 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// The same, asking for deliveries that do not wait for commits which do not concern them. A `deliver` may then
+    /// Asks for deliveries that do not wait for commits which do not concern them. A `deliver` may then
     /// arrive before the `completed` that gave its credit back.
     #[must_use]
     pub fn with_early_deliveries(self, early: bool) -> Self {
@@ -54,7 +54,7 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == EARLY)
     }
 
-    /// The same, asking whether it may [pause](super::Nack::pausing) deliveries. It then gets one delivery of a lane at a
+    /// Asks whether the instance may [pause](super::Nack::pausing) deliveries. It then gets one delivery of a lane at a
     /// time, since the others would only wait behind it.
     #[must_use]
     pub fn with_pauses(self, pauses: bool) -> Self {
@@ -77,7 +77,7 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == COURIER)
     }
 
-    /// The same, asking the bus to retry the service's parked keys by itself.
+    /// Asks the bus to retry the service's parked keys by itself.
     #[must_use]
     pub fn with_retry_parked(self, retry_parked: bool) -> Self {
         self.with_entry(RETRY_PARKED, retry_parked)
@@ -99,7 +99,7 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == LIST_TYPES)
     }
 
-    /// The same, asking for no option, such as early deliveries or pauses.
+    /// This `hello` without any option, such as early deliveries or pauses.
     #[must_use]
     pub fn without_options(self) -> Self {
         self.with_early_deliveries(false)
@@ -127,7 +127,7 @@ impl Hello {
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Hello")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the frame")]
-struct Written {
+struct WireHello {
     service: ServiceName,
     instance: InstanceName,
     incarnation: u64,
@@ -149,19 +149,19 @@ struct Written {
     list_types: bool,
 }
 
-impl From<Written> for Hello {
-    fn from(written: Written) -> Self {
-        let Written { service, instance, incarnation, types, start, credit, bearer, .. } = written;
+impl From<WireHello> for Hello {
+    fn from(wire: WireHello) -> Self {
+        let WireHello { service, instance, incarnation, types, start, credit, bearer, .. } = wire;
         Self { service, instance, incarnation, types, start, credit, bearer }
-            .with_early_deliveries(written.early)
-            .with_pauses(written.pauses)
-            .of_courier(written.courier)
-            .with_retry_parked(written.retry_parked)
-            .with_list_types(written.list_types)
+            .with_early_deliveries(wire.early)
+            .with_pauses(wire.pauses)
+            .of_courier(wire.courier)
+            .with_retry_parked(wire.retry_parked)
+            .with_list_types(wire.list_types)
     }
 }
 
-impl From<Hello> for Written {
+impl From<Hello> for WireHello {
     fn from(hello: Hello) -> Self {
         let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_of_courier());
         let (retry_parked, list_types) = (hello.has_retry_parked(), hello.has_list_types());

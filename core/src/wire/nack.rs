@@ -25,7 +25,7 @@ pub const GIVE_BACK: u64 = crate::personal::NOTICE - 2;
 
 /// The handling failed; the event comes again after a back-off. Withdraws later open deliveries of the lane.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Written", into = "Written")]
+#[serde(from = "WireNack", into = "WireNack")]
 pub struct Nack {
     /// The delivered event.
     pub position: Position,
@@ -36,7 +36,7 @@ pub struct Nack {
 }
 
 impl Nack {
-    /// The same as a pause: it counts as no failure, and the event comes again after this time. Meanwhile its lane takes
+    /// Makes this a pause: it counts as no failure, and the event comes again after this time. Meanwhile its lane takes
     /// no credit. A bus that has not sent [`PAUSES_GRANTED`] would count a failure.
     #[must_use]
     pub fn pausing(self, pause: Duration) -> Self {
@@ -44,7 +44,7 @@ impl Nack {
         Self { reason: format!("{}{PAUSE}{pause_ms}", self.text()), ..self }
     }
 
-    /// The same pause, saying that no attempt of its call can have taken effect so far. The bus tells that to the next courier.
+    /// Says of a pause that no attempt of its call can have taken effect so far. The bus tells the next courier.
     #[must_use]
     pub fn untried(self) -> Self {
         if self.pause().is_none() || self.is_untried() { self } else { Self { reason: self.reason + UNTRIED, ..self } }
@@ -79,7 +79,7 @@ impl Nack {
 /// A `nack` as it is on the wire.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Nack", expecting = "struct Nack")]
-struct Written {
+struct WireNack {
     position: Position,
     token: Token,
     reason: String,
@@ -89,8 +89,8 @@ struct Written {
     untried: bool,
 }
 
-impl From<Written> for Nack {
-    fn from(Written { position, token, reason, pause_ms, untried }: Written) -> Self {
+impl From<WireNack> for Nack {
+    fn from(WireNack { position, token, reason, pause_ms, untried }: WireNack) -> Self {
         // A reason may quote any text, and must not become a pause by that.
         let nack = Self { position, token, reason: reason.replace(PAUSE, " pause_ms=") };
         match pause_ms {
@@ -101,7 +101,7 @@ impl From<Written> for Nack {
     }
 }
 
-impl From<Nack> for Written {
+impl From<Nack> for WireNack {
     fn from(nack: Nack) -> Self {
         let (pause_ms, untried) = (nack.parts().map(|(_, pause_ms)| pause_ms), nack.is_untried());
         Self { position: nack.position, token: nack.token, reason: nack.text().to_owned(), pause_ms, untried }

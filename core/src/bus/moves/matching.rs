@@ -25,7 +25,7 @@ pub(in crate::bus) const UNMATCHED: &str = "its former version may have been han
 
 /// What a move means for an event in a lane.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(in crate::bus) enum Matched {
+pub(in crate::bus) enum MoveVerdict {
     /// It is delivered.
     Due,
     Unknown,
@@ -39,7 +39,7 @@ pub(in crate::bus) enum Matched {
 pub(super) struct Matching {
     /// None while they are read from the store.
     pub(super) moves: Option<Vec<Move>>,
-    /// Events in lanes that are [`Matched::Unknown`].
+    /// Events in lanes that are [`MoveVerdict::Unknown`].
     unknown: BTreeMap<Position, Arc<Event>>,
     under_way: Option<(u64, Causes)>,
     /// Lanes whose next event may be done or differ.
@@ -66,17 +66,17 @@ impl Matching {
         self.moves.iter().flatten().map(|it| it.until).max().unwrap_or_default()
     }
 
-    fn verdict(&self, event: &Event, causes: &Causes) -> Matched {
-        let Some(cause) = causes.cause_of(event) else { return Matched::Due };
+    fn verdict(&self, event: &Event, causes: &Causes) -> MoveVerdict {
+        let Some(cause) = causes.cause_of(event) else { return MoveVerdict::Due };
         let news = cause.led_to(&event.event_type);
-        let mut verdict = Matched::Due;
+        let mut verdict = MoveVerdict::Due;
         for Move { new, old, since, .. } in self.moves_to(event) {
             let olds = cause.led_to(old);
             let is_done = |old: &Position| old <= since || causes.ended.contains(old);
             match news.iter().position(|it| *it == event.position).filter(|_| olds.len() == news.len()) {
-                Some(place) if is_done(&olds[place]) => return Matched::Done,
+                Some(place) if is_done(&olds[place]) => return MoveVerdict::Done,
                 None if olds.iter().any(is_done) && self.retried.get(&event.key) != Some(&event.position) => {
-                    verdict = Matched::Differs(format!("{UNMATCHED}{}", cause.difference(old, new)).into());
+                    verdict = MoveVerdict::Differs(format!("{UNMATCHED}{}", cause.difference(old, new)).into());
                 }
                 _ => {}
             }
@@ -88,7 +88,7 @@ impl Matching {
 impl Lane {
     /// Whether the event behind its open deliveries is not, or not yet, to be delivered.
     pub(in crate::bus) fn awaits_match(&self) -> bool {
-        self.pending.get(self.open.len()).is_some_and(|next| next.matched != Matched::Due)
+        self.pending.get(self.open.len()).is_some_and(|next| next.verdict != MoveVerdict::Due)
     }
 }
 
@@ -98,13 +98,13 @@ impl Bus {
         let Some(matching) = self.moves.matching.get_mut(name) else { return };
         let Some(lane) = self.services.existing_mut(name).and_then(|it| it.lanes.existing_mut(key)) else { return };
         let forgets = self.config.planted.is(Bug::MoveForgetsLateEvents);
-        for Pending { event, matched, .. } in lane.pending.iter_mut().rev().take(count) {
+        for Pending { event, verdict, .. } in lane.pending.iter_mut().rev().take(count) {
             let Some(cause) = &event.causation else { continue };
             // Long after a move, nearly every cause is recent, and needs no look-up.
             let begun = if forgets { Some(&*event) } else { self.knowledge.event(cause) };
             let may_be_done = |it: &Move| begun.is_none_or(|begun| begun.position <= it.until);
             if matching.moves.is_none() || matching.moves_to(event).any(may_be_done) {
-                *matched = Matched::Unknown;
+                *verdict = MoveVerdict::Unknown;
                 matching.unknown.insert(event.position, Arc::clone(event));
             }
         }
@@ -142,14 +142,14 @@ impl Bus {
     fn end_matched(&mut self, name: &ServiceName, key: &Key) {
         // The lane may have spilled. With deliveries open, it comes here again when they end.
         let lane = self.services.existing(name).and_then(|it| it.lanes.get(key)).filter(|it| it.open.is_empty());
-        let Some(Pending { event, matched, .. }) = lane.and_then(|lane| lane.pending.front()).cloned() else { return };
-        match matched {
-            Matched::Done => {
+        let Some(Pending { event, verdict, .. }) = lane.and_then(|lane| lane.pending.front()).cloned() else { return };
+        match verdict {
+            MoveVerdict::Done => {
                 let ending = Ending { instance: Some(InstanceName::of(MOVED_BY)), ..Ending::skipped() };
                 self.ended(name, key, event.position, ending);
             }
-            Matched::Differs(reason) => self.park(name, key, &reason),
-            Matched::Due | Matched::Unknown => {}
+            MoveVerdict::Differs(reason) => self.park(name, key, &reason),
+            MoveVerdict::Due | MoveVerdict::Unknown => {}
         }
     }
 
@@ -178,13 +178,13 @@ impl Bus {
             }
             return;
         }
-        let verdicts: Vec<Matched> = causes.events.iter().map(|event| matching.verdict(event, &causes)).collect();
+        let verdicts: Vec<MoveVerdict> = causes.events.iter().map(|event| matching.verdict(event, &causes)).collect();
         for (event, verdict) in causes.events.iter().zip(verdicts) {
             // It has left its lane's memory if the lane has failed meanwhile.
             let lane = self.services.existing_mut(name).and_then(|service| service.lanes.get_mut(&event.key));
-            let is_it = |it: &&mut Pending| it.event.position == event.position && it.matched == Matched::Unknown;
+            let is_it = |it: &&mut Pending| it.event.position == event.position && it.verdict == MoveVerdict::Unknown;
             if let Some(pending) = lane.and_then(|lane| lane.pending.iter_mut().find(is_it)) {
-                pending.matched = verdict;
+                pending.verdict = verdict;
                 self.enqueue(name, &event.key);
             }
         }

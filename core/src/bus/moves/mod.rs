@@ -21,7 +21,7 @@ use crate::{
     wire::{ErrorCode, Hello, RECOVERING, Start},
 };
 
-pub(super) use matching::{Matched, UNMATCHED};
+pub(super) use matching::{MoveVerdict, UNMATCHED};
 
 /// Look-ups for moves are numbered from here, apart from those for messages.
 pub(super) const LOOK_UPS_FROM: u64 = 1 << 52;
