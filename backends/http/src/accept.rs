@@ -39,7 +39,7 @@ pub async fn accept<L: Listener>(
     accept_from(listener, stopped, move |io, _, connections| spawn(io, connections)).await;
 }
 
-/// The same as [`accept()`], with the address that each connection comes from.
+/// Accepts connections like [`accept()`], and passes on the address that each comes from.
 pub async fn accept_from<L: Listener>(
     mut listener: L,
     stopped: impl Future<Output = ()>,

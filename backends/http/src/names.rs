@@ -113,7 +113,7 @@ mod tests {
         ] {
             assert_eq!(origin(written).as_deref(), Ok(said), "{written}");
         }
-        for (written, told) in [
+        for (written, expected) in [
             ("console.example", "write https://console.example"),
             ("console.example:8443/app", "write https://console.example:8443"),
             ("localhost:3000", "write http://localhost:3000"),
@@ -124,7 +124,7 @@ mod tests {
             ("https://", "write it like"),
         ] {
             let error = origin(written).expect_err(written).to_string();
-            assert!(error.contains(told), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 

@@ -50,7 +50,7 @@ pub fn named(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn Serve
     for certificate in &certificates {
         roots.add(certificate.clone())?;
     }
-    Ok(Arc::new(Named { signed: signed_by(roots)?, certificates }))
+    Ok(Arc::new(NamedCertVerifier { signed: signed_by(roots)?, certificates }))
 }
 
 fn signed_by(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, Error> {
@@ -59,12 +59,12 @@ fn signed_by(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, Error> {
 }
 
 #[derive(Debug)]
-struct Named {
+struct NamedCertVerifier {
     signed: Arc<WebPkiServerVerifier>,
     certificates: Vec<CertificateDer<'static>>,
 }
 
-impl ServerCertVerifier for Named {
+impl ServerCertVerifier for NamedCertVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
