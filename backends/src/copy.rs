@@ -79,14 +79,14 @@ pub fn copy(from: &Path, to: &Path, go_on: &mut dyn FnMut(Position, Position) ->
 ///
 /// As an iterator it yields the log in large commits: events, and how services ended those events.
 pub struct Source {
-    store: Box<dyn Frozen>,
+    store: Box<dyn SourceStore>,
     standing: Standing,
     head: ChainHead,
     read: Position,
 }
 
 /// What a [`Source`] asks of a kind of store.
-pub(crate) trait Frozen: Send {
+pub(crate) trait SourceStore: Send {
     /// It may show later events, too.
     fn reader(&mut self) -> &mut dyn Reader;
     /// Without later ones.
@@ -103,7 +103,7 @@ impl Source {
         sqlite::copying::source(location::file(location)?)
     }
 
-    pub(crate) fn new(store: impl Frozen + 'static, standing: Standing, hash: [u8; 32]) -> Self {
+    pub(crate) fn new(store: impl SourceStore + 'static, standing: Standing, hash: [u8; 32]) -> Self {
         Self {
             store: Box::new(store),
             head: ChainHead { position: standing.end, hash },
@@ -152,10 +152,10 @@ impl Iterator for Source {
 }
 
 /// A new store that nobody else can open before [`finish`](Self::finish), whatever becomes of this process.
-pub struct Target(Box<dyn Unfinished>);
+pub struct Target(Box<dyn TargetStore>);
 
 /// What a [`Target`] asks of a kind of store.
-pub(crate) trait Unfinished: Send {
+pub(crate) trait TargetStore: Send {
     fn append(&mut self, commit: Commit) -> Result<(), StoreError>;
     fn head(&mut self) -> Result<ChainHead, StoreError>;
     fn finish(self: Box<Self>) -> Result<(), StoreError>;

@@ -63,10 +63,10 @@ pub fn shown(location: &Path) -> String {
 ///
 /// Of a database it shows what no failover can lose, from a replica if one keeps up.
 #[derive(Debug)]
-pub struct StoreReader(pub(crate) Opened);
+pub struct StoreReader(pub(crate) AnyReader);
 
 #[derive(Debug)]
-pub(crate) enum Opened {
+pub(crate) enum AnyReader {
     File(SqliteReader),
     #[cfg(feature = "postgres")]
     Postgres(Blocking<Postgres>),
@@ -76,9 +76,9 @@ pub(crate) enum Opened {
 macro_rules! either {
     ($self:ident.$($call:tt)*) => {
         match &mut $self.0 {
-            Opened::File(reader) => reader.$($call)*,
+            AnyReader::File(reader) => reader.$($call)*,
             #[cfg(feature = "postgres")]
-            Opened::Postgres(reader) => reader.$($call)*,
+            AnyReader::Postgres(reader) => reader.$($call)*,
         }
     };
 }
@@ -93,39 +93,39 @@ impl StoreReader {
         #[cfg(feature = "postgres")]
         if let Some(address) = address(location)? {
             let store = Blocking::open(async move { Postgres::open_existing(&address).await })?;
-            return Ok(Self(Opened::Postgres(store.seeing(Sight::Replica))));
+            return Ok(Self(AnyReader::Postgres(store.seeing(Sight::Replica))));
         }
         let reader = SqliteReader::open_read_only(file(location)?)?;
         if let Err(StoreError::NotAStore(why)) = reader.has_its_values() {
             tracing::warn!("personal values are shown as forgotten: {why}");
         }
-        Ok(Self(Opened::File(reader)))
+        Ok(Self(AnyReader::File(reader)))
     }
 
     /// Refuses a backup whose personal values are in a file of their own.
     pub(crate) fn has_its_values(&self) -> Result<(), StoreError> {
         match &self.0 {
-            Opened::File(reader) => reader.has_its_values(),
+            AnyReader::File(reader) => reader.has_its_values(),
             #[cfg(feature = "postgres")]
-            Opened::Postgres(_) => Ok(()),
+            AnyReader::Postgres(_) => Ok(()),
         }
     }
 
     /// See [`mode`].
     pub(crate) fn mode(&self) -> u32 {
         match &self.0 {
-            Opened::File(reader) => reader.path().map_or(0o666, mode),
+            AnyReader::File(reader) => reader.path().map_or(0o666, mode),
             #[cfg(feature = "postgres")]
-            Opened::Postgres(_) => 0o600,
+            AnyReader::Postgres(_) => 0o600,
         }
     }
 
     /// What stands beside the log, of one moment.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
         match &mut self.0 {
-            Opened::File(reader) => reader.standing(),
+            AnyReader::File(reader) => reader.standing(),
             #[cfg(feature = "postgres")]
-            Opened::Postgres(reader) => reader.ask(Postgres::standing),
+            AnyReader::Postgres(reader) => reader.ask(Postgres::standing),
         }
     }
 
@@ -139,9 +139,9 @@ impl StoreReader {
             return Ok(None);
         }
         let end = match &mut self.0 {
-            Opened::File(_) => shown,
+            AnyReader::File(_) => shown,
             #[cfg(feature = "postgres")]
-            Opened::Postgres(reader) => {
+            AnyReader::Postgres(reader) => {
                 *reader = reader.seeing(Sight::Shown);
                 reader.seeing(Sight::End).query(&last)?.read_at
             }
@@ -162,7 +162,7 @@ impl StoreReader {
 
 impl From<SqliteReader> for StoreReader {
     fn from(reader: SqliteReader) -> Self {
-        Self(Opened::File(reader))
+        Self(AnyReader::File(reader))
     }
 }
 

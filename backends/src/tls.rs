@@ -126,19 +126,19 @@ fn load(chain: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
 
 /// The key in a PEM file.
 pub(crate) fn private_key(key: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let told = |why: String| TlsError::File { path: key.display().to_string(), what: "a private key", why };
-    let text = text(key).map_err(told)?;
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| told(explained(&error, &text)))
+    let to_error = |why: String| TlsError::File { path: key.display().to_string(), what: "a private key", why };
+    let text = text(key).map_err(to_error)?;
+    PrivateKeyDer::from_pem_slice(&text).map_err(|error| to_error(explained(&error, &text)))
 }
 
 /// The certificates in a PEM file, at least one.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let told = |why: String| TlsError::File { path: path.display().to_string(), what: "certificates", why };
-    let text = text(path).map_err(told)?;
+    let to_error = |why: String| TlsError::File { path: path.display().to_string(), what: "certificates", why };
+    let text = text(path).map_err(to_error)?;
     let all: Vec<_> = CertificateDer::pem_slice_iter(&text)
         .collect::<Result<_, _>>()
-        .map_err(|error| told(explained(&error, &text)))?;
-    if all.is_empty() { Err(told("it holds no certificate".to_owned())) } else { Ok(all) }
+        .map_err(|error| to_error(explained(&error, &text)))?;
+    if all.is_empty() { Err(to_error("it holds no certificate".to_owned())) } else { Ok(all) }
 }
 
 /// What is wrong with a PEM file, in words: the library shows lists of bytes, and passes over keys that have a

@@ -80,7 +80,7 @@ pub enum Sight {
     End,
     /// On the primary, with events, heads and completions as they were at [`Row::shown`].
     Shown,
-    /// The same on a replica; on the primary if there is none.
+    /// On a replica, as [`Sight::Shown`] sees it; on the primary if there is no replica.
     Replica,
 }
 

@@ -57,11 +57,11 @@ impl Node {
 
     /// Waits for a table that an operator has locked, and keeps the lead meanwhile.
     async fn commit(&self, row: &mut Row, commit: &Arc<Commit>) -> Result<(), StoreError> {
-        let mut is_told = false;
+        let mut is_reported = false;
         loop {
             match self.advance(row, Some(Arc::clone(commit))).await {
                 Err(error) if is_locked(&error) => {
-                    if let (StoreError::Io(why), false) = (error, std::mem::replace(&mut is_told, true)) {
+                    if let (StoreError::Io(why), false) = (error, std::mem::replace(&mut is_reported, true)) {
                         tracing::warn!("commits wait, since {why}");
                     }
                     self.advance(row, None).await?;

@@ -47,7 +47,7 @@ pub struct Config {
     pub beat: Duration,
     /// A write or a look-up without an answer for so long has failed.
     pub call_deadline: Duration,
-    /// The same for pages and queries, which may have much to look through.
+    /// The deadline of pages and queries, which may have much to look through.
     pub read_deadline: Duration,
     /// Whether to lead on a database that can lose acknowledged commits.
     pub allow_asynchronous: bool,
@@ -63,7 +63,7 @@ impl Config {
         Self::with_lease(address, Duration::from_secs(1))
     }
 
-    /// The same with another lease, and the times that follow from it.
+    /// The defaults with another lease, and the times that follow from it.
     pub fn with_lease(address: impl Into<String>, lease: Duration) -> Self {
         Self {
             address: address.into(),
@@ -103,7 +103,7 @@ pub(crate) struct Knowledge {
     pub(super) rows: u64,
     pub(super) known: Option<Acknowledged>,
     /// Why this member could not take over now.
-    pub(crate) trouble: Option<String>,
+    pub(crate) problem: Option<String>,
 }
 
 impl Knowledge {
@@ -237,17 +237,17 @@ impl Node {
     }
 
     async fn watch_replication(&self) {
-        let mut told = None;
+        let mut reported = None;
         loop {
             let replication = self.call(Database::replication).await.ok();
             let missing = "a synchronous replica is missing: commits wait until it is back";
             let concern = replication
                 .as_ref()
                 .and_then(|it| it.risk().or_else(|| (it.missing() > 0).then(|| missing.to_owned())));
-            if let Some(concern) = concern.as_ref().filter(|_| concern != told) {
+            if let Some(concern) = concern.as_ref().filter(|_| concern != reported) {
                 tracing::warn!("{concern}");
             }
-            told = concern;
+            reported = concern;
             self.replication.set(replication);
             self.watch_for_maintenance().await;
             sleep(REPLICATION_INTERVAL).await;

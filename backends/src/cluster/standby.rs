@@ -23,12 +23,12 @@ impl Node {
         while is_wanted() {
             match self.poll(holder).await {
                 Ok(lead) => {
-                    self.note_trouble(None);
+                    self.note_problem(None);
                     if lead.is_some() {
                         return Ok(lead);
                     }
                 }
-                Err(StoreError::Io(trouble) | StoreError::Full(trouble)) => self.note_trouble(Some(trouble)),
+                Err(StoreError::Io(problem) | StoreError::Full(problem)) => self.note_problem(Some(problem)),
                 Err(error) => return Err(error),
             }
             sleep(self.config.poll).await;
@@ -108,12 +108,12 @@ impl Node {
         }
     }
 
-    fn note_trouble(&self, trouble: Option<String>) {
-        if self.knowledge.get().trouble != trouble {
-            if let Some(reason) = &trouble {
+    fn note_problem(&self, problem: Option<String>) {
+        if self.knowledge.get().problem != problem {
+            if let Some(reason) = &problem {
                 tracing::warn!(reason, "this bus could not take over now, and keeps trying");
             }
-            self.knowledge.update(|knowledge| knowledge.trouble = trouble);
+            self.knowledge.update(|knowledge| knowledge.problem = problem);
         }
     }
 }

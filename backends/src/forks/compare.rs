@@ -26,7 +26,7 @@ pub struct Conflicts {
 }
 
 #[derive(Default)]
-pub(super) struct Compared {
+pub(super) struct Comparison {
     pub(super) conflicts: Conflicts,
     /// For each log, by position: where the other has the same event; 0 if it does not.
     pub(super) twins: [Vec<Position>; 2],
@@ -36,9 +36,9 @@ pub(super) struct Compared {
     pub(super) merged: BTreeSet<Key>,
 }
 
-pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) -> Result<Compared, StoreError> {
-    let mut compared =
-        Compared { twins: ends.map(|end| vec![Position::ZERO; end.0 as usize + 1]), ..Compared::default() };
+pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) -> Result<Comparison, StoreError> {
+    let mut comparison =
+        Comparison { twins: ends.map(|end| vec![Position::ZERO; end.0 as usize + 1]), ..Comparison::default() };
     let mut walk = Walk::up_to(ends[1]);
     while let Some(events) = walk.page(&mut second.reader)? {
         let ids = events.iter().flat_map(|event| ids_of(event)).collect();
@@ -49,26 +49,26 @@ pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) ->
             let known: Vec<_> = ids_of(event).filter_map(|id| found.ids.get(&id)).collect();
             let twin = known.iter().find(|other| is_same(other, event));
             if let Some(twin) = twin {
-                compared.twins[0][twin.position.0 as usize] = event.position;
-                compared.twins[1][event.position.0 as usize] = twin.position;
+                comparison.twins[0][twin.position.0 as usize] = event.position;
+                comparison.twins[1][event.position.0 as usize] = twin.position;
             }
             let is_taken = found.heads.get(&event.key).is_some_and(|head| head.version >= event.version);
             if event.key.is_reserved() {
                 if !known.is_empty() && twin.is_none_or(|twin| twin.id != event.id) {
-                    compared.renamed.insert(event.id.clone(), other_id(event));
+                    comparison.renamed.insert(event.id.clone(), other_id(event));
                 }
-                compared.merged.extend((is_taken && twin.is_none()).then(|| event.key.clone()));
+                comparison.merged.extend((is_taken && twin.is_none()).then(|| event.key.clone()));
                 continue;
             }
             if let (Some(other), None) = (known.first(), twin) {
-                compared.conflicts.ids.insert(event.id.clone(), [other.position, event.position]);
+                comparison.conflicts.ids.insert(event.id.clone(), [other.position, event.position]);
             }
             if twin.map_or(is_taken, |twin| twin.version != event.version) {
-                compared.conflicts.keys.entry(event.key.clone()).or_insert(event.version);
+                comparison.conflicts.keys.entry(event.key.clone()).or_insert(event.version);
             }
         }
     }
-    Ok(compared)
+    Ok(comparison)
 }
 
 /// Its own, and the one that an earlier join may have given it.

@@ -15,7 +15,7 @@ use dacapo_core::{
 
 use super::{
     Conflicts, Made, Source, Target, Walk,
-    compare::{Compared, compare},
+    compare::{Comparison, compare},
     joined_services,
     writer::Writer,
 };
@@ -34,18 +34,18 @@ pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Mad
     let mode = sources[0].reader.mode() & sources[1].reader.mode();
     let standings = [sources[0].reader.standing()?, sources[1].reader.standing()?];
     let ends = standings.each_ref().map(|it| it.end);
-    let compared = compare(sources, ends)?;
-    if compared.conflicts != Conflicts::default() {
-        return Ok(Err(compared.conflicts));
+    let comparison = compare(sources, ends)?;
+    if comparison.conflicts != Conflicts::default() {
+        return Ok(Err(comparison.conflicts));
     }
     let book = Some(book_of(sources)?).filter(|book| !book.is_empty());
     let mut writer = Writer::begin(target, standings[0].term.max(standings[1].term), book, mode)?;
     let mut walks = ends.map(Walk::up_to);
-    let places = merge(sources, &mut walks, &compared, &mut writer)?;
+    let places = merge(sources, &mut walks, &comparison, &mut writer)?;
     let end = writer.end;
     joined_services::write(sources, standings, &places, &mut writer)?;
     // One of the two may have revoked it, and neither's holder is to gain the other's name.
-    writer.void(JOINED_BY, |name| compared.merged.contains(&token_key(name)))?;
+    writer.void(JOINED_BY, |name| comparison.merged.contains(&token_key(name)))?;
     let mut origin = Origin { new_chain: true, holds_timers: true, ..Origin::default() };
     for (source, walk) in sources.iter_mut().zip(walks) {
         origin.from.push(source.verified(walk.head)?);
@@ -70,10 +70,10 @@ fn book_of(sources: &mut [Source; 2]) -> Result<Book, StoreError> {
 fn merge(
     sources: &mut [Source; 2],
     walks: &mut [Walk; 2],
-    compared: &Compared,
+    comparison: &Comparison,
     writer: &mut Writer<'_>,
 ) -> Result<Places, StoreError> {
-    let new = compared.twins.each_ref().map(|twins| vec![Position::ZERO; twins.len()]);
+    let new = comparison.twins.each_ref().map(|twins| vec![Position::ZERO; twins.len()]);
     let mut places = Places { new, old: vec![[Position::ZERO; 2]] };
     let (mut pages, mut side): ([VecDeque<Arc<Event>>; 2], usize) = Default::default();
     loop {
@@ -91,10 +91,10 @@ fn merge(
         if places.new[side][at] != Position::ZERO {
             continue;
         }
-        let mut old = [compared.twins[side][at]; 2];
+        let mut old = [comparison.twins[side][at]; 2];
         old[side] = event.position;
         if side == 1 {
-            rename(Arc::make_mut(&mut event), compared);
+            rename(Arc::make_mut(&mut event), comparison);
         }
         let position = writer.append(event)?;
         for (new, old) in places.new.iter_mut().zip(old).filter(|(_, old)| *old != Position::ZERO) {
@@ -104,7 +104,7 @@ fn merge(
     }
 }
 
-fn rename(event: &mut Event, Compared { renamed, .. }: &Compared) {
+fn rename(event: &mut Event, Comparison { renamed, .. }: &Comparison) {
     for id in [&mut event.id].into_iter().chain(&mut event.causation) {
         if let Some(other) = renamed.get(id) {
             id.clone_from(other);

@@ -15,7 +15,7 @@ use dacapo_core::{
 use super::{Made, Target};
 use crate::{
     SqliteStore, location,
-    sqlite::{ChainHead, Unnamed},
+    sqlite::{ChainHead, UnnamedStore},
 };
 
 /// What is forgotten so that instances drop all their states. It has the form of a handle, and nothing is about it.
@@ -23,7 +23,7 @@ const NEW_LOG: &str = "$copy/new-log";
 
 pub(super) struct Writer<'a> {
     target: &'a Target<'a>,
-    file: Unnamed,
+    file: UnnamedStore,
     /// What is not written yet, and the bytes of its data.
     commit: Commit,
     bytes: usize,
@@ -54,7 +54,7 @@ impl<'a> Writer<'a> {
             return Err(StoreError::NotAStore(sentence.to_owned()));
         }
         // A term of its own, since the ids of the bus's events hold theirs.
-        let file = Unnamed::begin(target.path, &target.options, former.next(), mode)?;
+        let file = UnnamedStore::begin(target.path, &target.options, former.next(), mode)?;
         Ok(Self {
             target,
             commit: Commit { sequence: 1, term: file.term, ..Commit::default() },

@@ -1,7 +1,7 @@
 //! What is meant as the address of a database, and how a text is shown that may hold one.
 
 /// The names with which libpq's and .NET's lists of `NAME=VALUE` are known for what they are.
-const TELLING_NAMES: &[&str] =
+const POSTGRES_NAMES: &[&str] =
     &["host", "hostaddr", "server", "port", "dbname", "database", "user", "username", "password", "service"];
 
 /// The names that stand before a password.
@@ -23,7 +23,7 @@ pub(super) fn is_address(text: &str) -> bool {
         text.match_indices('=').filter_map(|(at, _)| text[..at].trim_end().rsplit([' ', '\t', '\n', ';']).next());
     ["postgres:/", "postgresql:/", "jdbc:"].iter().any(|start| text.starts_with(start))
         || text.contains("://")
-        || names.into_iter().any(|name| TELLING_NAMES.contains(&name))
+        || names.into_iter().any(|name| POSTGRES_NAMES.contains(&name))
 }
 
 /// The text with `…` for each password in it: behind the user of a URL, or behind a name such as `password=`.

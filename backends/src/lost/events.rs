@@ -22,7 +22,7 @@ use super::{Former, Scope, Summary, courier_of, kept::KeptSteps, keys, services}
 use crate::personal::list;
 
 /// The former log's events in the restored one.
-pub(super) struct Placed {
+pub(super) struct Placement {
     /// Those that are to be appended.
     pub(super) missing: Vec<Arc<Event>>,
     /// Up to here no position changes.
@@ -33,7 +33,7 @@ pub(super) struct Placed {
     kept: KeptSteps,
 }
 
-impl Placed {
+impl Placement {
     /// Where a former event is; none if it was left out.
     pub(super) fn position_of(&self, former: Position) -> Option<Position> {
         if former <= self.common { Some(former) } else { self.positions.get(&former).copied() }
@@ -85,13 +85,13 @@ pub(super) fn place(
     former: &Former<'_>,
     scope: Scope,
     summary: &mut Summary,
-) -> Result<Placed, StoreError> {
+) -> Result<Placement, StoreError> {
     let (stored, mut heads) = look_up(store, &former.events)?;
     let (listed, _) = list::of_log(|query| store.query(query))?;
     let listed: BTreeSet<_> = listed.iter().map(|entry| identity(entry.time, &entry.change)).collect();
     let kept = if scope == Scope::Repair { KeptSteps::find(recovered, former, &stored) } else { KeptSteps::default() };
     let selected = select(recovered, former, &stored, scope, &kept, summary);
-    let mut placed = Placed { missing: Vec::new(), common: former.common, positions: BTreeMap::new(), kept };
+    let mut placement = Placement { missing: Vec::new(), common: former.common, positions: BTreeMap::new(), kept };
     let (mut end, mut previous, mut is_same_log) = (recovered.position, former.common, true);
     for mut event in selected {
         let was_at = event.position;
@@ -100,10 +100,10 @@ pub(super) fn place(
         }
         is_same_log &= was_at == std::mem::replace(&mut previous, was_at).next();
         if let Some(known) = stored.get(&event.id) {
-            if !placed.missing.is_empty() || known.time.0.abs_diff(event.time.0) > 1 {
+            if !placement.missing.is_empty() || known.time.0.abs_diff(event.time.0) > 1 {
                 return Err(gone_its_own_way(known));
             }
-            placed.positions.insert(was_at, known.position);
+            placement.positions.insert(was_at, known.position);
             continue;
         }
         let head = heads.entry(event.key.clone()).or_default();
@@ -113,12 +113,12 @@ pub(super) fn place(
         if !is_same_log && end == was_at && event.key.as_str() != personal::KEY {
             event.time = WallTime(event.time.0.saturating_add(1));
         }
-        placed.positions.insert(was_at, end);
-        placed.follow_positions(&mut event);
-        placed.missing.push(Arc::new(event));
+        placement.positions.insert(was_at, end);
+        placement.follow_positions(&mut event);
+        placement.missing.push(Arc::new(event));
     }
-    check_continuation(store, former, &placed)?;
-    Ok(placed)
+    check_continuation(store, former, &placement)?;
+    Ok(placement)
 }
 
 /// The events that the log is to have, at their former positions.
@@ -194,8 +194,8 @@ fn identity(time: WallTime, change: &Change) -> (WallTime, String) {
 }
 
 /// Refuses to append behind an event that the former log never had: a lost timer would replace a later cancel.
-fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placed: &Placed) -> Result<(), StoreError> {
-    let Some(first) = placed.missing.first() else { return Ok(()) };
+fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placement: &Placement) -> Result<(), StoreError> {
+    let Some(first) = placement.missing.first() else { return Ok(()) };
     let mut query = Query { newest_first: true, ..Query::default() };
     let last = loop {
         let page = store.query(&query)?;
@@ -206,7 +206,7 @@ fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placed: &Plac
         }
     };
     let is_shared = last.position <= former.common && (former.overlaps || last.time <= first.time);
-    let was_brought_back = placed.positions.values().any(|position| *position == last.position);
+    let was_brought_back = placement.positions.values().any(|position| *position == last.position);
     if is_shared || was_brought_back { Ok(()) } else { Err(gone_its_own_way(&last)) }
 }
 

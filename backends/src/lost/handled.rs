@@ -13,7 +13,7 @@ use dacapo_core::{
 
 use super::{
     Former, Row, Rows, Scope, courier_of,
-    events::{Placed, is_effect, position_named_by},
+    events::{Placement, is_effect, position_named_by},
     services::{Service, service_of},
 };
 
@@ -28,21 +28,21 @@ pub(super) fn carry_over(
     store: &mut dyn Reader,
     services: &[Service],
     former: &mut Former<'_>,
-    (placed, scope): (&Placed, Scope),
+    (placement, scope): (&Placement, Scope),
     rows: &mut Rows,
 ) -> Result<BTreeMap<EventType, u64>, StoreError> {
     let mut in_doubt = BTreeMap::new();
     for service in services {
         let name = &service.record.name;
-        let mut open = open_events(store, service, placed)?;
+        let mut open = open_events(store, service, placement)?;
         if scope != Scope::Everything {
             open.retain(|_, event| {
-                courier_of(event) == Some(name.as_str()) || placed.stays_handled(name.as_str(), event)
+                courier_of(event) == Some(name.as_str()) || placement.stays_handled(name.as_str(), event)
             });
         }
         let mut completions = match &mut former.store {
-            Some(store) => recorded(*store, name, &open, placed)?,
-            None => inferred(&service.record, &open, placed),
+            Some(store) => recorded(*store, name, &open, placement)?,
+            None => inferred(&service.record, &open, placement),
         };
         completions.sort_by_key(|completion| completion.position);
         let mut lanes = BTreeMap::<Key, Position>::new();
@@ -72,7 +72,7 @@ fn takes(types: &[Taken], event: &Event) -> bool {
 }
 
 /// The events that a service may have handled since the backup. Types that it has given up count, since a move asks for them.
-fn open_events(store: &mut dyn Reader, service: &Service, placed: &Placed) -> Result<Open, StoreError> {
+fn open_events(store: &mut dyn Reader, service: &Service, placement: &Placement) -> Result<Open, StoreError> {
     let ServiceRecord { name, types, frontier } = &service.record;
     let given_up = service.types_before.iter().filter(|it| types.iter().all(|kept| kept.event_type != it.event_type));
     let mut types: Vec<Taken> = types.iter().chain(given_up).cloned().collect();
@@ -97,7 +97,7 @@ fn open_events(store: &mut dyn Reader, service: &Service, placed: &Placed) -> Re
         reads.extend(more.then_some(read));
         open.extend(events.into_iter().map(|it| (it.event.position, it.event)));
     }
-    open.extend(placed.missing.iter().map(|event| (event.position, Arc::clone(event))));
+    open.extend(placement.missing.iter().map(|event| (event.position, Arc::clone(event))));
     Ok(open)
 }
 
@@ -105,13 +105,14 @@ fn recorded(
     former: &mut dyn Reader,
     service: &ServiceName,
     open: &Open,
-    placed: &Placed,
+    placement: &Placement,
 ) -> Result<Vec<Completion>, StoreError> {
-    let shared = open.range(..=placed.common).map(|(position, _)| *position);
-    let lost = placed.positions.iter().filter(|(_, position)| open.contains_key(position)).map(|(was_at, _)| *was_at);
+    let shared = open.range(..=placement.common).map(|(position, _)| *position);
+    let lost =
+        placement.positions.iter().filter(|(_, position)| open.contains_key(position)).map(|(was_at, _)| *was_at);
     let moved = |completion: Completion| {
-        let event = open.get(&placed.position_of(completion.position)?).filter(|it| it.key == completion.key)?;
-        let produced = completion.produced.iter().filter_map(|it| placed.position_of(*it)).collect();
+        let event = open.get(&placement.position_of(completion.position)?).filter(|it| it.key == completion.key)?;
+        let produced = completion.produced.iter().filter_map(|it| placement.position_of(*it)).collect();
         Some(Completion { position: event.position, version: event.version, produced, ..completion })
     };
     let mut completions = Vec::new();
@@ -122,10 +123,10 @@ fn recorded(
     Ok(completions)
 }
 
-fn inferred(ServiceRecord { name, types, .. }: &ServiceRecord, open: &Open, placed: &Placed) -> Vec<Completion> {
+fn inferred(ServiceRecord { name, types, .. }: &ServiceRecord, open: &Open, placement: &Placement) -> Vec<Completion> {
     let mut effects = BTreeMap::<&EventId, Vec<&Event>>::new();
     let mut skipped_at = BTreeMap::new();
-    for event in &placed.missing {
+    for event in &placement.missing {
         if event.event_type.as_str() == "$Skipped" && service_of(event) == Some(name.as_str()) {
             skipped_at.extend(position_named_by(event).map(|position| (position, event.time)));
         } else if let Some(cause) = &event.causation

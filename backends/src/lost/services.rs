@@ -13,7 +13,7 @@ use dacapo_core::{
 
 use super::{
     Former, Row, Rows,
-    events::{self, Placed},
+    events::{self, Placement},
 };
 use crate::forks::former_types::{Change, TYPES_CHANGED};
 
@@ -39,7 +39,7 @@ pub(super) fn follow(
     store: &mut dyn Reader,
     recovered: &Recovered,
     former: &Former<'_>,
-    placed: &Placed,
+    placement: &Placement,
     rows: &mut Rows,
 ) -> Result<Vec<Service>, StoreError> {
     let mut services = BTreeMap::new();
@@ -51,7 +51,7 @@ pub(super) fn follow(
             Service { record: record.clone(), types_before: record.types.clone(), lanes, may_lack_types: false },
         );
     }
-    for event in placed.missing.iter().filter(|it| matches!(it.event_type.as_str(), REGISTERED | TYPES_CHANGED)) {
+    for event in placement.missing.iter().filter(|it| matches!(it.event_type.as_str(), REGISTERED | TYPES_CHANGED)) {
         let Some(name) = service_of(event).and_then(|name| ServiceName::new(name).ok()) else { continue };
         let service = services.entry(name.clone()).or_insert_with(|| Service {
             record: ServiceRecord { name: name.clone(), types: Vec::new(), frontier: recovered.position },
@@ -61,7 +61,7 @@ pub(super) fn follow(
         });
         let change = Change::of(event);
         let types = if let Some(last) = former.services.iter().find(|service| service.name == name) {
-            last.types.iter().map(|it| (it.event_type.clone(), placed.end_at(it.since))).collect()
+            last.types.iter().map(|it| (it.event_type.clone(), placement.end_at(it.since))).collect()
         } else if event.event_type.as_str() == REGISTERED {
             let mut handled = types_handled_by(&name, store, former)?;
             let calls = type_of_calls(&name, recovered, former).filter(|calls| handled.iter().all(|it| it == calls));

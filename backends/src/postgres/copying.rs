@@ -12,7 +12,7 @@ use dacapo_core::{
 use super::{Address, Log, Postgres, Purpose, read::Lines, restored::term_of_restore, sql::reads};
 use crate::{
     cluster::{Blocking, Database as _, Row, Sight, Tenure, Written},
-    copy::{Frozen, Source, Unfinished},
+    copy::{Source, SourceStore, TargetStore},
     sqlite::ChainHead,
 };
 
@@ -35,7 +35,7 @@ struct AtCommit {
     commits: u64,
 }
 
-impl Frozen for AtCommit {
+impl SourceStore for AtCommit {
     fn reader(&mut self) -> &mut dyn Reader {
         &mut self.store
     }
@@ -108,7 +108,7 @@ impl NewLog {
 
 const TAKEN: &str = "another process has written to the target";
 
-impl Unfinished for NewLog {
+impl TargetStore for NewLog {
     fn append(&mut self, commit: Commit) -> Result<(), StoreError> {
         self.write(self.row.committed(&commit), Some(commit))
     }

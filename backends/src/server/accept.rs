@@ -75,7 +75,7 @@ pub(super) async fn run<L: Listener>(
     let spawn = |io, peer, connections: &mut JoinSet<()>| {
         if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
             let permit = Permit::new(permit, peer_of(peer));
-            let service = Admitted { router: TowerToHyperService::new(router.clone()), permit };
+            let service = AdmittedRouter { router: TowerToHyperService::new(router.clone()), permit };
             connections.spawn(serve_admitted(io, service, Arc::clone(&shared)));
         } else {
             shared.metrics.connections_refused.add(1);
@@ -84,13 +84,13 @@ pub(super) async fn run<L: Listener>(
             {
                 oldest.abort();
             }
-            refused.push_back(connections.spawn(serve(io, Refused { connections_max }, Arc::clone(&shared))));
+            refused.push_back(connections.spawn(serve(io, RefusalService { connections_max }, Arc::clone(&shared))));
         }
     };
     dacapo_http::accept_from(listener, shared.closing_to_followers(), spawn).await;
 }
 
-async fn serve_admitted<I>(io: I, service: Admitted, shared: Arc<Shared>)
+async fn serve_admitted<I>(io: I, service: AdmittedRouter, shared: Arc<Shared>)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -136,12 +136,12 @@ fn room(shared: &Shared) -> Room {
 }
 
 /// The router, with the connection's permit in each request.
-struct Admitted {
+struct AdmittedRouter {
     router: TowerToHyperService<Router>,
     permit: Permit,
 }
 
-impl Service<Request<Incoming>> for Admitted {
+impl Service<Request<Incoming>> for AdmittedRouter {
     type Response = Response;
     type Error = Infallible;
     type Future = <TowerToHyperService<Router> as Service<Request<Incoming>>>::Future;
@@ -153,11 +153,11 @@ impl Service<Request<Incoming>> for Admitted {
 }
 
 /// The answer to a connection beyond the limit.
-struct Refused {
+struct RefusalService {
     connections_max: usize,
 }
 
-impl Service<Request<Incoming>> for Refused {
+impl Service<Request<Incoming>> for RefusalService {
     type Response = Response;
     type Error = Infallible;
     type Future = std::future::Ready<Result<Response, Infallible>>;

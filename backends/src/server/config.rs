@@ -13,7 +13,7 @@ pub enum Tokens {
     Kept,
     /// Every request needs a token that allows it.
     Demanded,
-    /// The same, with these tokens alone, whatever the log says: for simulations, and tests.
+    /// Every request needs one of these tokens, whatever the log says: for simulations, and tests.
     Fixed(Arc<TokenBook>),
 }
 

@@ -60,7 +60,7 @@ pub(super) struct Driver<'a> {
     connections: Connections<Arc<Outbox>>,
     outboxes: Outboxes<'a>,
     /// Answers of the store that are still to come.
-    answers: FuturesUnordered<BoxFuture<'static, Answered>>,
+    answers: FuturesUnordered<BoxFuture<'static, StoreAnswer>>,
     stop_cause: StopCause,
     /// What is left of the last message.
     message: (ConnId, std::vec::IntoIter<ToBus>),
@@ -70,7 +70,7 @@ pub(super) struct Driver<'a> {
 }
 
 /// An answer of the store.
-struct Answered {
+struct StoreAnswer {
     input: Input,
     /// The commit that it is about, if it is about one.
     commit: Option<Arc<Commit>>,
@@ -184,8 +184,8 @@ impl<'a> Driver<'a> {
             let due = self.bus.poll_timeout().map(|due| due.since(self.shared.world.clock.now().monotonic));
             if due == Some(Duration::ZERO) {
                 // Before the inbox, or a busy one would put off every deadline.
-                if let Some(Some(answered)) = self.answers.next().now_or_never() {
-                    return Some(self.hear(answered));
+                if let Some(Some(answer)) = self.answers.next().now_or_never() {
+                    return Some(self.take_answer(answer));
                 }
                 return Some(Input::Timeout);
             }
@@ -199,7 +199,7 @@ impl<'a> Driver<'a> {
             let input = tokio::select! {
                 biased;
                 () = shutdown.requested() => return None,
-                Some(answered) = self.answers.next() => return Some(self.hear(answered)),
+                Some(answer) = self.answers.next() => return Some(self.take_answer(answer)),
                 // The clock may drift against the runtime's: the loop looks again.
                 () = &mut self.alarm, if self.is_alarm_set => {
                     self.is_alarm_set = false;
@@ -242,8 +242,8 @@ impl<'a> Driver<'a> {
     }
 
     /// Takes note of an answer of the store on its way to the bus.
-    fn hear(&mut self, answered: Answered) -> Input {
-        if let Some(commit) = answered.commit {
+    fn take_answer(&mut self, answer: StoreAnswer) -> Input {
+        if let Some(commit) = answer.commit {
             let now = self.shared.world.clock.now();
             self.shared.metrics.committed(&commit, now.monotonic);
             self.shared.sightings.update(|sightings| sightings.committed(&commit.events));
@@ -261,11 +261,11 @@ impl<'a> Driver<'a> {
                 self.shared.position.set(last.position);
             }
         }
-        if matches!(answered.input, Input::CommitFailed { .. }) {
+        if matches!(answer.input, Input::CommitFailed { .. }) {
             self.shared.metrics.commit_failed();
         }
-        self.stop_cause.note(&answered.input);
-        answered.input
+        self.stop_cause.note(&answer.input);
+        answer.input
     }
 
     async fn turn(&mut self, input: Input) -> Result<(), DriverEnd> {
@@ -312,8 +312,8 @@ impl<'a> Driver<'a> {
                 let pending = port.commit(Arc::clone(&commit));
                 self.answers.push(Box::pin(async move {
                     match pending.await {
-                        Ok(()) => Answered { input: Input::Committed { sequence }, commit: Some(commit) },
-                        Err(error) => Answered { input: Input::CommitFailed { sequence, error }, commit: None },
+                        Ok(()) => StoreAnswer { input: Input::Committed { sequence }, commit: Some(commit) },
+                        Err(error) => StoreAnswer { input: Input::CommitFailed { sequence, error }, commit: None },
                     }
                 }));
             }
@@ -353,7 +353,7 @@ impl<'a> Driver<'a> {
     }
 
     fn ask(&mut self, question: impl Future<Output = Input> + Send + 'static) {
-        self.answers.push(Box::pin(async move { Answered { input: question.await, commit: None } }));
+        self.answers.push(Box::pin(async move { StoreAnswer { input: question.await, commit: None } }));
     }
 
     /// Before a shutdown: delivers nothing more, and lets owners answer what they have, so that it is not handled again
@@ -383,7 +383,7 @@ impl<'a> Driver<'a> {
         loop {
             let input = tokio::select! {
                 biased;
-                Some(answered) = self.answers.next() => self.hear(answered),
+                Some(answer) = self.answers.next() => self.take_answer(answer),
                 () = ready(()), if self.answers.is_empty() => return Ok(()),
                 () = &mut deadline => return Ok(()),
             };

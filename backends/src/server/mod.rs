@@ -135,7 +135,7 @@ pub async fn serve<L: Listener>(parts: Parts<L>) -> Result<(), ServeError> {
     run(parts, None, |_| None).await
 }
 
-/// The same as [`serve`]; a WebSocket on any path outside of `/v1/` speaks the protocol of the old platform.
+/// Serves like [`serve`]; a WebSocket on any path outside of `/v1/` speaks the protocol of the old platform.
 pub async fn serve_with_old_clients<L: Listener<Addr = SocketAddr>>(
     parts: Parts<L>,
     old_clients: OldClients,
@@ -143,7 +143,7 @@ pub async fn serve_with_old_clients<L: Listener<Addr = SocketAddr>>(
     run(parts, Some(old_clients), Some).await
 }
 
-/// The same as [`serve`]; the hooks are told where each connection comes from.
+/// Serves like [`serve`]; the hooks are told where each connection comes from.
 #[doc(hidden)]
 pub async fn serve_naming_peers<L: Listener<Addr = SocketAddr>>(parts: Parts<L>) -> Result<(), ServeError> {
     run(parts, None, Some).await
@@ -397,8 +397,8 @@ impl BackOff {
         Self { first: config.restart_first, max: config.restart_max, next: config.restart_first }
     }
 
-    fn lived(&mut self, life: std::time::Duration) {
-        if life > self.max {
+    fn lived(&mut self, uptime: std::time::Duration) {
+        if uptime > self.max {
             self.next = self.first;
         }
     }

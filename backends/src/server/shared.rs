@@ -111,7 +111,7 @@ pub(super) struct DriverGone;
 
 /// Why the bus gave no answer to an HTTP request.
 #[derive(Debug)]
-pub(super) enum Unanswered {
+pub(super) enum NoAnswer {
     /// The connection was closed, because the bus stopped or the server ends.
     Closed,
     /// The deadline passed.
@@ -119,7 +119,7 @@ pub(super) enum Unanswered {
 }
 
 /// The bus's answer to a publish by HTTP.
-pub(super) enum Published {
+pub(super) enum PublishAnswer {
     Receipts(Receipts),
     Error(wire::Error),
 }
@@ -236,15 +236,15 @@ impl Shared {
     }
 
     /// Publishes as a connection of its own.
-    pub(super) async fn publish(self: &Arc<Self>, permit: Permit, publish: Publish) -> Result<Published, Unanswered> {
+    pub(super) async fn publish(self: &Arc<Self>, permit: Permit, publish: Publish) -> Result<PublishAnswer, NoAnswer> {
         let request = publish.request;
         let bytes = publish.events.iter().map(|event| event.data.as_str().len()).sum();
         let pick = move |item| match item {
             Item::Frame(FromBus::Receipts(receipts)) if receipts.request == request => {
-                Some(Ok(Published::Receipts(receipts)))
+                Some(Ok(PublishAnswer::Receipts(receipts)))
             }
-            Item::Frame(FromBus::Error(error)) => Some(unless_silent(error).map(Published::Error)),
-            Item::Frame(FromBus::Closing(_)) => Some(Err(Unanswered::Closed)),
+            Item::Frame(FromBus::Error(error)) => Some(unless_silent(error).map(PublishAnswer::Error)),
+            Item::Frame(FromBus::Closing(_)) => Some(Err(NoAnswer::Closed)),
             Item::Frame(_) | Item::Refused(_) | Item::Answer(_) => None,
         };
         let frame = ToBus::from(publish);
@@ -252,11 +252,11 @@ impl Shared {
     }
 
     /// Asks as a connection of its own.
-    pub(super) async fn admin(self: &Arc<Self>, permit: Permit, admin: Admin) -> Result<AdminAnswer, Unanswered> {
+    pub(super) async fn admin(self: &Arc<Self>, permit: Permit, admin: Admin) -> Result<AdminAnswer, NoAnswer> {
         let pick = |item| match item {
             Item::Answer(answer) => Some(Ok(answer)),
             Item::Frame(FromBus::Error(error)) => Some(unless_silent(error).map(AdminAnswer::Error)),
-            Item::Frame(FromBus::Closing(_)) => Some(Err(Unanswered::Closed)),
+            Item::Frame(FromBus::Closing(_)) => Some(Err(NoAnswer::Closed)),
             Item::Frame(_) | Item::Refused(_) => None,
         };
         let by = permit.speaker.name().cloned();
@@ -269,8 +269,8 @@ impl Shared {
         permit: Permit,
         bytes: usize,
         arrival: impl FnOnce(ConnId, OwnedSemaphorePermit) -> Arrival + Send + 'static,
-        mut pick: impl FnMut(Item) -> Option<Result<A, Unanswered>> + Send + 'static,
-    ) -> Result<A, Unanswered> {
+        mut pick: impl FnMut(Item) -> Option<Result<A, NoAnswer>> + Send + 'static,
+    ) -> Result<A, NoAnswer> {
         let shared = Arc::clone(self);
         let (answer, answered) = oneshot::channel();
         tokio::spawn(async move {
@@ -287,7 +287,7 @@ impl Shared {
                         return Ok::<_, DriverGone>(answer);
                     }
                 }
-                Ok(Err(Unanswered::Closed))
+                Ok(Err(NoAnswer::Closed))
             };
             let exchanged = tokio::select! {
                 biased;
@@ -296,20 +296,20 @@ impl Shared {
             };
             let result = match exchanged {
                 Ok(Ok(result)) => result,
-                Ok(Err(DriverGone)) => Err(Unanswered::Closed),
-                Err(_) => Err(Unanswered::TimedOut),
+                Ok(Err(DriverGone)) => Err(NoAnswer::Closed),
+                Err(_) => Err(NoAnswer::TimedOut),
             };
             // Whoever asked may be gone; the bus must hear of the end in any case.
             let _ = answer.send(result);
             let _ = shared.hand_in(Arrival::Disconnected { conn }).await;
         });
-        answered.await.unwrap_or(Err(Unanswered::Closed))
+        answered.await.unwrap_or(Err(NoAnswer::Closed))
     }
 }
 
 /// The bus gives up a connection that waits silently for longer than the heartbeat deadline.
-fn unless_silent(error: wire::Error) -> Result<wire::Error, Unanswered> {
-    if error.code == ErrorCode::Silent { Err(Unanswered::TimedOut) } else { Ok(error) }
+fn unless_silent(error: wire::Error) -> Result<wire::Error, NoAnswer> {
+    if error.code == ErrorCode::Silent { Err(NoAnswer::TimedOut) } else { Ok(error) }
 }
 
 /// See [`Shared::count_socket`].

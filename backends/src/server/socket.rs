@@ -53,18 +53,18 @@ async fn converse(socket: WebSocket, shared: &Arc<Shared>, permit: &Permit) {
     let said = tokio::select! {
         biased;
         written = write(&mut sink, &outbox) => written,
-        () = read(&mut stream, shared, conn, &outbox, permit) => Err(Broken),
-        () = patience(shared, &outbox) => Err(Broken),
+        () = read(&mut stream, shared, conn, &outbox, permit) => Err(WriteFailure),
+        () = patience(shared, &outbox) => Err(WriteFailure),
     };
     // Together, for the inbox may be full until another bus has recovered.
-    let told = shared.hand_in(Arrival::Disconnected { conn });
+    let notified = shared.hand_in(Arrival::Disconnected { conn });
     let parted = async {
         if let Ok(end) = said {
             // Whoever does not take leave in time is cut.
             let _ = timeout(shared.config.close_deadline, close_socket(&mut sink, &mut stream, end, shared)).await;
         }
     };
-    if join(parted, told).await.1.is_err() {
+    if join(parted, notified).await.1.is_err() {
         tracing::debug!(conn = conn.0, "a connection was still open when the bus ended");
     }
 }
@@ -78,8 +78,8 @@ where
     if sink.send(Message::Close(Some(close))).await.is_err() {
         return;
     }
-    while let Some(heard) = stream.next().await {
-        if heard.is_err() {
+    while let Some(received) = stream.next().await {
+        if received.is_err() {
             // What cannot be read cannot be waited out; closing over unread bytes would reset the connection.
             sleep(shared.config.close_deadline).await;
         }
@@ -93,14 +93,14 @@ async fn patience(shared: &Shared, outbox: &Outbox) {
 }
 
 /// The connection cannot be written to any more.
-struct Broken;
+struct WriteFailure;
 
 /// Writes what waits; returns how the connection is to end once all is written.
-async fn write(sink: &mut (impl Sink<Message> + Unpin), outbox: &Outbox) -> Result<CloseReason, Broken> {
+async fn write(sink: &mut (impl Sink<Message> + Unpin), outbox: &Outbox) -> Result<CloseReason, WriteFailure> {
     while let Some(items) = outbox.next(MESSAGE_BYTES).await {
         let message = encode(&items);
         if !message.is_empty() {
-            sink.send(Message::Text(message.into())).await.map_err(|_| Broken)?;
+            sink.send(Message::Text(message.into())).await.map_err(|_| WriteFailure)?;
         }
     }
     Ok(outbox.end().unwrap_or(CloseReason { code: 1_000, reason: "" }))

@@ -17,7 +17,7 @@ use dacapo_core::{Event, Position, store::StoreError};
 use rusqlite::{Connection, OptionalExtension};
 use sha2::{Digest as _, Sha256};
 
-use super::{Db, Snapshot, SqliteReader, error, rows::seen::Seen};
+use super::{Db, Snapshot, SqliteReader, error, rows::cache::RowCache};
 
 /// A hash of the chain.
 pub(super) type Hash = [u8; 32];
@@ -147,8 +147,8 @@ pub(super) fn begin(connection: &Connection) -> Result<(), StoreError> {
     if begun > 0 {
         return Ok(());
     }
-    let mut seen = Seen::default();
-    let mut snapshot = Snapshot { connection, seen: &mut seen };
+    let mut cache = RowCache::default();
+    let mut snapshot = Snapshot { connection, cache: &mut cache };
     let (end, mut hash) = (snapshot.end()?, BEGINNING);
     for position in 1..=end.0 {
         hash = follow(&hash, &*snapshot.event(Position(position))?);
@@ -170,7 +170,7 @@ impl SqliteReader {
 
 impl Db {
     pub(super) fn verify_chain(&mut self, expected: Option<ChainHead>) -> Result<ChainReport, StoreError> {
-        self.seen.clear();
+        self.cache.clear();
         self.snapshot(|snapshot| snapshot.walk_chain(expected))
     }
 }

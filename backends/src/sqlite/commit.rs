@@ -10,7 +10,7 @@ use rusqlite::{Connection, ErrorCode, Statement, ToSql};
 
 use super::{
     Db, Snapshot, chain, complete, error,
-    rows::{correlation, head::Heads, row, seal, seen::Seen},
+    rows::{cache::RowCache, correlation, head::Heads, row, seal},
     transaction::Transaction,
 };
 
@@ -27,7 +27,7 @@ impl Db {
             ids.add_all(commit);
         }
         self.try_commit(commit).inspect_err(|error| {
-            self.seen.clear();
+            self.cache.clear();
             self.heads.clear();
             if let StoreError::Io(why) = error {
                 self.unknown_ground = Some(why.clone());
@@ -45,10 +45,10 @@ impl Db {
 
     fn try_commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
         let transaction = Transaction::to_write(&self.connection)?;
-        let mut writer = Writer { connection: &self.connection, seen: &mut self.seen, heads: &mut self.heads };
+        let mut writer = Writer { connection: &self.connection, cache: &mut self.cache, heads: &mut self.heads };
         writer.check_term(commit)?;
         writer.append(commit)?;
-        complete::all(writer.connection, writer.seen, &commit.completions)?;
+        complete::all(writer.connection, writer.cache, &commit.completions)?;
         for service in &commit.services {
             writer.put_service(service)?;
         }
@@ -73,13 +73,13 @@ impl Db {
 /// A transaction that writes.
 struct Writer<'a> {
     connection: &'a Connection,
-    seen: &'a mut Seen,
+    cache: &'a mut RowCache,
     heads: &'a mut Heads,
 }
 
 impl Writer<'_> {
     fn check_term(&mut self, commit: &Commit) -> Result<(), StoreError> {
-        let current = Snapshot { connection: self.connection, seen: self.seen }.current_term()?;
+        let current = Snapshot { connection: self.connection, cache: self.cache }.current_term()?;
         if commit.term < current {
             return Err(StoreError::Fenced { mine: commit.term, current });
         }
@@ -128,13 +128,13 @@ impl Writer<'_> {
         hash: &chain::Hash,
     ) -> Result<(), StoreError> {
         let Event { position, id, event_type, version, causation, time, source, data, attributes, .. } = event;
-        let head = self.heads.of(&mut Snapshot { connection: self.connection, seen: self.seen }, &event.key)?;
+        let head = self.heads.of(&mut Snapshot { connection: self.connection, cache: self.cache }, &event.key)?;
         let next = head.version.next();
         if *version != next {
             return violation(format!("event {id} has version {version} of {}, the next one is {next}", event.key));
         }
-        let event_type = self.seen.intern(self.connection, event_type.as_str())?;
-        let source = self.seen.intern(self.connection, source.as_str())?;
+        let event_type = self.cache.intern(self.connection, event_type.as_str())?;
+        let source = self.cache.intern(self.connection, source.as_str())?;
         let causation = causation.as_ref().map(EventId::as_str);
         let attributes =
             (!attributes.is_empty()).then(|| serde_json::to_string(attributes).expect("texts by name are always JSON"));

@@ -8,7 +8,7 @@ use rusqlite::{Connection, ErrorCode, ToSql};
 use super::{
     error,
     reads::completions::encode_produced,
-    rows::{seal::CompletionSeal, seen::Seen},
+    rows::{cache::RowCache, seal::CompletionSeal},
 };
 
 /// Rows of one statement.
@@ -22,7 +22,7 @@ static INSERT: LazyLock<[String; 2]> = LazyLock::new(|| {
 });
 
 /// Writes them, within the transaction of their commit.
-pub(super) fn all(connection: &Connection, seen: &mut Seen, completions: &[Completion]) -> Result<(), StoreError> {
+pub(super) fn all(connection: &Connection, cache: &mut RowCache, completions: &[Completion]) -> Result<(), StoreError> {
     if completions.is_empty() {
         return Ok(());
     }
@@ -36,7 +36,7 @@ pub(super) fn all(connection: &Connection, seen: &mut Seen, completions: &[Compl
         )));
     }
     let (many, rest) = sorted.split_at(sorted.len() / AT_ONCE * AT_ONCE);
-    many.chunks(AT_ONCE).chain(rest.chunks(1)).try_for_each(|rows| insert(connection, seen, rows))
+    many.chunks(AT_ONCE).chain(rest.chunks(1)).try_for_each(|rows| insert(connection, cache, rows))
 }
 
 /// The first one whose event is not in the log as it says.
@@ -62,15 +62,15 @@ fn misplaced<'a>(connection: &Connection, sorted: &[&'a Completion]) -> rusqlite
     Ok(None)
 }
 
-fn insert(connection: &Connection, seen: &mut Seen, rows: &[&Completion]) -> Result<(), StoreError> {
+fn insert(connection: &Connection, cache: &mut RowCache, rows: &[&Completion]) -> Result<(), StoreError> {
     let mut statement = connection.prepare_cached(&INSERT[usize::from(rows.len() > 1)]).map_err(error::map)?;
     let mut places = 1..;
     for Completion { service, position, ended, instance, epoch, attempt, time, produced, .. } in rows {
         let row = CompletionSeal {
             position: position.0 as i64,
-            service: seen.intern(connection, service.as_str())?,
+            service: cache.intern(connection, service.as_str())?,
             skipped: *ended == Ended::Skipped,
-            instance: instance.as_ref().map(|instance| seen.intern(connection, instance.as_str())).transpose()?,
+            instance: instance.as_ref().map(|instance| cache.intern(connection, instance.as_str())).transpose()?,
             epoch: *epoch as i64,
             attempt: *attempt,
             time: time.0 as i64,

@@ -7,8 +7,8 @@ use dacapo_core::{
     store::{Commit, Completion, Reader, Store as _, StoreError},
 };
 
-use super::{ChainHead, Options, Place, Snapshot, SqliteReader, Unnamed, chain, error};
-use crate::copy::{Frozen, Source, Unfinished};
+use super::{ChainHead, Options, Place, Snapshot, SqliteReader, UnnamedStore, chain, error};
+use crate::copy::{Source, SourceStore, TargetStore};
 
 /// Holds the pages that one large commit changes.
 const CACHE_KIB: u32 = 128 << 10;
@@ -47,7 +47,7 @@ impl SqliteReader {
     }
 }
 
-impl Frozen for SqliteReader {
+impl SourceStore for SqliteReader {
     fn reader(&mut self) -> &mut dyn Reader {
         self
     }
@@ -57,11 +57,11 @@ impl Frozen for SqliteReader {
     }
 }
 
-pub(crate) fn target(to: &Path, term: Term, mode: u32) -> Result<Unnamed, StoreError> {
-    Unnamed::begin(to, &Options { writer_cache_kib: CACHE_KIB, ..Options::default() }, term, mode)
+pub(crate) fn target(to: &Path, term: Term, mode: u32) -> Result<UnnamedStore, StoreError> {
+    UnnamedStore::begin(to, &Options { writer_cache_kib: CACHE_KIB, ..Options::default() }, term, mode)
 }
 
-impl Unfinished for Unnamed {
+impl TargetStore for UnnamedStore {
     fn append(&mut self, commit: Commit) -> Result<(), StoreError> {
         self.store.commit(&Commit { term: self.term, ..commit })
     }

@@ -11,7 +11,7 @@ use rusqlite::{Connection, config::DbConfig};
 use super::{
     Options, Shared, Synchronous, error,
     files::Files,
-    moved::{Moved, OpenFiles},
+    moved::{FileProblem, OpenFiles},
     open,
     wal::{checkpoint, spare::Spare},
 };
@@ -56,20 +56,20 @@ impl Ending {
         let spare = Spare::of(&self.path, Arc::clone(&files));
         match self.files.as_ref().map_or(Ok(()), |files| files.are_whole(|| db.pages_seen())) {
             Ok(()) => {}
-            Err(Moved::Away(why)) => {
+            Err(FileProblem::Away(why)) => {
                 // By what it has open, SQLite still reaches the file, wherever it is; by names, nothing may be touched.
                 checkpoint::all(&db.connection)?;
                 tracing::warn!(%why, "if the file was moved, it has all accepted events");
                 return Ok(());
             }
-            Err(Moved::Overwritten(why)) => {
+            Err(FileProblem::Overwritten(why)) => {
                 keep_log(&db.connection)?;
                 let aside = self.files.as_ref().map(|files| files.put_log_aside()).transpose()?.flatten();
                 let log = aside.unwrap_or_default();
                 tracing::warn!(%why, log = %log.display(), "the write-ahead log of the former file was moved aside");
                 return Ok(());
             }
-            Err(Moved::Unknown(error)) => return Err(error),
+            Err(FileProblem::Unknown(error)) => return Err(error),
         }
         if db.unknown_ground.is_some() {
             // An opening does not believe it before it is written anew.

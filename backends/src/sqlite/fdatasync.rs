@@ -42,14 +42,14 @@ const WRITE_BYTES_MAX: usize = (128 << 10) - 1;
 
 /// Bytes for one place of a log.
 #[derive(Default)]
-struct Gathered {
+struct WriteBuffer {
     offset: i64,
     bytes: Vec<u8>,
 }
 
 thread_local! {
     /// None outside of a [`Gathering`].
-    static GATHERED: RefCell<Option<Gathered>> = const { RefCell::new(None) };
+    static BUFFER: RefCell<Option<WriteBuffer>> = const { RefCell::new(None) };
 }
 
 /// While it lives, this thread's writes to a log wait until it is synced or read.
@@ -61,14 +61,14 @@ pub(super) struct Gathering(());
 
 impl Gathering {
     pub(super) fn begin() -> Self {
-        GATHERED.set(Some(Gathered::default()));
+        BUFFER.set(Some(WriteBuffer::default()));
         Self(())
     }
 }
 
 impl Drop for Gathering {
     fn drop(&mut self) {
-        GATHERED.set(None);
+        BUFFER.set(None);
     }
 }
 
@@ -155,7 +155,7 @@ unsafe fn write_now(file: *mut ffi::sqlite3_file, bytes: &[u8], offset: i64) -> 
 /// # Safety
 /// [`open`] must have given the file its methods, and the file must not be closed.
 unsafe fn flushed(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) -> c_int {
-    let waiting = GATHERED.with_borrow_mut(|gathered| gathered.as_mut().map(std::mem::take));
+    let waiting = BUFFER.with_borrow_mut(|buffer| buffer.as_mut().map(std::mem::take));
     // SAFETY: the file is an open log whose `pMethods` points to an `OpenLog`.
     match waiting.filter(|it| !it.bytes.is_empty()).map(|it| unsafe { write_now(file, &it.bytes, it.offset) }) {
         None | Some(ffi::SQLITE_OK) => then(),
@@ -165,15 +165,15 @@ unsafe fn flushed(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) ->
 
 /// Lets bytes wait, if writes are gathered and these fit behind what waits.
 fn gather(bytes: &[u8], offset: i64) -> bool {
-    GATHERED.with_borrow_mut(|gathered| {
-        let Some(gathered) = gathered else { return false };
-        if gathered.bytes.is_empty() {
-            *gathered = Gathered { offset, bytes: Vec::with_capacity(WRITE_BYTES_MAX) };
+    BUFFER.with_borrow_mut(|buffer| {
+        let Some(buffer) = buffer else { return false };
+        if buffer.bytes.is_empty() {
+            *buffer = WriteBuffer { offset, bytes: Vec::with_capacity(WRITE_BYTES_MAX) };
         }
-        let length = gathered.bytes.len();
-        let fits = gathered.offset + length as i64 == offset && length + bytes.len() <= WRITE_BYTES_MAX;
+        let length = buffer.bytes.len();
+        let fits = buffer.offset + length as i64 == offset && length + bytes.len() <= WRITE_BYTES_MAX;
         if fits {
-            gathered.bytes.extend_from_slice(bytes);
+            buffer.bytes.extend_from_slice(bytes);
         }
         fits
     })

@@ -73,7 +73,7 @@ pub trait Files: fmt::Debug + Send + Sync {
     /// What is done between two pieces of this copy while it is written; nothing if it need not stop.
     fn pace(&self, copy: &Path, bytes_per_second: Option<u64>) -> Option<Pace>;
 
-    /// The same for a copy that may be stopped: once `go_on` says no, no pause lasts.
+    /// The pace of a copy that may be stopped: once `go_on` says no, no pause lasts.
     fn pace_while(&self, copy: &Path, bytes_per_second: Option<u64>, go_on: &GoOn) -> Option<Pace> {
         let _ = go_on;
         self.pace(copy, bytes_per_second)
@@ -108,7 +108,7 @@ impl fmt::Debug for Pace {
 pub struct Vfs {
     /// The name of a registered SQLite VFS.
     pub name: String,
-    /// The same files, for what SQLite has no part in.
+    /// The files of that VFS, for what SQLite has no part in.
     pub files: Arc<dyn Files>,
 }
 

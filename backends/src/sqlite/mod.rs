@@ -93,15 +93,15 @@ pub use chain::{Altered, ChainHead, ChainHeadError, ChainReport, follow as chain
 use ending::Ending;
 use files::SystemFiles;
 pub use files::{Files, Held, Pace, Vfs};
-use moved::{OpenFiles, Watched};
+use moved::{OpenFiles, WatchedFile};
 pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
 pub use restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with};
-use rows::{head::Heads, ids::Ids, seen::Seen};
+use rows::{cache::RowCache, head::Heads, ids::Ids};
 use transaction::Transaction;
 pub use unfinished::is_being_replaced;
-pub(crate) use unnamed::Unnamed;
-use unwritable::Still;
+pub(crate) use unnamed::UnnamedStore;
+use unwritable::ImmutableStore;
 use wal::{checkpoint::LogLength, spare::Spare};
 
 /// After so many commits a cleaning that readers have put off is tried again.
@@ -178,7 +178,7 @@ impl Options {
 #[derive(Debug)]
 struct Db {
     connection: Connection,
-    seen: Seen,
+    cache: RowCache,
     /// Of the connection that writes.
     heads: Heads,
     /// Why commits are refused until the next recovery: the outcome of an earlier one is unknown.
@@ -187,14 +187,14 @@ struct Db {
     is_cleaning_due: bool,
     /// Of the connection that writes to a file.
     log: Option<LogLength>,
-    /// The same one's.
+    /// The filter of ids, of the connection that writes to a file.
     ids: Option<Arc<Ids>>,
     /// Of a connection that reads where nothing can be written.
-    still: Option<Still>,
+    immutable: Option<ImmutableStore>,
     /// All its reads are within one transaction.
     is_frozen: bool,
     /// Of a connection that reads for another process than the one that writes.
-    watched: Option<Watched>,
+    watched: Option<WatchedFile>,
     /// Of the connection that writes, on the store's spare. After the connection, so that it is dropped later.
     hold: Option<Held>,
 }
@@ -203,13 +203,13 @@ impl Db {
     fn new(connection: Connection) -> Self {
         Self {
             connection,
-            seen: Seen::default(),
+            cache: RowCache::default(),
             heads: Heads::default(),
             unknown_ground: None,
             is_cleaning_due: false,
             log: None,
             ids: None,
-            still: None,
+            immutable: None,
             is_frozen: false,
             watched: None,
             hold: None,
@@ -220,9 +220,9 @@ impl Db {
     /// opened, the former one is read.
     fn follow_name(&mut self) {
         let Some(watched) = self.watched.as_ref().filter(|watched| watched.is_replaced()) else { return };
-        if let Ok((connection, still, watched)) = watched.again() {
-            (self.connection, self.still, self.watched) = (connection, still, Some(watched));
-            self.seen.clear();
+        if let Ok((connection, immutable, watched)) = watched.again() {
+            (self.connection, self.immutable, self.watched) = (connection, immutable, Some(watched));
+            self.cache.clear();
         }
     }
 
@@ -232,22 +232,22 @@ impl Db {
         answer: impl FnOnce(&mut Snapshot<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         if self.is_frozen {
-            if self.still.as_ref().is_some_and(Still::is_over) {
+            if self.immutable.as_ref().is_some_and(ImmutableStore::is_over) {
                 return Err(StoreError::Io("a bus has begun to write to it while it was read".to_owned()));
             }
-            return answer(&mut Snapshot { connection: &self.connection, seen: &mut self.seen });
+            return answer(&mut Snapshot { connection: &self.connection, cache: &mut self.cache });
         }
         self.follow_name();
         if self.watched.is_some() {
             // Only a bus notices that its file was overwritten in place.
-            self.seen.clear_events();
+            self.cache.clear_events();
         }
-        if let Some(still) = self.still.as_ref().filter(|still| still.is_over()) {
-            (self.connection, self.still) = still.again()?;
-            self.seen.clear();
+        if let Some(immutable) = self.immutable.as_ref().filter(|immutable| immutable.is_over()) {
+            (self.connection, self.immutable) = immutable.again()?;
+            self.cache.clear();
         }
         let transaction = Transaction::to_read(&self.connection)?;
-        let answer = answer(&mut Snapshot { connection: &self.connection, seen: &mut self.seen })?;
+        let answer = answer(&mut Snapshot { connection: &self.connection, cache: &mut self.cache })?;
         transaction.commit()?;
         Ok(answer)
     }
@@ -261,7 +261,7 @@ fn resolved(path: &Path, options: &Options) -> PathBuf {
 /// One state of the log, to read from.
 struct Snapshot<'a> {
     connection: &'a Connection,
-    seen: &'a mut Seen,
+    cache: &'a mut RowCache,
 }
 
 /// A connection that several handles may share.
@@ -315,7 +315,7 @@ impl SqliteStore {
         Self::open_with(path, Options::default())
     }
 
-    /// The same with other settings.
+    /// Opens or makes a store like [`open`](Self::open), with other settings.
     pub fn open_with(path: impl AsRef<Path>, options: Options) -> Result<Self, StoreError> {
         Self::open_file(path.as_ref(), options, false)
     }
@@ -433,7 +433,7 @@ pub struct SqliteReader {
     db: Shared,
     /// Of the store in this process that it belongs to.
     ids: Option<Arc<Ids>>,
-    /// The same one's.
+    /// The open files of the store in this process that it belongs to.
     files: Option<Arc<OpenFiles>>,
     place: Place,
 }
@@ -447,12 +447,12 @@ impl SqliteReader {
         Self::open_read_only_with(path, &Options::default())
     }
 
-    /// The same with other settings.
+    /// Opens a store like [`open_read_only`](Self::open_read_only), with other settings.
     pub fn open_read_only_with(path: impl AsRef<Path>, options: &Options) -> Result<Self, StoreError> {
         let (path, options) = (resolved(path.as_ref(), options), options.clone());
-        let watched = options.vfs.is_none().then(|| Watched::of(&path, &options));
-        let (connection, still) = open::existing_reader(&path, &options)?;
-        let db = Shared(Arc::new(Mutex::new(Db { still, watched, ..Db::new(connection) })));
+        let watched = options.vfs.is_none().then(|| WatchedFile::of(&path, &options));
+        let (connection, immutable) = open::existing_reader(&path, &options)?;
+        let db = Shared(Arc::new(Mutex::new(Db { immutable, watched, ..Db::new(connection) })));
         Ok(Self { db, ids: None, files: None, place: Place::File { path, options } })
     }
 

@@ -18,7 +18,7 @@ use rusqlite::Connection;
 use super::{
     Options, open,
     page_one::{self, PageOne},
-    unwritable::Still,
+    unwritable::ImmutableStore,
     wal::spare::{beside, io_error},
 };
 
@@ -59,7 +59,7 @@ pub(super) struct OpenFiles {
 
 /// What became of the files under an open store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Moved {
+pub(super) enum FileProblem {
     /// Another file, or none, has the store's name.
     Away(String),
     /// The store's own file holds something else.
@@ -68,11 +68,11 @@ pub(super) enum Moved {
     Unknown(StoreError),
 }
 
-impl From<Moved> for StoreError {
-    fn from(moved: Moved) -> Self {
-        match moved {
-            Moved::Away(sentence) | Moved::Overwritten(sentence) => Self::NotAStore(sentence),
-            Moved::Unknown(error) => error,
+impl From<FileProblem> for StoreError {
+    fn from(problem: FileProblem) -> Self {
+        match problem {
+            FileProblem::Away(sentence) | FileProblem::Overwritten(sentence) => Self::NotAStore(sentence),
+            FileProblem::Unknown(error) => error,
         }
     }
 }
@@ -92,9 +92,9 @@ impl OpenFiles {
     }
 
     /// Whether each name still leads to the file that is open: a question to the file system for each.
-    pub(super) fn are_there(&self) -> Result<(), Moved> {
+    pub(super) fn are_there(&self) -> Result<(), FileProblem> {
         for (path, inode) in &self.inodes {
-            let now = Inode::at(path).map_err(Moved::Unknown)?;
+            let now = Inode::at(path).map_err(FileProblem::Unknown)?;
             if now == Some(*inode) {
                 continue;
             }
@@ -105,14 +105,14 @@ impl OpenFiles {
                 Some(_) => "start the bus again to continue with the new file",
                 None => "put it back and start the bus again; if it is gone, use `dacapo restore` with a backup",
             };
-            return Err(Moved::Away(format!("{shown} {how} while a bus had it open; {help}")));
+            return Err(FileProblem::Away(format!("{shown} {how} while a bus had it open; {help}")));
         }
         Ok(())
     }
 
-    /// The same, and whether the file holds what it should. `pages` tells how long the store is as SQLite sees it; it
+    /// Whether the files are there and hold what they should. `pages` tells how long the store is as SQLite sees it; it
     /// is asked after the file was read, so that the file cannot have grown beyond it in order.
-    pub(super) fn are_whole(&self, pages: impl FnOnce() -> Option<u32>) -> Result<(), Moved> {
+    pub(super) fn are_whole(&self, pages: impl FnOnce() -> Option<u32>) -> Result<(), FileProblem> {
         self.are_there()?;
         let mut former = self.beginning.lock().unwrap_or_else(PoisonError::into_inner);
         // While a bus has a store open, the file says that a log belongs to it. A backup does not say so, nor does a
@@ -126,7 +126,7 @@ impl OpenFiles {
             return Ok(());
         }
         let shown = self.path.display();
-        Err(Moved::Overwritten(format!(
+        Err(FileProblem::Overwritten(format!(
             "{shown} was overwritten while a bus had it open; start the bus again to continue with what the file holds now"
         )))
     }
@@ -147,13 +147,13 @@ impl OpenFiles {
 /// The file that a process reads which does not write to the store. Others may put another one in its place at any
 /// time.
 #[derive(Debug)]
-pub(super) struct Watched {
+pub(super) struct WatchedFile {
     path: PathBuf,
     options: Options,
     inode: Option<Inode>,
 }
 
-impl Watched {
+impl WatchedFile {
     /// The file that has this name now. It is to be opened after this.
     pub(super) fn of(path: &Path, options: &Options) -> Self {
         let inode = Inode::at(path).ok().flatten();
@@ -166,10 +166,10 @@ impl Watched {
     }
 
     /// Opens what has its name now.
-    pub(super) fn again(&self) -> Result<(Connection, Option<Still>, Self), StoreError> {
+    pub(super) fn again(&self) -> Result<(Connection, Option<ImmutableStore>, Self), StoreError> {
         let watched = Self::of(&self.path, &self.options);
-        let (connection, still) = open::existing_reader(&self.path, &self.options)?;
-        Ok((connection, still, watched))
+        let (connection, immutable) = open::existing_reader(&self.path, &self.options)?;
+        Ok((connection, immutable, watched))
     }
 }
 

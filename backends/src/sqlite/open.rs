@@ -21,7 +21,7 @@ use super::{
     files::{self, directory_of},
     page_one::MAGIC,
     schema::{self, APPLICATION_ID, PERSONAL, TIMERS, VERSION},
-    unwritable::Still,
+    unwritable::ImmutableStore,
     wal::{
         checkpoint,
         spare::{Spare, beside},
@@ -38,17 +38,20 @@ pub(super) fn writer(
     spare: &Spare,
     takes_backup: bool,
 ) -> Result<Connection, StoreError> {
-    open_writer(path, options, spare, takes_backup).map_err(|error| told_of(path, error))
+    open_writer(path, options, spare, takes_backup).map_err(|error| with_path(path, error))
 }
 
 /// Opens another connection to a store that this process has open.
 pub(super) fn reader(path: &Path, options: &Options) -> Result<Connection, StoreError> {
-    open_reader(path, options).map_err(|error| told_of(path, error))
+    open_reader(path, options).map_err(|error| with_path(path, error))
 }
 
 /// Opens a store of which nothing is known yet, without writing to it.
-pub(super) fn existing_reader(path: &Path, options: &Options) -> Result<(Connection, Option<Still>), StoreError> {
-    open_existing_reader(path, options).map_err(|error| told_of(path, error))
+pub(super) fn existing_reader(
+    path: &Path,
+    options: &Options,
+) -> Result<(Connection, Option<ImmutableStore>), StoreError> {
+    open_existing_reader(path, options).map_err(|error| with_path(path, error))
 }
 
 fn open_writer(path: &Path, options: &Options, spare: &Spare, takes_backup: bool) -> Result<Connection, StoreError> {
@@ -92,7 +95,7 @@ fn open_reader(path: &Path, options: &Options) -> Result<Connection, StoreError>
     Ok(connection)
 }
 
-fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, Option<Still>), StoreError> {
+fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, Option<ImmutableStore>), StoreError> {
     let shown = path.display();
     if !options.files().exists(path) {
         let log = beside(path, "-wal");
@@ -103,14 +106,14 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
     // Through SQLite alone: this process may have the store open, and a file that is opened and closed in any other way
     // takes the locks of the whole process with it. What is no store is nobody's, and may be looked at.
     let opened = open_reader(path, options).and_then(|connection| Ok((marks(&connection, path)?, connection, None)));
-    let (marks, connection, still) = match opened {
+    let (marks, connection, immutable) = match opened {
         Ok(opened) => opened,
         Err(error) if options.vfs.is_some() => return Err(error),
         Err(error) => {
             refuse_other_files(path)?;
             let StoreError::Io(_) = error else { return Err(error) };
-            match Still::open(path, options)? {
-                Some((connection, still)) => (marks(&connection, path)?, connection, Some(still)),
+            match ImmutableStore::open(path, options)? {
+                Some((connection, immutable)) => (marks(&connection, path)?, connection, Some(immutable)),
                 None => return Err(error),
             }
         }
@@ -123,7 +126,7 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
         )),
         Marks::Store { version } => {
             refuse_newer(path, version)?;
-            Ok((check_last_event(connection, &Options { check_kib_max: 0, ..options.clone() })?, still))
+            Ok((check_last_event(connection, &Options { check_kib_max: 0, ..options.clone() })?, immutable))
         }
     }
 }
@@ -234,11 +237,11 @@ pub(super) fn configure(connection: &Connection, cache_kib: u32, options: &Optio
 pub(super) fn set_journal_mode(connection: &Connection, mode: &str) -> rusqlite::Result<String> {
     let mut statement = connection.prepare(&format!("PRAGMA journal_mode = {mode}"))?;
     let mut rows = statement.query([])?;
-    let mut told = String::new();
+    let mut answer = String::new();
     while let Some(row) = rows.next()? {
-        told = row.get(0)?;
+        answer = row.get(0)?;
     }
-    Ok(told)
+    Ok(answer)
 }
 
 /// What the connection that writes is set to besides.
@@ -317,7 +320,7 @@ fn check_last_event(connection: Connection, options: &Options) -> Result<Connect
 }
 
 /// Names the file, where a person has to find it.
-fn told_of(path: &Path, error: StoreError) -> StoreError {
+fn with_path(path: &Path, error: StoreError) -> StoreError {
     let shown = path.display();
     match error {
         StoreError::Damaged(why) => StoreError::Damaged(format!("{shown}: {why}")),

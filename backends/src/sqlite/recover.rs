@@ -19,7 +19,7 @@ impl Db {
     /// system's cache, marked as written after a failed sync. Copied into the file they are written again, and that
     /// sync counts.
     pub(super) fn recover(&mut self) -> Result<Recovered, StoreError> {
-        self.seen.clear();
+        self.cache.clear();
         self.heads.clear();
         checkpoint::all(&self.connection)?;
         if let Some(log) = &self.log {
@@ -27,15 +27,15 @@ impl Db {
         }
         let transaction =
             Transaction::new_unchecked(&self.connection, TransactionBehavior::Immediate).map_err(error::map)?;
-        let snapshot = Snapshot { connection: &transaction, seen: &mut self.seen };
+        let snapshot = Snapshot { connection: &transaction, cache: &mut self.cache };
         let term = snapshot.current_term()?.0 as i64 + 1;
         super::following::notes::note_term(&transaction, term)?;
         transaction
             .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
             .map_err(error::map)?;
-        super::schema::mend_log_view(&transaction).map_err(error::map)?;
+        super::schema::fix_log_view(&transaction).map_err(error::map)?;
         let services = services(&transaction)?;
-        let mut snapshot = Snapshot { connection: &transaction, seen: &mut self.seen };
+        let mut snapshot = Snapshot { connection: &transaction, cache: &mut self.cache };
         let mut service_heads = Vec::new();
         let personal = super::personal::has_tables(&transaction)?.then(dacapo_core::personal::key);
         for key in services.iter().map(|service| service_key(&service.name)).chain(personal) {
@@ -47,7 +47,7 @@ impl Db {
         service_heads.extend(super::timers::has_table(&transaction)?.then(dacapo_core::timer::waiting_head));
         let position = row::end(&transaction)?;
         if let Some(ids) = &self.ids {
-            ids.recovered(&Snapshot { connection: &transaction, seen: &mut self.seen }, position)?;
+            ids.recovered(&Snapshot { connection: &transaction, cache: &mut self.cache }, position)?;
         }
         let lanes = lanes(&transaction)?;
         transaction.commit().map_err(error::map)?;

@@ -92,7 +92,7 @@ pub fn restore(backup: impl AsRef<Path>, store: impl AsRef<Path>, without_log: b
     restore_with(backup, store, &RestoreOptions { without_log, ..RestoreOptions::default() })
 }
 
-/// The same as [`restore`](restore()), with a say about personal values.
+/// Restores a backup like [`restore`](restore()), with a say about personal values.
 pub fn restore_with(
     backup: impl AsRef<Path>,
     store: impl AsRef<Path>,
@@ -147,7 +147,7 @@ pub fn give_up_replacing(store: &Path) -> Result<(), StoreError> {
         return Err(refusal(format!("a restore or a bus has {} open; stop it first", store.display())));
     };
     aside::move_back(&store).map_err(|error| io_error(&store, &error))?;
-    let (copy, mark) = (Restoring::beside(&store), mark_beside(&store));
+    let (copy, mark) = (StagedCopy::beside(&store), mark_beside(&store));
     copy.remove().map_err(|error| io_error(&copy.path, &error))?;
     SystemFiles.remove(&mark).map_err(|error| io_error(&mark, &error))
 }
@@ -170,7 +170,7 @@ fn with_mark(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError
 fn put_in_place(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     let earlier =
         aside::move_back(store).and_then(|()| aside::earliest(store)).map_err(|error| io_error(store, &error))?;
-    let copy = Restoring::of(file, store)?;
+    let copy = StagedCopy::of(file, store)?;
     let mut copied = copy.open(file, backup, how)?;
     let former = LogEnd::of_file(store);
     let (position, term, after, earlier) = {
@@ -342,11 +342,11 @@ impl Db {
 }
 
 /// A copy of the backup beside the store, as long as it has not taken its place.
-struct Restoring {
+struct StagedCopy {
     path: PathBuf,
 }
 
-impl Restoring {
+impl StagedCopy {
     fn beside(store: &Path) -> Self {
         Self { path: beside(store, ".restoring") }
     }
@@ -447,7 +447,7 @@ impl Restoring {
         Ok(replaced.is_ok_and(|moved| moved).then_some(aside))
     }
 
-    /// The same for a store that is one file. A bus would take a name without a file for a new store, so it leads to the
+    /// Replaces a store that is one file. A bus would take a name without a file for a new store, so it leads to the
     /// former or to this at any moment.
     fn exchange(&self, store: &Path, aside: &Path) -> std::io::Result<()> {
         SystemFiles.link(store, aside)?;
@@ -469,7 +469,7 @@ impl Restoring {
     }
 }
 
-impl Drop for Restoring {
+impl Drop for StagedCopy {
     fn drop(&mut self) {
         // It has the store's name by now, or nobody wants it.
         let _ = self.remove();

@@ -177,7 +177,7 @@ pub(super) fn migrate(connection: &Connection) -> Result<(), StoreError> {
     migrate_to(connection, VERSION)
 }
 
-/// The same up to an older schema, for tests of the steps that follow it.
+/// Migrates up to an older schema, for tests of the steps that follow it.
 pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), StoreError> {
     while version(connection)? < last {
         let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate).map_err(error::map)?;
@@ -201,12 +201,12 @@ pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), Store
 
 /// Mends the view `log` of releases up to 0.5.0, whose `%F` and `%T` give no time in SQLite 3.40. Dacapo never reads the
 /// view, so this needs no new version. Only within a transaction.
-pub(super) fn mend_log_view(connection: &Connection) -> rusqlite::Result<()> {
+pub(super) fn fix_log_view(connection: &Connection) -> rusqlite::Result<()> {
     let sql = "SELECT replace(sql, '%FT%TZ', '%Y-%m-%dT%H:%M:%SZ') FROM sqlite_schema
                WHERE type = 'view' AND name = 'log' AND instr(sql, '%FT%TZ')";
-    let Some(mended) = connection.query_row(sql, [], |row| row.get::<_, String>(0)).optional()? else { return Ok(()) };
+    let Some(fixed) = connection.query_row(sql, [], |row| row.get::<_, String>(0)).optional()? else { return Ok(()) };
     connection.execute("DROP VIEW log", [])?;
-    connection.execute(&mended, []).map(drop)
+    connection.execute(&fixed, []).map(drop)
 }
 
 /// How many steps the file has taken.

@@ -15,7 +15,7 @@ use super::{
 use crate::personal::list;
 
 /// Nothing of it stays if it is dropped.
-pub(crate) struct Unnamed {
+pub(crate) struct UnnamedStore {
     pub(crate) store: SqliteStore,
     /// For its commits.
     pub(crate) term: Term,
@@ -31,7 +31,7 @@ struct Companions {
     options: Options,
 }
 
-impl Unnamed {
+impl UnnamedStore {
     /// Its first bus gets a later term than this one, and its file this mode.
     pub(crate) fn begin(to: &Path, options: &Options, term: Term, mode: u32) -> Result<Self, StoreError> {
         if options.vfs.is_none() {

@@ -19,22 +19,22 @@ use super::{Options, error, open, wal::spare::beside};
 
 /// A store that no process was writing to when it was opened.
 #[derive(Debug)]
-pub(super) struct Still {
+pub(super) struct ImmutableStore {
     path: PathBuf,
     options: Options,
-    seen: Seen,
+    stamp: FileStamp,
 }
 
 /// What shows that a process writes.
 #[derive(Debug, PartialEq, Eq)]
-struct Seen {
+struct FileStamp {
     length: u64,
     modified: Option<SystemTime>,
     /// There is an index of the log.
     is_open: bool,
 }
 
-impl Seen {
+impl FileStamp {
     fn of(path: &Path) -> Option<Self> {
         let store = fs::metadata(path).ok()?;
         let is_open = beside(path, "-shm").exists();
@@ -42,10 +42,10 @@ impl Seen {
     }
 }
 
-impl Still {
+impl ImmutableStore {
     /// Opens a store that could not be opened in the ordinary way. None if it is not because nothing can be written.
     pub(super) fn open(path: &Path, options: &Options) -> Result<Option<(Connection, Self)>, StoreError> {
-        let Some(seen) = Seen::of(path).filter(|seen| !seen.is_open) else { return Ok(None) };
+        let Some(stamp) = FileStamp::of(path).filter(|stamp| !stamp.is_open) else { return Ok(None) };
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = if beside(path, "-wal").exists() {
             // A connection that has the file to itself keeps its index in memory.
@@ -56,12 +56,12 @@ impl Still {
             Connection::open_with_flags(as_it_is(path), flags | OpenFlags::SQLITE_OPEN_URI).map_err(error::map)?
         };
         open::configure(&connection, options.reader_cache_kib, options)?;
-        Ok(Some((connection, Self { path: path.to_owned(), options: options.clone(), seen })))
+        Ok(Some((connection, Self { path: path.to_owned(), options: options.clone(), stamp })))
     }
 
     /// Whether a process has begun to write, or has written.
     pub(super) fn is_over(&self) -> bool {
-        Seen::of(&self.path).is_none_or(|now| now != self.seen)
+        FileStamp::of(&self.path).is_none_or(|now| now != self.stamp)
     }
 
     /// Opens the store anew.

@@ -196,10 +196,10 @@ impl StorePort for ThreadedStore {
         let (waits, ending) = (Arc::downgrade(&waiting), Arc::clone(&self.ending));
         let go_on: GoOn = Arc::new(move || waits.strong_count() > 0 && !ending.load(Ordering::Relaxed));
         let made = self.keeper.ask(move |reader| {
-            reader.back_up_while(None, bytes_per_second, &go_on).map(|backed_up| Untaken(Some(backed_up)))
+            reader.back_up_while(None, bytes_per_second, &go_on).map(|backed_up| BackupGuard(Some(backed_up)))
         });
         Box::pin(async move {
-            let made = made.await.map(Untaken::take);
+            let made = made.await.map(BackupGuard::take);
             drop(waiting);
             made
         })
@@ -213,15 +213,15 @@ impl StorePort for ThreadedStore {
 }
 
 /// A backup that was made, and is removed if whoever asked for it has gone: nobody else would take it.
-struct Untaken(Option<BackedUp>);
+struct BackupGuard(Option<BackedUp>);
 
-impl Untaken {
+impl BackupGuard {
     fn take(mut self) -> BackedUp {
         self.0.take().expect("it is taken once")
     }
 }
 
-impl Drop for Untaken {
+impl Drop for BackupGuard {
     fn drop(&mut self) {
         if let Some(backed_up) = &self.0
             && let Err(error) = fs::remove_file(&backed_up.path)
@@ -352,8 +352,8 @@ mod tests {
         let last = slowly();
         has_begun().await;
         drop(store);
-        let told = last.await.expect_err("is not finished").to_string();
-        assert!(told.contains("the backup was stopped"), "{told}");
+        let message = last.await.expect_err("is not finished").to_string();
+        assert!(message.contains("the backup was stopped"), "{message}");
         let left: Vec<_> = fs::read_dir(&directory).expect("is there").flatten().map(|file| file.file_name()).collect();
         assert_eq!(left, ["bank.db"]);
     }

@@ -26,7 +26,7 @@ async fn collect(listener: TcpListener, wanted: usize) -> Vec<Value> {
     collect_after(listener, wanted, Vec::new()).await
 }
 
-/// The same, after it has given these answers instead.
+/// A collector that gives these answers first, and then takes requests until it has so many spans.
 async fn collect_after(listener: TcpListener, wanted: usize, refusals: Vec<&'static str>) -> Vec<Value> {
     let mut refusals = refusals.into_iter();
     let mut spans = Vec::new();

@@ -8,7 +8,7 @@ use dacapo_core::store::StoreError;
 use tokio_postgres::Config;
 
 use super::{
-    forms::{self, Given},
+    forms::{self, AddressParts},
     parameters::{self, Parameters},
     tls::Mode,
 };
@@ -71,7 +71,7 @@ impl Address {
     }
 
     fn read(text: &str) -> Result<Self, String> {
-        let Given { parameters, shown } = forms::read(text)?;
+        let AddressParts { parameters, shown } = forms::read(text)?;
         if Path::new(text).is_file() {
             return Err(
                 "a file has this name, since an earlier Dacapo took the address for one; rename that file, and move \

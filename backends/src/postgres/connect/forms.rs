@@ -7,14 +7,14 @@ use percent_encoding::percent_decode_str;
 const USUAL: &str = "write it as postgres://USER@HOST:PORT/DATABASE";
 
 /// What an address says.
-pub(super) struct Given {
+pub(super) struct AddressParts {
     /// Names and values. A later one counts more.
     pub(super) parameters: Vec<(String, String)>,
     /// Without its password.
     pub(super) shown: String,
 }
 
-pub(super) fn read(text: &str) -> Result<Given, String> {
+pub(super) fn read(text: &str) -> Result<AddressParts, String> {
     let text = crate::location::spelling::unquoted(text);
     let url = text.get(..5).filter(|start| start.eq_ignore_ascii_case("jdbc:")).map_or(text, |_| &text[5..]);
     let is_scheme =
@@ -31,7 +31,7 @@ pub(super) fn read(text: &str) -> Result<Given, String> {
     }
 }
 
-fn of_url(scheme: &str, rest: &str) -> Result<Given, String> {
+fn of_url(scheme: &str, rest: &str) -> Result<AddressParts, String> {
     let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
     if rest.contains('@') {
         return Err("it has an @ behind a / or ?; within a password or a value, write %40, %2F and %3F".to_owned());
@@ -53,14 +53,14 @@ fn of_url(scheme: &str, rest: &str) -> Result<Given, String> {
         Ok((name.to_owned(), value.ok_or_else(|| format!("{part} is no text; write a % as %25"))?.into_owned()))
     };
     let (at, mark) = (if user.is_empty() { "" } else { "@" }, if shown.is_empty() { "" } else { "?" });
-    Ok(Given {
+    Ok(AddressParts {
         parameters: given.into_iter().map(decoded).collect::<Result<_, String>>()?,
         shown: format!("{scheme}://{user}{at}{hosts}{path}{mark}{}", shown.join("&")),
     })
 }
 
 /// `host=db password='a b'`, where a backslash makes the next character plain.
-fn of_list(mut text: &str) -> Result<Given, String> {
+fn of_list(mut text: &str) -> Result<AddressParts, String> {
     let (mut parameters, mut shown) = (Vec::new(), Vec::new());
     while !text.is_empty() {
         let (name, rest) = text.split_once('=').ok_or(USUAL)?;
@@ -85,5 +85,5 @@ fn of_list(mut text: &str) -> Result<Given, String> {
         parameters.push((name.to_owned(), value));
         text = letters.as_str().trim_start();
     }
-    Ok(Given { parameters, shown: shown.join(" ") })
+    Ok(AddressParts { parameters, shown: shown.join(" ") })
 }

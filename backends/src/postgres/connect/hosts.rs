@@ -43,7 +43,7 @@ struct Pool {
 }
 
 /// A connection with a request under way. If it is dropped, nobody uses that connection again.
-struct Busy<'a> {
+struct BusyConnection<'a> {
     connection: Option<Connection>,
     purpose: Purpose,
     pools: &'a [Pool],
@@ -86,7 +86,7 @@ impl Hosts {
             Some(connection) => connection,
             None => Box::pin(Connection::open(&self.address, &self.address.hosts[host])).await?,
         };
-        let mut busy = Busy { connection: None, purpose, pools };
+        let mut busy = BusyConnection { connection: None, purpose, pools };
         let reply = busy.connection.insert(connection).send(request).await;
         let connection = busy.connection.take();
         if matches!(reply, Ok(_) | Err(StoreError::Violation(_))) {
@@ -112,7 +112,7 @@ impl Pool {
     }
 }
 
-impl Drop for Busy<'_> {
+impl Drop for BusyConnection<'_> {
     fn drop(&mut self) {
         match (self.connection.take(), self.purpose) {
             // If the host is gone without a word, each of its other connections would cost a deadline, too.

@@ -20,9 +20,9 @@ use crate::{cluster::Sight, postgres::line::column};
 
 /// How often a host is asked.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// The same while a promotion is awaited.
+/// How often a host is asked while a promotion is awaited.
 const INTERVAL_WITHOUT_PRIMARY: Duration = Duration::from_millis(50);
-/// The same after it has refused the login.
+/// How often a host is asked after it has refused the login.
 const INTERVAL_AFTER_REFUSAL: Duration = Duration::from_secs(2);
 /// A host that takes longer is not waited for, if another one will do.
 const SLOW: Duration = Duration::from_millis(400);
@@ -35,12 +35,12 @@ pub(super) struct Roles {
 }
 
 struct View {
-    hosts: Vec<Known>,
+    hosts: Vec<HostStatus>,
     primary: Option<usize>,
 }
 
 #[derive(Clone, Default)]
-struct Known {
+struct HostStatus {
     /// The latest answer.
     answer: Option<Result<Role, StoreError>>,
     /// The progress in the answer before it. A replica that has come so far keeps up.
@@ -54,13 +54,13 @@ struct Role {
     timeline: Option<String>,
     /// Of the row: generation, term and writes. Empty if there is no log.
     progress: Vec<i64>,
-    /// The same for two hosts that lead to one server, as two poolers do.
+    /// When the server started. It is equal for two hosts that lead to one server, as two poolers do.
     started: String,
 }
 
 impl Roles {
     pub(super) fn watch(address: &Address) -> Self {
-        let view = watch::Sender::new(View { hosts: vec![Known::default(); address.hosts.len()], primary: None });
+        let view = watch::Sender::new(View { hosts: vec![HostStatus::default(); address.hosts.len()], primary: None });
         let tasks = (0..address.hosts.len()).map(|host| keep_asking(address.clone(), host, view.clone())).collect();
         Self { view, _tasks: tasks }
     }
@@ -108,7 +108,7 @@ impl View {
 
     fn note(&mut self, host: usize, answer: Result<Role, StoreError>) {
         let earlier = self.role(host).or(answer.as_ref().ok()).map(|role| role.progress.clone());
-        self.hosts[host] = Known { answer: Some(answer), earlier, is_slow: false };
+        self.hosts[host] = HostStatus { answer: Some(answer), earlier, is_slow: false };
         // The present one comes first, and stays unless another one is better.
         let hosts = self.primary.into_iter().chain(0..self.hosts.len());
         let primaries = hosts.filter_map(|host| Some((host, self.role(host).filter(|role| role.timeline.is_some())?)));

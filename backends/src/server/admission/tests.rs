@@ -215,14 +215,14 @@ fn a_publish_beyond_the_rights_is_refused_and_the_connection_stays() {
 #[test]
 fn the_token_of_a_hello_counts_but_reaches_neither_the_trace_nor_the_bus() {
     let mut it = Fixture::new(Mode::Leading, None);
-    let Some(Input::Frame { frame: ToBus::Hello(heard), .. }) = it.receive(hello(root())) else {
+    let Some(Input::Frame { frame: ToBus::Hello(received), .. }) = it.receive(hello(root())) else {
         panic!("the hello passes: {:?}", it.io.frames);
     };
-    assert_eq!(heard.bearer, None);
+    assert_eq!(received.bearer, None);
     let [.., What::Showed { token: Some(_), .. }, What::FrameReceived { frame, .. }] = &it.io.records[..] else {
         panic!("the token is recorded by its name, before the frame: {:?}", it.io.records);
     };
-    assert_eq!(*frame, Frame::from(ToBus::from(heard)));
+    assert_eq!(*frame, Frame::from(ToBus::from(received)));
     assert!(it.receive(publish()).is_some());
 }
 

@@ -70,11 +70,11 @@ pub(super) async fn send(State(shared): State<Arc<Shared>>, method: Method, uri:
         let piece = pieces.next().await?;
         Some((piece, (pieces, alone)))
     });
-    let told = serde_json::to_string(&backed_up).unwrap_or_default();
+    let summary = serde_json::to_string(&backed_up).unwrap_or_default();
     let headers = [
         (header::CONTENT_TYPE, MEDIA_TYPE.to_owned()),
         (header::CONTENT_LENGTH, backed_up.bytes.to_string()),
-        (header::HeaderName::from_static(HEADER), told),
+        (header::HeaderName::from_static(HEADER), summary),
     ];
     Ok((headers, Body::from_stream(pieces)).into_response())
 }

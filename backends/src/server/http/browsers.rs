@@ -24,12 +24,12 @@ const METHODS: &str = "GET, POST, PUT, DELETE";
 const EXPOSED: &str = "etag, link, retry-after, dacapo-backup, dacapo-warning";
 
 /// The names that a configuration gives, as browsers say them.
-pub(super) struct Named {
+pub(super) struct AllowedNames {
     hosts: Option<Vec<String>>,
     origins: Vec<String>,
 }
 
-impl Named {
+impl AllowedNames {
     /// Settings are checked with [`host`] and [`origin`] before; what these refuse is left out.
     pub(super) fn of(config: &ServerConfig) -> Self {
         let read = |texts: &[String], read: fn(&str) -> Result<String, Misnamed>| {
@@ -45,9 +45,9 @@ impl Named {
 
 /// Lets in what comes under a name of ours and from no foreign page. Answers a browser that asks first, and tells it
 /// that a named origin may see the answer.
-pub(super) async fn admit(State(named): State<Arc<Named>>, request: Request, next: Next) -> Response {
+pub(super) async fn admit(State(allowed): State<Arc<AllowedNames>>, request: Request, next: Next) -> Response {
     // Every browser says to which host it goes. Probes of load balancers, in HTTP/1.0, do not.
-    if let Some(hosts) = &named.hosts
+    if let Some(hosts) = &allowed.hosts
         && request.headers().contains_key(header::HOST)
         && !is_ours(text(request.headers(), header::HOST).unwrap_or_default(), hosts)
     {
@@ -57,7 +57,7 @@ pub(super) async fn admit(State(named): State<Arc<Named>>, request: Request, nex
     }
     let Some(page) = request.headers().get(header::ORIGIN).cloned() else { return next.run(request).await };
     let said = page.to_str().ok().and_then(|said| origin(said).ok());
-    if !said.is_some_and(|said| named.origins.contains(&said)) {
+    if !said.is_some_and(|said| allowed.origins.contains(&said)) {
         let host = text(request.headers(), header::HOST).unwrap_or_default();
         if text(request.headers(), header::ORIGIN).is_some_and(|origin| is_own_page(origin, host)) {
             return next.run(request).await;

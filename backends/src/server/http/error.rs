@@ -8,7 +8,7 @@ use dacapo_core::{access::Denied, store::StoreError, wire};
 use serde::Serialize;
 
 use super::cloudevents::CloudEventError;
-use crate::server::{admission::status_of, rate::TooMany, read_filter::Unreadable, shared::Unanswered};
+use crate::server::{admission::status_of, rate::TooMany, read_filter::Unreadable, shared::NoAnswer};
 
 /// The media type of problem details.
 pub(super) const PROBLEM: &str = "application/problem+json";
@@ -166,16 +166,16 @@ impl From<TooMany> for HttpError {
     }
 }
 
-impl From<Unanswered> for HttpError {
-    fn from(unanswered: Unanswered) -> Self {
+impl From<NoAnswer> for HttpError {
+    fn from(reason: NoAnswer) -> Self {
         let help = "send it again with the same ids: what is in the log already is answered as a duplicate";
-        match unanswered {
-            Unanswered::Closed => Self::new(
+        match reason {
+            NoAnswer::Closed => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "the bus stopped before it answered; what became of the request is unknown",
                 help,
             ),
-            Unanswered::TimedOut => Self::new(
+            NoAnswer::TimedOut => Self::new(
                 StatusCode::GATEWAY_TIMEOUT,
                 "the bus did not answer in time; what became of the request is unknown",
                 help,

@@ -24,7 +24,7 @@ use super::{
     HttpError,
     accept::Accept,
     fields::Fields,
-    follow::{Followed, Follower},
+    follow::{FollowItem, Follower},
     place::{place_at, place_of},
 };
 use crate::server::{permit::Permit, shared::Shared};
@@ -63,17 +63,17 @@ pub(super) async fn stream(
     };
     let events = stream::unfold((follower, ids), |(mut follower, ids)| async {
         let event = match follower.next().await? {
-            Followed::Event(event) => {
+            FollowItem::Event(event) => {
                 let id = if ids.places { place_of(&event) } else { event.position.to_string() };
                 let event = ids.shared.access.retirements().marked(&event);
                 Event::default().id(id).data(one_line(serde_json::to_string(&event).unwrap_or_default()))
             }
             // Whoever is cut off then need not look through all of it again.
-            Followed::Nothing(position) => match ids.at(position).await {
+            FollowItem::Nothing(position) => match ids.at(position).await {
                 Ok(id) => Event::default().id(id),
                 Err(_) => Event::DEFAULT_KEEP_ALIVE,
             },
-            Followed::Failed(error) => failed(&error),
+            FollowItem::Failed(error) => failed(&error),
         };
         Some((event, (follower, ids)))
     });

@@ -188,7 +188,7 @@ pub(super) async fn one(
     uri: Uri,
 ) -> Result<Response, HttpError> {
     #[derive(Serialize)]
-    struct One {
+    struct EventDetails {
         event: Arc<Event>,
         place: String,
         completions: Vec<Completion>,
@@ -229,5 +229,5 @@ pub(super) async fn one(
     }
     // They would tell one partner of the others.
     let completions = if unlimited.is_ok() { shared.port.completions(vec![event.position]).await? } else { Vec::new() };
-    Ok(json(StatusCode::OK, &One { event, place, completions }))
+    Ok(json(StatusCode::OK, &EventDetails { event, place, completions }))
 }

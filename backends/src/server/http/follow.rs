@@ -31,14 +31,14 @@ pub(super) struct Follower {
     after: Position,
     page: VecDeque<Arc<Event>>,
     /// When something was last said.
-    told: Timestamp,
+    sent_at: Timestamp,
     failed: bool,
     /// [`Shared::losses`] when it began.
     losses: u64,
 }
 
 /// What a follower comes upon.
-pub(super) enum Followed {
+pub(super) enum FollowItem {
     /// An event that was asked for.
     Event(Arc<Event>),
     /// Nothing for a while, up to this position.
@@ -84,7 +84,7 @@ impl Follower {
             query,
             after,
             page: VecDeque::new(),
-            told: shared.world.clock.now().monotonic,
+            sent_at: shared.world.clock.now().monotonic,
             failed: false,
             losses,
         };
@@ -97,15 +97,15 @@ impl Follower {
     }
 
     /// What comes next; none when the stream ends. Dropping the future loses nothing.
-    pub(super) async fn next(&mut self) -> Option<Followed> {
+    pub(super) async fn next(&mut self) -> Option<FollowItem> {
         loop {
             if !self.shared.access.may_read(&self.shared.world, &self.permit.speaker) {
                 return None;
             }
             let now = self.shared.world.clock.now().monotonic;
             if let Some(event) = self.page.pop_front() {
-                self.told = now;
-                return Some(Followed::Event(event));
+                self.sent_at = now;
+                return Some(FollowItem::Event(event));
             }
             if self.failed || matches!(self.shared.phase(), Phase::Closing | Phase::Dead) {
                 return None;
@@ -127,13 +127,13 @@ impl Follower {
                 }
                 Err(error) => {
                     self.failed = true;
-                    return Some(Followed::Failed(HttpError::from(error)));
+                    return Some(FollowItem::Failed(HttpError::from(error)));
                 }
             }
             let now = self.shared.world.clock.now().monotonic;
-            if self.page.is_empty() && now.since(self.told) >= self.shared.config.limits.heartbeat_deadline {
-                self.told = now;
-                return Some(Followed::Nothing(self.after));
+            if self.page.is_empty() && now.since(self.sent_at) >= self.shared.config.limits.heartbeat_deadline {
+                self.sent_at = now;
+                return Some(FollowItem::Nothing(self.after));
             }
         }
     }

@@ -153,7 +153,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route_layer(middleware::from_fn(conditional::tag))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), identify::identify))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), role::gate));
-    let told = Router::new()
+    let ungated = Router::new()
         .route("/metrics", get(metrics))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), identify::identify));
     Router::new()
@@ -168,13 +168,13 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/parked.js", get(documents::parked_script))
         // A sender asks before it has anything to show.
         .route("/v1/events", options(cloudevents::webhook::consent))
-        .merge(told)
+        .merge(ungated)
         .merge(bus)
         .fallback(unknown_route)
         .method_not_allowed_fallback(unknown_method)
         .layer(DefaultBodyLimit::max(limits::FRAME_BYTES_MAX))
         .layer(middleware::from_fn(event_source::invite))
-        .layer(middleware::from_fn_with_state(Arc::new(browsers::Named::of(&shared.config)), browsers::admit))
+        .layer(middleware::from_fn_with_state(Arc::new(browsers::AllowedNames::of(&shared.config)), browsers::admit))
         .with_state(shared)
 }
 

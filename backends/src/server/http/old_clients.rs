@@ -43,7 +43,7 @@ pub(in crate::server) fn beside(routes: Router, shared: &Arc<Shared>, mut config
     config.hosts = config.hosts.iter().filter_map(|name| host(name).ok()).collect();
     let old = Router::new()
         .fallback(open)
-        .layer(middleware::from_fn_with_state(Arc::new(browsers::Named::of(&shared.config)), browsers::admit))
+        .layer(middleware::from_fn_with_state(Arc::new(browsers::AllowedNames::of(&shared.config)), browsers::admit))
         .with_state(Arc::new(Entrance { shared: Arc::clone(shared), config, groups: Arc::default() }));
     routes.layer(middleware::from_fn_with_state(old, divert))
 }

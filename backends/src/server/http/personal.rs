@@ -145,7 +145,7 @@ async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result
 }
 
 async fn cleaned(shared: &Shared) -> Result<Vec<String>, HttpError> {
-    let told = |error| match error {
+    let to_error = |error| match error {
         StoreError::NotAStore(why) => {
             let detail = format!("the values are deleted, but the files are not clean: {why}");
             HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, detail, "then forget again")
@@ -153,7 +153,7 @@ async fn cleaned(shared: &Shared) -> Result<Vec<String>, HttpError> {
         error => error.into(),
     };
     loop {
-        match shared.port.clean().await.map_err(told)? {
+        match shared.port.clean().await.map_err(to_error)? {
             Cleaning::Done(not_reached) => return Ok(not_reached),
             Cleaning::Waits => sleep(CLEANING_PAUSE).await,
         }

@@ -23,7 +23,7 @@ use super::{
     error::{PROBLEM, Problem},
     json, parse,
 };
-use crate::server::shared::{Published, Shared};
+use crate::server::shared::{PublishAnswer, Shared};
 
 const HELP: &str = "send one event, an array of events, or {\"events\": […], \"guards\": […], \"only\": {\"keys\": […], \"types\": […]}}; \
                     an event has id, type, key, source, and may have expectation, correlation, causation, data, \
@@ -132,12 +132,12 @@ pub(super) async fn publish(
     let text = body(&shared, request).await?;
     // Not a running number: what a simulator draws for this request must not depend on the others.
     let request_of = |events: &[NewEvent]| digest_of(0, &events.first().map(|event| &event.id));
-    let published = if let Some(mode) = incoming {
+    let answer = if let Some(mode) = incoming {
         let drafts = drafts(mode, &headers, &text)?;
         drop(text);
         if drafts.is_empty() {
             // The format says that a batch may have no events.
-            Published::Receipts(Receipts { request: 0, receipts: Vec::new() })
+            PublishAnswer::Receipts(Receipts { request: 0, receipts: Vec::new() })
         } else {
             let batch = |events: Vec<NewEvent>| Publish { request: request_of(&events), events, guards: Vec::new() };
             cloudevents::publish(&shared, &permit, &drafts, batch).await?
@@ -152,9 +152,9 @@ pub(super) async fn publish(
         let events = batch.events(&headers);
         shared.publish(permit, Publish { request: request_of(&events), events, guards }).await?
     };
-    let receipts = match published {
-        Published::Receipts(receipts) => receipts.receipts,
-        Published::Error(error) => return Err(error.into()),
+    let receipts = match answer {
+        PublishAnswer::Receipts(receipts) => receipts.receipts,
+        PublishAnswer::Error(error) => return Err(error.into()),
     };
     let (status, problem) = verdict(&receipts);
     let failed = problem.is_some();

@@ -68,7 +68,7 @@ pub(super) fn running(shared: &Shared) -> Result<(), HttpError> {
         (Phase::Closing | Phase::Dead, _) => "the bus is shutting down".to_owned(),
         (Phase::Recovering | Phase::Standby, None) => wire::RECOVERING.to_owned(),
         (Phase::Recovering | Phase::Standby, Some(node)) => {
-            trouble(node).unwrap_or_else(|| match node.living_leader(&node.knowledge.get()) {
+            problem(node).unwrap_or_else(|| match node.living_leader(&node.knowledge.get()) {
                 Some(leader) => format!("this bus stands by; the leader is {leader}"),
                 None => "no bus leads at the moment".to_owned(),
             })
@@ -102,7 +102,7 @@ pub(super) async fn ready(State(shared): State<Arc<Shared>>, uri: Uri) -> Result
     shared.pause().await;
     let (role, term) = match (shared.phase(), shared.node()) {
         (Phase::Ready { term }, node) => (node.map(|_| "leader"), term),
-        (Phase::Standby, Some(node)) if has_field(&uri, "role=any") && trouble(node).is_none() => {
+        (Phase::Standby, Some(node)) if has_field(&uri, "role=any") && problem(node).is_none() => {
             (Some("standby"), node.knowledge.get().row.tenure.term)
         }
         (Phase::Full, _) => return Err(HttpError::unavailable("the disk is full; free some space")),
@@ -114,10 +114,10 @@ pub(super) async fn ready(State(shared): State<Arc<Shared>>, uri: Uri) -> Result
 }
 
 /// Why this bus could not take over.
-fn trouble(node: &Node) -> Option<String> {
+fn problem(node: &Node) -> Option<String> {
     match node.role.get() {
         Role::Halted(sentence) => Some(sentence),
-        _ => node.knowledge.get().trouble,
+        _ => node.knowledge.get().problem,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::server::shared::Shared;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with cursor and types")]
-struct Asked {
+struct HistoryQuery {
     cursor: Position,
     types: Vec<EventType>,
 }
@@ -37,7 +37,7 @@ pub(super) async fn history(
 ) -> Result<Response, HttpError> {
     Fields::of(&uri, &[])?;
     let text = body(&shared, request).await?;
-    let Asked { cursor, types } = parse(&text, "send {\"cursor\": a position, \"types\": [types of events]}")?;
+    let HistoryQuery { cursor, types } = parse(&text, "send {\"cursor\": a position, \"types\": [types of events]}")?;
     let mut page = shared.port.query(Query { cursor: Some(cursor), types, ..Query::default() }).await?;
     page.events.retain(|event| Change::of(event).is_some());
     let history =

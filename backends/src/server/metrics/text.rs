@@ -82,7 +82,7 @@ fn of_cluster(shared: &Shared, node: &Node, page: &mut MetricsPage) {
     let (role, knowledge) = (node.role.get(), node.knowledge.get());
     page.header("dacapo_role", "1 for the role of this bus; halted means that the database has lost commits.", "gauge");
     page.labelled("dacapo_role", "role", "leader", u64::from(matches!(role, Role::Leader(_))));
-    page.labelled("dacapo_role", "role", "standby", u64::from(role == Role::Standby && knowledge.trouble.is_none()));
+    page.labelled("dacapo_role", "role", "standby", u64::from(role == Role::Standby && knowledge.problem.is_none()));
     page.labelled("dacapo_role", "role", "halted", u64::from(matches!(role, Role::Halted(_))));
     let lag = knowledge.row.end.position.0.saturating_sub(shared.position.get().0);
     page.gauge("dacapo_standby_lag_events", "Events of the log that this bus does not show yet.", lag);

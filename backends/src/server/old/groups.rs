@@ -21,9 +21,9 @@ use crate::server::{
 
 /// By client type. One that the bus has registered stays, so `services_max` bounds them.
 #[derive(Default)]
-pub(in crate::server) struct Groups(Mutex<BTreeMap<ServiceName, Arc<Running>>>);
+pub(in crate::server) struct Groups(Mutex<BTreeMap<ServiceName, Arc<RunningGroup>>>);
 
-struct Running {
+struct RunningGroup {
     name: ServiceName,
     state: Mutex<State>,
     /// Wakes the task.
@@ -40,7 +40,7 @@ struct State {
     by: Option<TokenName>,
 }
 
-impl Running {
+impl RunningGroup {
     fn change(&self, change: impl FnOnce(&mut State)) {
         change(&mut lock(&self.state));
         self.changed.notify_one();
@@ -51,7 +51,7 @@ impl Running {
 pub(super) struct Membership {
     client: Client,
     groups: Arc<Groups>,
-    joined: Mutex<Option<Arc<Running>>>,
+    joined: Mutex<Option<Arc<RunningGroup>>>,
     has_events: Arc<Notify>,
 }
 
@@ -122,14 +122,15 @@ impl Membership {
         self.has_events.notified().await;
     }
 
-    fn joined(&self) -> Option<Arc<Running>> {
+    fn joined(&self) -> Option<Arc<RunningGroup>> {
         lock(&self.joined).clone()
     }
 
-    fn start(&self, shared: &Arc<Shared>, name: &ServiceName) -> Arc<Running> {
+    fn start(&self, shared: &Arc<Shared>, name: &ServiceName) -> Arc<RunningGroup> {
         let group = Group::new(name.clone(), shared.config.limits.clone());
         let state = Mutex::new(State { group, writers: BTreeMap::new(), by: None });
-        let running = Arc::new(Running { name: name.clone(), state, changed: Notify::new(), stepped: Notify::new() });
+        let running =
+            Arc::new(RunningGroup { name: name.clone(), state, changed: Notify::new(), stepped: Notify::new() });
         let (shared, groups, driven) = (Arc::clone(shared), Arc::clone(&self.groups), Arc::clone(&running));
         tokio::spawn(async move {
             tokio::select! {
@@ -151,7 +152,7 @@ impl Drop for Membership {
 /// A group's connection to the bus.
 type Link = Option<(ConnId, Arc<Outbox>)>;
 
-async fn drive(shared: &Shared, groups: &Groups, running: &Running) -> Result<(), DriverGone> {
+async fn drive(shared: &Shared, groups: &Groups, running: &RunningGroup) -> Result<(), DriverGone> {
     let mut link: Link = None;
     let now = || shared.world.clock.now().monotonic;
     loop {
@@ -174,7 +175,7 @@ async fn drive(shared: &Shared, groups: &Groups, running: &Running) -> Result<()
         if timeout.is_none() && remove_if_unused(groups, running) {
             return Ok(());
         }
-        let heard = async {
+        let receiving = async {
             match &link {
                 Some((_, outbox)) => outbox.next(usize::MAX).await,
                 None => pending().await,
@@ -182,7 +183,7 @@ async fn drive(shared: &Shared, groups: &Groups, running: &Running) -> Result<()
         };
         let items = tokio::select! {
             biased;
-            items = heard => items,
+            items = receiving => items,
             () = running.changed.notified() => continue,
             () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => continue,
         };
@@ -216,7 +217,7 @@ fn arrival(shared: &Shared, link: &mut Link, output: Output, by: Option<&TokenNa
     }
 }
 
-fn remove_if_unused(groups: &Groups, running: &Running) -> bool {
+fn remove_if_unused(groups: &Groups, running: &RunningGroup) -> bool {
     let mut groups = lock(&groups.0);
     let state = lock(&running.state);
     !state.group.is_registered() && state.writers.is_empty() && groups.remove(&running.name).is_some()

@@ -16,7 +16,7 @@ use super::messages::Types;
 /// How long an acknowledgement is expected of a client that has sent none yet, or has acknowledged later events.
 pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The same, of a client that has acknowledged everything before: it is probably just slow.
+/// How long an acknowledgement is expected of a client that has acknowledged everything before: it is probably slow.
 const LONG_PATIENCE: Duration = Duration::from_secs(5);
 
 /// What an event takes besides its data, with its entries here.
@@ -38,7 +38,7 @@ struct Member {
     turn: u64,
 }
 
-struct Unacknowledged {
+struct OpenDelivery {
     event: Arc<Event>,
     /// None while there is no client.
     client: Option<Client>,
@@ -50,7 +50,7 @@ struct Unacknowledged {
 pub(super) struct Members {
     limits: Limits,
     clients: BTreeMap<Client, Member>,
-    events: BTreeMap<Position, Unacknowledged>,
+    events: BTreeMap<Position, OpenDelivery>,
     positions: BTreeMap<(Key, Version), Position>,
     kept: BTreeSet<Position>,
     kept_bytes: usize,
@@ -105,7 +105,7 @@ impl Members {
     pub(super) fn offer(&mut self, event: Arc<Event>) -> bool {
         let position = event.position;
         self.positions.insert((event.key.clone(), event.version), position);
-        self.events.insert(position, Unacknowledged { event, client: None, sending: None });
+        self.events.insert(position, OpenDelivery { event, client: None, sending: None });
         self.assign(position);
         self.has(position)
     }
@@ -119,7 +119,7 @@ impl Members {
         Some(&self.events[self.clients.get(&client)?.unsent.first()?].event)
     }
 
-    /// The same, and it counts as sent.
+    /// Takes what is to be sent to a client next, and counts it as sent.
     pub(super) fn take(&mut self, now: Timestamp, client: Client) -> Option<Arc<Event>> {
         let member = self.clients.get_mut(&client)?;
         let next = self.events.get_mut(&member.unsent.pop_first()?)?;
@@ -132,7 +132,7 @@ impl Members {
     /// Any client of the type may acknowledge; twice, or something unknown, does nothing.
     pub(super) fn acknowledge(&mut self, now: Timestamp, key: Key, version: Version) {
         let Some(&position) = self.positions.get(&(key, version)) else { return };
-        if let Some(Unacknowledged { client: Some(client), sending: Some(sending), .. }) = self.remove(position)
+        if let Some(OpenDelivery { client: Some(client), sending: Some(sending), .. }) = self.remove(position)
             && let Some(member) = self.clients.get_mut(&client)
         {
             member.acknowledged = Some((now, member.acknowledged.map_or(sending, |(_, latest)| latest.max(sending))));
@@ -153,8 +153,7 @@ impl Members {
 
     /// Whether the event was sent, and no acknowledgement is to be expected.
     pub(super) fn is_ignored(&self, now: Timestamp, position: Position) -> bool {
-        let Some(Unacknowledged { client: Some(client), sending: Some(sending), .. }) = self.events.get(&position)
-        else {
+        let Some(OpenDelivery { client: Some(client), sending: Some(sending), .. }) = self.events.get(&position) else {
             return false;
         };
         let member = &self.clients[client];
@@ -205,7 +204,7 @@ impl Members {
             + of_clients
     }
 
-    fn remove(&mut self, position: Position) -> Option<Unacknowledged> {
+    fn remove(&mut self, position: Position) -> Option<OpenDelivery> {
         self.reopen(position);
         let removed = self.events.remove(&position)?;
         self.positions.remove(&(removed.event.key.clone(), removed.event.version));
@@ -216,7 +215,7 @@ impl Members {
         Some(removed)
     }
 
-    fn assign_again(&mut self, which: impl Fn(&Unacknowledged) -> bool) {
+    fn assign_again(&mut self, which: impl Fn(&OpenDelivery) -> bool) {
         let positions: Vec<Position> =
             self.events.values().filter(|it| which(it)).map(|it| it.event.position).collect();
         for position in positions {
@@ -227,7 +226,7 @@ impl Members {
     fn assign(&mut self, position: Position) {
         let event = Arc::clone(&self.events[&position].event);
         let client = self.choose(&event);
-        self.events.insert(position, Unacknowledged { event, client, sending: None });
+        self.events.insert(position, OpenDelivery { event, client, sending: None });
         if let Some(member) = client.and_then(|client| self.clients.get_mut(&client)) {
             member.unsent.insert(position);
         } else if !self.clients.is_empty() {

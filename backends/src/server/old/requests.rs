@@ -21,7 +21,7 @@ use super::{
 };
 use crate::server::{
     read_filter::ReadFilter,
-    shared::{Phase, Published},
+    shared::{Phase, PublishAnswer},
 };
 
 /// The source of events of a client that has not registered.
@@ -138,8 +138,10 @@ async fn judge(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, E
         session.check_token().map_err(|denied| Ending(CloseCode::Policy, denied.to_string()))?;
         let publish = Publish { request: 1, events: events.to_vec(), guards: Vec::new() };
         match session.shared.publish(session.permit.clone(), publish).await {
-            Ok(Published::Receipts(it)) if !it.receipts.contains(&Receipt::Throttled) => return Ok(it.receipts),
-            Ok(Published::Error(error)) if !matches!(error.code, ErrorCode::Unavailable | ErrorCode::LimitReached) => {
+            Ok(PublishAnswer::Receipts(it)) if !it.receipts.contains(&Receipt::Throttled) => return Ok(it.receipts),
+            Ok(PublishAnswer::Error(error))
+                if !matches!(error.code, ErrorCode::Unavailable | ErrorCode::LimitReached) =>
+            {
                 return Err(Ending(CloseCode::Policy, error.message));
             }
             _ => sleep(AGAIN_AFTER).await,

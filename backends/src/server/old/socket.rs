@@ -195,11 +195,11 @@ async fn read(stream: &mut SplitStream<Socket>, session: &Session, requests: Que
     let pace = RateLimits::new(shared.config.limits.frames_per_second_max, shared.config.limits.bytes_per_second_max);
     let mut ids = Serial { session: session.id, number: 0 };
     loop {
-        let Ok(heard) = timeout(session.silence_max(), stream.next()).await else {
+        let Ok(received) = timeout(session.silence_max(), stream.next()).await else {
             return Some(Ending(CloseCode::Policy, format!("it answered no ping for {:?}", session.silence_max())));
         };
         session.unheard.store(0, Ordering::Relaxed);
-        let message = match heard? {
+        let message = match received? {
             Ok(message @ (Message::Text(_) | Message::Binary(_))) => message.into_data(),
             Ok(_) => continue,
             Err(tungstenite::Error::Capacity(_)) => {

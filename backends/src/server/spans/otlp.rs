@@ -123,17 +123,17 @@ async fn send(
     let answer = sender.send_request(request).await?;
     let status = answer.status().as_u16();
     let after = answer.headers().get(header::RETRY_AFTER).and_then(|after| after.to_str().ok()?.parse().ok());
-    let told = answer.into_body().collect().await?.to_bytes();
+    let reply = answer.into_body().collect().await?.to_bytes();
     connection.abort();
-    Ok(understood(status, after.map(Duration::from_secs), &told))
+    Ok(understood(status, after.map(Duration::from_secs), &reply))
 }
 
 /// An answer, as OTLP means it.
-fn understood(status: u16, after: Option<Duration>, told: &[u8]) -> CollectorReply {
+fn understood(status: u16, after: Option<Duration>, reply: &[u8]) -> CollectorReply {
     match status {
         200..=299 => {
-            let told: Value = serde_json::from_slice(told).unwrap_or_default();
-            let but = &told["partialSuccess"]["rejectedSpans"];
+            let reply: Value = serde_json::from_slice(reply).unwrap_or_default();
+            let but = &reply["partialSuccess"]["rejectedSpans"];
             // Numbers of 64 bits are texts there.
             CollectorReply::Taken { but: but.as_u64().or_else(|| but.as_str()?.parse().ok()).unwrap_or_default() }
         }

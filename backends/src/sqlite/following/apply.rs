@@ -112,7 +112,7 @@ fn add_tables(copy: &Connection, summary: &Summary) -> Result<(), StoreError> {
     if summary.has_timers && !timers::has_table(copy)? {
         copy.execute_batch(timers::TABLE).map_err(error::map)?;
     }
-    schema::mend_log_view(copy).map_err(error::map)?;
+    schema::fix_log_view(copy).map_err(error::map)?;
     schema::raise_to(copy, summary.schema)
 }
 

@@ -18,7 +18,7 @@ const WALK: u64 = 4_096;
 const VERSION_MAX: i32 = 255;
 
 /// Returns what is wrong with a file, given the result of its check. A file that cannot be read counts as damaged.
-pub(super) fn told(path: &Path, checked: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
+pub(super) fn describe(path: &Path, checked: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
     match checked {
         Ok(()) => Ok(None),
         Err(StoreError::Damaged(why) | StoreError::Io(why)) => {

@@ -42,9 +42,9 @@ fn damage_of(backup: &Path, values: Option<&Path>) -> Option<String> {
         return Some(damage::missing(path));
     }
     let read = |path: &Path| open::reader(path, &Options::default());
-    if let Some(damage) = damage::told(backup, read(backup).and_then(damage::check_backup)).ok()? {
+    if let Some(damage) = damage::describe(backup, read(backup).and_then(damage::check_backup)).ok()? {
         return Some(damage);
     }
     let values = values?;
-    damage::told(values, read(values).and_then(|file| damage::check_values(file, read(backup)?))).ok()?
+    damage::describe(values, read(values).and_then(|file| damage::check_values(file, read(backup)?))).ok()?
 }

@@ -367,17 +367,17 @@ impl Follower {
     /// Adds the entries of a copy to the list of the forgotten. Only lines that are no entries are dropped.
     pub(super) fn write_list_of(&self, copy: &mut Db) -> Result<(), StoreError> {
         let (files, path) = (self.options.files(), list::beside(&self.backup.path));
-        let told = |error| io_error(&path, &error);
-        let listed = list::read(&files.read(&path).map_err(told)?.unwrap_or_default());
+        let to_error = |error| io_error(&path, &error);
+        let listed = list::read(&files.read(&path).map_err(to_error)?.unwrap_or_default());
         let mut content: String = listed.iter().flatten().map(list::Entry::line).collect();
         let known: BTreeSet<String> = content.split_inclusive('\n').map(str::to_owned).collect();
         let (entries, _) = copy.snapshot(|snapshot| list::of_log(|query| snapshot.query(query)))?;
         content.extend(entries.iter().map(list::Entry::line).filter(|line| !known.contains(line)));
         let partial = beside(&path, ".partial");
-        files.remove(&partial).map_err(told)?;
+        files.remove(&partial).map_err(to_error)?;
         create_private(&partial, &self.options)?;
-        files.overwrite(&partial, content.as_bytes()).map_err(told)?;
-        files.rename(&partial, &path).map_err(told)
+        files.overwrite(&partial, content.as_bytes()).map_err(to_error)?;
+        files.rename(&partial, &path).map_err(to_error)
     }
 
     /// Drops all that came after the backup. The store has lost it, as one has that was restored from this backup.

@@ -19,7 +19,7 @@
 //! | `values` | the file of personal values |
 //! | `twins` | two copies of a file that take turns |
 //! | `readers` | whether another process still reads a copy |
-//! | `damage`, `mending` | whether a file is sound; checking and mending all files |
+//! | `damage`, `repair` | whether a file is sound; checking and repairing all files |
 //! | `clean_stop` | starting without that check |
 //! | `scrub`, `walk` | comparing the copies in the background; reading a table in slices |
 //! | `fallback`, `retreat` | restoring from a twin; following the bus that was restored from it |
@@ -29,9 +29,9 @@ mod clean_stop;
 pub(super) mod damage;
 pub(super) mod fallback;
 mod follower;
-mod mending;
 pub(super) mod notes;
 pub(super) mod readers;
+mod repair;
 mod retreat;
 mod scrub;
 pub(super) mod source;

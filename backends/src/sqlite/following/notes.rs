@@ -38,7 +38,7 @@ const NAMED_AT_ONCE: usize = 1_024;
 /// What a note says.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Changed {
+pub(super) struct Changes {
     /// The first and the last of each run of positions that got completions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) done: Vec<(i64, i64)>,
@@ -49,29 +49,29 @@ pub(super) struct Changed {
     pub(super) anew: bool,
 }
 
-impl Changed {
+impl Changes {
     fn of(commit: &Commit) -> Self {
-        let mut changed = Self::default();
+        let mut changes = Self::default();
         let mut positions: Vec<i64> = commit.completions.iter().map(|done| done.position.0 as i64).collect();
         positions.sort_unstable();
         for run in positions.chunk_by(|one, next| next - one <= 1) {
-            changed.done.push((run[0], run[run.len() - 1]));
+            changes.done.push((run[0], run[run.len() - 1]));
         }
         for change in &commit.lanes {
-            changed.lanes.push(match change {
+            changes.lanes.push(match change {
                 LaneChange::Put(lane) => (lane.service.clone(), lane.key.clone()),
                 LaneChange::Remove { service, key } => (service.clone(), key.clone()),
             });
         }
-        changed
+        changes
     }
 
     /// Reads and checks a row of the table.
     pub(super) fn read(row: &Row<'_>) -> Result<Self, StoreError> {
-        let (number, term, changed, digest, checksum): (i64, i64, String, i64, i64) =
+        let (number, term, changes, digest, checksum): (i64, i64, String, i64, i64) =
             row.try_into().map_err(error::map)?;
-        Note { number, term, digest }.seal(&changed).check(Some(checksum), || format!("the note {number}"))?;
-        serde_json::from_str(&changed)
+        Note { number, term, digest }.seal(&changes).check(Some(checksum), || format!("the note {number}"))?;
+        serde_json::from_str(&changes)
             .map_err(|error| StoreError::Damaged(format!("the note {number} cannot be decoded ({error})")))
     }
 }
@@ -101,8 +101,8 @@ impl Note {
         Self::up_to(connection, i64::MAX)
     }
 
-    fn seal(self, changed: &str) -> Seal {
-        Seal::of("notes").number(self.number).number(self.term).text(changed).number(self.digest)
+    fn seal(self, changes: &str) -> Seal {
+        Seal::of("notes").number(self.number).number(self.term).text(changes).number(self.digest)
     }
 }
 
@@ -131,7 +131,7 @@ pub(in crate::sqlite) fn note_commit(connection: &Connection, commit: &Commit) -
         return Ok(());
     }
     let content = digest_of(0, &(completions, services, frontiers, lanes));
-    append(connection, term.0 as i64, &Changed::of(commit), content)
+    append(connection, term.0 as i64, &Changes::of(commit), content)
 }
 
 /// Notes a term, before it is stored.
@@ -140,7 +140,7 @@ pub(in crate::sqlite) fn note_term(connection: &Connection, term: i64) -> Result
         return Ok(());
     }
     if are_complete(connection)? {
-        append(connection, term, &Changed::default(), 0)
+        append(connection, term, &Changes::default(), 0)
     } else {
         name_everything(connection, term)
     }
@@ -156,7 +156,7 @@ pub(super) fn check_all(connection: &Connection) -> Result<(), StoreError> {
     let mut statement = connection.prepare("SELECT * FROM notes").map_err(error::map)?;
     let mut rows = statement.query([]).map_err(error::map)?;
     while let Some(row) = rows.next().map_err(error::map)? {
-        Changed::read(row)?;
+        Changes::read(row)?;
     }
     Ok(())
 }
@@ -172,25 +172,25 @@ fn stored_term(connection: &Connection) -> Result<i64, StoreError> {
 
 fn name_everything(connection: &Connection, term: i64) -> Result<(), StoreError> {
     let services = digest_of(0, &recover::services(connection)?);
-    append(connection, term, &Changed { anew: true, ..Changed::default() }, services)?;
+    append(connection, term, &Changes { anew: true, ..Changes::default() }, services)?;
     let end = row::end(connection)?.0 as i64;
     for first in (1..=end).step_by(NAMED_AT_ONCE) {
         let done = vec![(first, end.min(first + NAMED_AT_ONCE as i64 - 1))];
-        append(connection, term, &Changed { done, ..Changed::default() }, 0)?;
+        append(connection, term, &Changes { done, ..Changes::default() }, 0)?;
     }
     for records in recover::lanes(connection)?.chunks(NAMED_AT_ONCE) {
         let lanes = records.iter().map(|lane| (lane.service.clone(), lane.key.clone())).collect();
-        append(connection, term, &Changed { lanes, ..Changed::default() }, digest_of(0, records))?;
+        append(connection, term, &Changes { lanes, ..Changes::default() }, digest_of(0, records))?;
     }
     Ok(())
 }
 
 /// `content` is a digest of the rows that have changed.
-fn append(connection: &Connection, term: i64, changed: &Changed, content: u64) -> Result<(), StoreError> {
+fn append(connection: &Connection, term: i64, changes: &Changes, content: u64) -> Result<(), StoreError> {
     let last = Note::last(connection)?;
     let digest = digest_of(last.digest as u64, &(term, row::end(connection)?, content)) as i64;
     let note = Note { number: last.number + 1, term, digest };
-    let changed = serde_json::to_string(changed).expect("names and numbers are always JSON");
+    let changes = serde_json::to_string(changes).expect("names and numbers are always JSON");
     let mut insert = connection.prepare_cached("INSERT INTO notes VALUES (?1, ?2, ?3, ?4, ?5)").map_err(error::map)?;
-    insert.execute((note.number, term, &changed, digest, note.seal(&changed).close())).map(drop).map_err(error::map)
+    insert.execute((note.number, term, &changes, digest, note.seal(&changes).close())).map(drop).map_err(error::map)
 }

@@ -36,8 +36,8 @@ impl Follower {
         if !damage::is_whole(&twin)? {
             return Ok(None);
         }
-        let tells_its_end = self.backup.open_named().and_then(|named| Cursor::of(&named)).is_ok();
-        Ok(Some(if tells_its_end { Retreat::Possible(Cursor::of(&twin)?) } else { Retreat::Proposed }))
+        let has_cursor = self.backup.open_named().and_then(|named| Cursor::of(&named)).is_ok();
+        Ok(Some(if has_cursor { Retreat::Possible(Cursor::of(&twin)?) } else { Retreat::Proposed }))
     }
 
     /// Takes the next step back, if the outcome calls for one. Returns whether the bus must be asked again.

@@ -8,7 +8,7 @@ use dacapo_core::{Event, Position, personal, store::StoreError, timer};
 use rusqlite::{Connection, OptionalExtension as _, Params, Row, types::ValueRef};
 
 use super::{
-    notes::{self, Changed, Note},
+    notes::{self, Changes, Note},
     wire::{Cursor, Head, Kind, Outcome, REPLY_BYTES_MAX, Request, Rows, Summary},
 };
 use crate::{
@@ -235,12 +235,12 @@ impl Reply<'_> {
             if self.is_full() || sent.len() > self.bytes_max / EVENT_BYTES {
                 return Ok(false);
             }
-            let changed = Changed::read(row)?;
+            let changes = Changes::read(row)?;
             self.add_row(Kind::Note, row);
-            if changed.anew {
+            if changes.anew {
                 self.rows.push(Kind::AllLanesGone, []);
             }
-            for (first, last) in changed.done {
+            for (first, last) in changes.done {
                 let before = sent.len();
                 sent.extend(first..=last);
                 if sent.len() > before {
@@ -248,7 +248,7 @@ impl Reply<'_> {
                     self.add(Kind::Completion, completions, [first, last])?;
                 }
             }
-            for (service, key) in &changed.lanes {
+            for (service, key) in &changes.lanes {
                 let lane = [service.as_str(), key.as_str()];
                 if !self.add(Kind::Lane, "SELECT * FROM lanes WHERE service = ?1 AND key = ?2", lane)? {
                     self.rows.push(Kind::LaneGone, lane.map(ValueRef::from));

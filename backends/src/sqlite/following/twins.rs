@@ -57,7 +57,7 @@ impl Twins {
             if twins.files.exists(&next) {
                 twins.remove(&former)?;
             } else {
-                twins.told(twins.files.rename(&former, &next))?;
+                twins.with_path(twins.files.rename(&former, &next))?;
             }
         }
         twins.is_named = twins.was_named();
@@ -84,7 +84,7 @@ impl Twins {
             number += 1;
             aside = beside(&self.path, &format!("{DAMAGED}-{number}"));
         }
-        self.told(self.files.link(&self.path, &aside))?;
+        self.with_path(self.files.link(&self.path, &aside))?;
         Ok(Some(aside))
     }
 
@@ -106,7 +106,7 @@ impl Twins {
     pub(super) fn must_wait(&mut self) -> Result<bool, StoreError> {
         if self.is_named && self.files.has_readers(&self.twin()) {
             self.waits += 1;
-            if self.waits <= WAITS_MIN + self.told(self.files.size(&self.path))? / BYTES_PER_WAIT {
+            if self.waits <= WAITS_MIN + self.with_path(self.files.size(&self.path))? / BYTES_PER_WAIT {
                 return Ok(true);
             }
             self.discard_twin()?;
@@ -146,14 +146,14 @@ impl Twins {
             return self.replace();
         }
         let former = beside(&self.path, FORMER);
-        self.told(self.files.link(&self.path, &former))?;
+        self.with_path(self.files.link(&self.path, &former))?;
         self.replace()?;
-        self.told(self.files.rename(&former, &self.twin()))
+        self.with_path(self.files.rename(&former, &self.twin()))
     }
 
     /// Gives the name to the twin, and drops the copy that had it.
     pub(super) fn replace(&mut self) -> Result<(), StoreError> {
-        self.told(self.files.rename(&self.twin(), &self.path))?;
+        self.with_path(self.files.rename(&self.twin(), &self.path))?;
         self.is_named = true;
         Ok(())
     }
@@ -209,8 +209,8 @@ impl Twins {
 
     fn copy_to_twin(&self, file: &Path) -> Result<(), StoreError> {
         let copying = beside(&self.path, COPYING);
-        self.told(self.files.copy(file, &copying))?;
-        self.told(self.files.rename(&copying, &self.twin()))
+        self.with_path(self.files.copy(file, &copying))?;
+        self.with_path(self.files.rename(&copying, &self.twin()))
     }
 
     fn discard_if_there(&self, ending: &str) -> Result<(), StoreError> {
@@ -223,10 +223,10 @@ impl Twins {
     }
 
     fn remove(&self, path: &Path) -> Result<(), StoreError> {
-        self.told(self.files.remove(path))
+        self.with_path(self.files.remove(path))
     }
 
-    fn told<T>(&self, result: io::Result<T>) -> Result<T, StoreError> {
+    fn with_path<T>(&self, result: io::Result<T>) -> Result<T, StoreError> {
         result.map_err(|error| io_error(&self.path, &error))
     }
 }

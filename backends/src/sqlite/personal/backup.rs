@@ -120,8 +120,8 @@ pub(in crate::sqlite) fn move_values_in(
         ))
     };
     let values = open::reader(&path, &Options::default()).map_err(|_| refusal("is missing or cannot be read"))?;
-    let told = values.query_row("SELECT position, log FROM backup", [], |row| row.try_into());
-    let (position, log): (i64, i64) = told.map_err(|_| refusal("is no such file"))?;
+    let origin = values.query_row("SELECT position, log FROM backup", [], |row| row.try_into());
+    let (position, log): (i64, i64) = origin.map_err(|_| refusal("is no such file"))?;
     let end = row::end(copy)?;
     if log != log_of(copy).map_err(error::map)? {
         return Err(refusal("belongs to another log"));

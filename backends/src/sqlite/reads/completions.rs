@@ -79,8 +79,8 @@ impl Snapshot<'_> {
     }
 
     fn names_of(&mut self, row: &CompletionSeal<'_>) -> Result<(ServiceName, Option<InstanceName>), StoreError> {
-        let service = ServiceName::new(self.seen.name(self.connection, row.service)?);
-        let instance = row.instance.map(|number| self.seen.name(self.connection, number)).transpose()?;
+        let service = ServiceName::new(self.cache.name(self.connection, row.service)?);
+        let instance = row.instance.map(|number| self.cache.name(self.connection, number)).transpose()?;
         let instance = instance.map(InstanceName::new).transpose();
         service.ok().zip(instance.ok()).ok_or_else(|| damaged(row))
     }

@@ -54,7 +54,7 @@ impl Snapshot<'_> {
 
     /// What a completion produced, as the log has it; none if the service has not ended the event.
     fn produced(&mut self, service: &ServiceName, position: Position) -> Result<Option<Vec<Produced>>, StoreError> {
-        let Some(number) = self.seen.find(self.connection, service.as_str())? else {
+        let Some(number) = self.cache.find(self.connection, service.as_str())? else {
             return Ok(None);
         };
         let Some(produced) = self.produced_by(number, position)? else { return Ok(None) };

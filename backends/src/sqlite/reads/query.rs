@@ -80,7 +80,7 @@ impl Snapshot<'_> {
             scan = scan.and("causation = ?", causation.as_str().to_owned());
         }
         if let Some(source) = &query.source {
-            let Some(number) = self.seen.find(self.connection, source.as_str())? else { return Ok(None) };
+            let Some(number) = self.cache.find(self.connection, source.as_str())? else { return Ok(None) };
             scan = scan.and("source = ?", number);
         }
         if let Some(from) = query.from {

@@ -111,7 +111,7 @@ impl Snapshot<'_> {
     ) -> Result<Vec<Position>, StoreError> {
         let (mut wanted, mut is_mixed) = (Vec::new(), false);
         for (number, _) in head.by_type.iter().filter(|(_, last)| *last > after) {
-            let name = self.seen.name(self.connection, *number)?;
+            let name = self.cache.name(self.connection, *number)?;
             if types.is_empty() || types.iter().any(|it| it.as_str() == &*name) {
                 wanted.push((*number, Position::ZERO));
             } else {
@@ -156,7 +156,7 @@ impl Snapshot<'_> {
         let numbers = self.taken(types)?;
         let mut events = Vec::new();
         for event in self.fill(&mut room, positions)? {
-            let follows_taken = self.seen.follow(&event).is_some_and(|before| Taken::find(types, &before).is_some());
+            let follows_taken = self.cache.follow(&event).is_some_and(|before| Taken::find(types, &before).is_some());
             let previous = match event.version.0.saturating_sub(1) {
                 before if before == 0 || follows_taken => Version(before),
                 _ => self.previous(event.position, &numbers)?,
@@ -214,7 +214,7 @@ impl Snapshot<'_> {
     }
 
     fn number_of(&mut self, service: &ServiceName) -> Result<Value, StoreError> {
-        let number = self.seen.find(self.connection, service.as_str())?;
+        let number = self.cache.find(self.connection, service.as_str())?;
         Ok(Value::Integer(number.unwrap_or(NOBODY)))
     }
 }

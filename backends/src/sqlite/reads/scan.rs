@@ -135,7 +135,7 @@ impl Snapshot<'_> {
     fn numbers<'a>(&mut self, types: impl Iterator<Item = (&'a EventType, Position)>) -> Result<Types, StoreError> {
         let mut numbers = Vec::new();
         for (event_type, since) in types {
-            if let Some(number) = self.seen.find(self.connection, event_type.as_str())? {
+            if let Some(number) = self.cache.find(self.connection, event_type.as_str())? {
                 numbers.push((number, since));
             }
         }

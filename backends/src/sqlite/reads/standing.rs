@@ -68,7 +68,7 @@ impl Snapshot<'_> {
                 .and_then(|mut statement| statement.query_row([last], |row| row.get(0)))
                 .map_err(error::map)?;
             let Some(number) = next else { break };
-            let name = self.seen.name(self.connection, number)?;
+            let name = self.cache.name(self.connection, number)?;
             types.push(
                 EventType::new(name).map_err(|why| {
                     StoreError::Damaged(format!("the type number {number} cannot be decoded ({why})"))

@@ -161,7 +161,7 @@ impl Snapshot<'_> {
             if event.key != *key || event.version != head.version.next() {
                 return Err(damaged("is not where the index of keys leads to"));
             }
-            let Some(event_type) = self.seen.find(self.connection, event.event_type.as_str())? else {
+            let Some(event_type) = self.cache.find(self.connection, event.event_type.as_str())? else {
                 return Err(damaged("has a type without a number"));
             };
             head.advance(position, event.version, event_type);

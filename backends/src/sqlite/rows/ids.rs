@@ -48,12 +48,12 @@ pub(in crate::sqlite) struct Ids {
     blocks: Box<[Block]>,
     /// The end of the log, as this process has written it.
     end: AtomicU64,
-    known: Mutex<Known>,
+    coverage: Mutex<Coverage>,
 }
 
 /// How far the filter can be believed.
 #[derive(Debug, Default)]
-struct Known {
+struct Coverage {
     /// Every id up to the end is in it.
     all: bool,
     /// How often reading has begun anew.
@@ -65,7 +65,7 @@ impl Ids {
     pub(in crate::sqlite) fn new(kib: u32) -> Self {
         let blocks = (kib as usize * 1_024 / BLOCK).max(1);
         let blocks = std::iter::repeat_with(Block::default).take(blocks).collect();
-        Self { blocks, end: AtomicU64::new(0), known: Mutex::new(Known::default()) }
+        Self { blocks, end: AtomicU64::new(0), coverage: Mutex::new(Coverage::default()) }
     }
 
     /// Before the events of a commit enter the log.
@@ -111,18 +111,18 @@ impl Ids {
 
     /// A recovery found the log to end here. What others wrote meanwhile is read, now if it is little.
     pub(in crate::sqlite) fn recovered(&self, snapshot: &Snapshot<'_>, end: Position) -> Result<(), StoreError> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = Position(if known.all { self.end.load(Ordering::Acquire) } else { 0 });
-        known.all &= before == end;
-        if !known.all && end.0.saturating_sub(before.0) <= AT_ONCE {
+        let mut coverage = self.coverage.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = Position(if coverage.all { self.end.load(Ordering::Acquire) } else { 0 });
+        coverage.all &= before == end;
+        if !coverage.all && end.0.saturating_sub(before.0) <= AT_ONCE {
             // A commit whose outcome nobody knew is in it already, whether or not it is in the log.
             for id in snapshot.ids_behind(before.min(end))? {
                 self.add(&id);
             }
-            known.all = true;
+            coverage.all = true;
         }
-        if !known.all {
-            known.beginnings += 1;
+        if !coverage.all {
+            coverage.beginnings += 1;
         }
         self.end.store(end.0, Ordering::Release);
         Ok(())
@@ -130,11 +130,11 @@ impl Ids {
 
     /// Reads the ids that are not known yet, if there are any and the filter has room for them.
     pub(in crate::sqlite) fn reading(&self) -> Option<IdReading<'_>> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let coverage = self.coverage.lock().unwrap_or_else(PoisonError::into_inner);
         let fits = self.end.load(Ordering::Acquire) <= self.blocks.len() as u64 * IDS_PER_BLOCK_MAX;
-        (!known.all && known.beginnings > 0 && fits).then(|| IdReading {
+        (!coverage.all && coverage.beginnings > 0 && fits).then(|| IdReading {
             ids: self,
-            beginning: known.beginnings,
+            beginning: coverage.beginnings,
             last: String::new(),
         })
     }
@@ -148,7 +148,7 @@ impl QuickLookUp for Ids {
         }
         // First: what is committed from here on was decided by whoever asks.
         let end = self.end.load(Ordering::Acquire);
-        if !self.known.lock().unwrap_or_else(PoisonError::into_inner).all || ids.iter().any(|id| self.may_know(id)) {
+        if !self.coverage.lock().unwrap_or_else(PoisonError::into_inner).all || ids.iter().any(|id| self.may_know(id)) {
             return None;
         }
         Some(Found { read_at: Position(end), ..Found::default() })
@@ -176,9 +176,9 @@ impl IdReading<'_> {
             self.last = last;
             return Ok(true);
         }
-        let mut known = self.ids.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut coverage = self.ids.coverage.lock().unwrap_or_else(PoisonError::into_inner);
         // Else somebody else has written, after a part of it was read.
-        known.all |= known.beginnings == self.beginning;
+        coverage.all |= coverage.beginnings == self.beginning;
         Ok(false)
     }
 }
@@ -308,7 +308,7 @@ mod tests {
     #[test]
     fn a_filter_that_is_too_small_says_too_little_and_nothing_wrong() {
         let ids = Ids::new(0);
-        ids.known.lock().unwrap().all = true;
+        ids.coverage.lock().unwrap().all = true;
         let mut surprised = 0;
         for position in 1..=2_000 {
             surprised += u32::from(!ids.may_know(&id(position)));

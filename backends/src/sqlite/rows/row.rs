@@ -60,7 +60,7 @@ impl Snapshot<'_> {
         for mut near in
             positions.chunk_by(|one, next| next.0.checked_sub(one.0).is_some_and(|gap| (1..=NEAR).contains(&gap)))
         {
-            while let Some(event) = near.first().and_then(|position| self.seen.event(*position)) {
+            while let Some(event) = near.first().and_then(|position| self.cache.event(*position)) {
                 if take(Arc::clone(event)).is_break() {
                     return Ok(());
                 }
@@ -90,8 +90,8 @@ impl Snapshot<'_> {
     }
 
     fn decoded(&mut self, position: Position, row: EventRow<'_>) -> Result<Arc<Event>, StoreError> {
-        let event_type = self.seen.name(self.connection, row.event_type)?;
-        let source = self.seen.name(self.connection, row.source)?;
+        let event_type = self.cache.name(self.connection, row.event_type)?;
+        let source = self.cache.name(self.connection, row.source)?;
         let checksum = row.checksum;
         let event = row
             .into_event(position, &event_type, &source)
@@ -103,7 +103,7 @@ impl Snapshot<'_> {
             return personal::shown(self.connection, event).map(Arc::new);
         }
         let event = Arc::new(event);
-        self.seen.keep(&event);
+        self.cache.keep(&event);
         Ok(event)
     }
 
@@ -114,7 +114,7 @@ impl Snapshot<'_> {
         };
         let mut by_type = Vec::with_capacity(head.by_type.len());
         for (number, version) in head.by_type {
-            let name = self.seen.name(self.connection, number)?;
+            let name = self.cache.name(self.connection, number)?;
             let name = EventType::new(name)
                 .map_err(|error| StoreError::Damaged(format!("the head of key {key} cannot be decoded ({error})")))?;
             by_type.push((name, version));
@@ -167,20 +167,20 @@ impl<'a> EventRow<'a> {
     }
 
     fn into_event(self, position: Position, event_type: &Arc<str>, source: &Arc<str>) -> Result<Event, String> {
-        fn told(error: impl Display) -> String {
+        fn to_text(error: impl Display) -> String {
             error.to_string()
         }
         Ok(Event {
             position,
-            id: EventId::new(self.id).map_err(told)?,
-            event_type: EventType::new(Arc::clone(event_type)).map_err(told)?,
-            key: Key::new(self.key).map_err(told)?,
+            id: EventId::new(self.id).map_err(to_text)?,
+            event_type: EventType::new(Arc::clone(event_type)).map_err(to_text)?,
+            key: Key::new(self.key).map_err(to_text)?,
             version: Version(self.version as u64),
-            correlation: CorrelationId::new(self.correlation).map_err(told)?,
-            causation: self.causation.map(EventId::new).transpose().map_err(told)?,
+            correlation: CorrelationId::new(self.correlation).map_err(to_text)?,
+            causation: self.causation.map(EventId::new).transpose().map_err(to_text)?,
             time: WallTime(self.time as u64),
-            source: Source::new(Arc::clone(source)).map_err(told)?,
-            data: Data::from_text(self.data).map_err(told)?,
+            source: Source::new(Arc::clone(source)).map_err(to_text)?,
+            data: Data::from_text(self.data).map_err(to_text)?,
             attributes: match self.attributes {
                 Some(text) => dacapo_core::personal::stored_attributes(&text)?,
                 None => Attributes::default(),

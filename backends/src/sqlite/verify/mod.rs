@@ -22,7 +22,7 @@ impl Db {
         let cache: i64 =
             self.connection.pragma_query_value(None, "cache_size", |row| row.get(0)).map_err(error::map)?;
         let fits_cache = self.size_kib()? <= cache.unsigned_abs();
-        self.seen.clear();
+        self.cache.clear();
         self.snapshot(|snapshot| {
             if fits_cache {
                 indexes::judge(snapshot.connection, "integrity_check(1)")?;
@@ -45,7 +45,7 @@ impl Db {
         self.connection.pragma_query_value(None, "page_count", |row| row.get(0)).map_err(error::map)
     }
 
-    /// The same, for a comparison with what the file itself tells. None if it cannot be read now; 0 if SQLite refuses
+    /// The number of pages, to compare with what the file tells. None if it cannot be read now; 0 if SQLite refuses
     /// it, as it does where the first page tells of more pages than there are.
     pub(super) fn pages_seen(&self) -> Option<u32> {
         match self.pages() {
@@ -86,11 +86,11 @@ impl Snapshot<'_> {
             .map_err(error::map)?;
         let mut rows = statement.query([]).map_err(error::map)?;
         while let Some(row) = rows.next().map_err(error::map)? {
-            let (key, told, count): (String, i64, i64) =
+            let (key, noted, count): (String, i64, i64) =
                 (row.get(0).map_err(error::map)?, row.get(1).map_err(error::map)?, row.get(2).map_err(error::map)?);
             let (last, end): (Option<i64>, Option<i64>) =
                 (row.get(3).map_err(error::map)?, row.get(4).map_err(error::map)?);
-            if last != Some(count) || told > count || count - told >= LAG as i64 {
+            if last != Some(count) || noted > count || count - noted >= LAG as i64 {
                 return Err(StoreError::Damaged(format!("the head of key {key} is not where the log has it")));
             }
             let key =

@@ -33,11 +33,11 @@ impl LogLength {
         mark: Option<Mark>,
     ) -> Result<Self, StoreError> {
         let pages = Arc::new(AtomicU32::new(0));
-        let told = Arc::clone(&pages);
+        let reported = Arc::clone(&pages);
         // This takes the place of SQLite's own hook, the automatic checkpoint.
         connection
             .wal_hook(Some(move |_: &mut Wal, pages| {
-                told.store(u32::try_from(pages).unwrap_or(0), Ordering::Relaxed);
+                reported.store(u32::try_from(pages).unwrap_or(0), Ordering::Relaxed);
                 Ok(())
             }))
             .map_err(error::map)?;

@@ -37,7 +37,7 @@ pub(in crate::sqlite) struct Mark {
 
 /// What a mark says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Taken {
+struct TakenFrames {
     /// Which log.
     salt: Salt,
     /// So many of its frames may be in the file.
@@ -57,14 +57,14 @@ impl Mark {
 
     /// Before a checkpoint, of a log with so many frames. The last one may fill up a sector behind a commit, and SQLite
     /// has not synced that.
-    pub(in crate::sqlite) fn begin(&self, frames: u64) -> Result<Begun<'_>, StoreError> {
+    pub(in crate::sqlite) fn begin(&self, frames: u64) -> Result<OpenCheckpoint<'_>, StoreError> {
         self.files.sync(&self.log).map_err(|error| io_error(&self.log, &error))?;
         let taken = self.log_with(frames)?;
         match taken {
             Some(taken) => self.write(&taken.encode())?,
             None => self.clear()?,
         }
-        Ok(Begun { mark: self, taken })
+        Ok(OpenCheckpoint { mark: self, taken })
     }
 
     /// Nothing is expected of the log any more. A mark that says nothing is written again, for that may be in the
@@ -104,7 +104,7 @@ impl Mark {
     /// A frame that only repeats the one before fills up a sector behind a commit, and nothing is lost with it. It is
     /// not counted: where readers kept the log from being begun anew, what is appended next shares a sector with its
     /// end, and a power cut may tear that.
-    fn log_with(&self, frames: u64) -> Result<Option<Taken>, StoreError> {
+    fn log_with(&self, frames: u64) -> Result<Option<TakenFrames>, StoreError> {
         let Some(header) = Header::read(&self.log_at(0, log::HEADER)?) else { return Ok(None) };
         let frame = |number| self.log_at(header.start_of(number), header.frame_size());
         let last = frame(frames)?;
@@ -115,7 +115,7 @@ impl Mark {
         while counted > 1 && log::repeats(&last, &frame(counted - 1)?) {
             counted -= 1;
         }
-        Ok(Some(Taken { salt: header.salt, frames: counted, all: false }))
+        Ok(Some(TakenFrames { salt: header.salt, frames: counted, all: false }))
     }
 
     fn log_at(&self, at: u64, length: usize) -> Result<Vec<u8>, StoreError> {
@@ -124,9 +124,9 @@ impl Mark {
     }
 
     /// None where there is no mark, or it does not hold.
-    fn taken(&self) -> Result<Option<Taken>, StoreError> {
+    fn taken(&self) -> Result<Option<TakenFrames>, StoreError> {
         let mark = self.files.read(&self.path).map_err(|error| io_error(&self.path, &error))?;
-        Ok(mark.as_deref().and_then(Taken::decode))
+        Ok(mark.as_deref().and_then(TakenFrames::decode))
     }
 
     fn write(&self, content: &[u8; LENGTH]) -> Result<(), StoreError> {
@@ -137,21 +137,21 @@ impl Mark {
 /// A checkpoint is under way.
 #[derive(Debug)]
 #[must_use = "once all of the log is in the file, that is to be said"]
-pub(in crate::sqlite) struct Begun<'a> {
+pub(in crate::sqlite) struct OpenCheckpoint<'a> {
     mark: &'a Mark,
     /// None if nothing could be said.
-    taken: Option<Taken>,
+    taken: Option<TakenFrames>,
 }
 
-impl Begun<'_> {
+impl OpenCheckpoint<'_> {
     /// All of the frames are in the file. Of which log they are was read before: by now it may have been begun anew.
     pub(in crate::sqlite) fn end(self) -> Result<(), StoreError> {
         let Some(taken) = self.taken else { return Ok(()) };
-        self.mark.write(&Taken { all: true, ..taken }.encode())
+        self.mark.write(&TakenFrames { all: true, ..taken }.encode())
     }
 }
 
-impl Taken {
+impl TakenFrames {
     fn encode(self) -> [u8; LENGTH] {
         let mut content = [0; LENGTH];
         content[..8].copy_from_slice(MAGIC);
@@ -206,15 +206,15 @@ mod tests {
 
     #[test]
     fn marks_never_change_since_they_stand_in_files() {
-        let taken = Taken { salt: Salt([1, 2, 3, 4, 5, 6, 7, 8]), frames: 300, all: true };
+        let taken = TakenFrames { salt: Salt([1, 2, 3, 4, 5, 6, 7, 8]), frames: 300, all: true };
         let mut bytes = b"dacapo-m".to_vec();
         bytes.extend_from_slice(&[1, 2, 3, 4, 5, 6, 7, 8]);
         bytes.extend_from_slice(&300_u64.to_le_bytes());
         bytes.extend_from_slice(&1_u64.to_le_bytes());
         bytes.extend_from_slice(&12_866_618_436_086_157_688_u64.to_le_bytes());
         assert_eq!(taken.encode()[..], bytes);
-        assert_eq!(Taken::decode(&bytes), Some(taken));
+        assert_eq!(TakenFrames::decode(&bytes), Some(taken));
         bytes[20] ^= 1;
-        assert_eq!(Taken::decode(&bytes), None);
+        assert_eq!(TakenFrames::decode(&bytes), None);
     }
 }

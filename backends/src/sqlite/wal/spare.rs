@@ -70,7 +70,7 @@ impl Spare {
 
     /// Before SQLite opens the store: makes sure that its log is on the disk as it is in the system's cache.
     /// Nothing, and no need, where others have the store open.
-    pub(in crate::sqlite) fn make(&self) -> Result<Option<Alone<'_>>, StoreError> {
+    pub(in crate::sqlite) fn make(&self) -> Result<Option<ExclusiveLock<'_>>, StoreError> {
         let Some(held) = self.alone()? else {
             return if self.files.exists(&self.store) { Ok(None) } else { Err(self.is_open_elsewhere()) };
         };
@@ -96,7 +96,7 @@ impl Spare {
                 self.overwrite(&self.seal, &[])?;
             }
         }
-        Ok(Some(Alone { spare: self, _held: held }))
+        Ok(Some(ExclusiveLock { spare: self, _held: held }))
     }
 
     /// An exclusive lock; none if another process has the store open.
@@ -147,7 +147,7 @@ impl Spare {
         self.mark.clear()
     }
 
-    /// The same, and overwrites the copy of an earlier log. The file stays, since it bears the locks.
+    /// Notes that the log is empty, and overwrites the copy of an earlier log. The file stays: it bears the locks.
     pub(in crate::sqlite) fn wipe(&self) -> Result<(), StoreError> {
         self.log_is_empty()?;
         let length = self.read(&self.copy)?.map_or(0, |copy| copy.len());
@@ -186,12 +186,12 @@ impl Spare {
 
 /// No other process has the store open, or can open it.
 #[derive(Debug)]
-pub(in crate::sqlite) struct Alone<'a> {
+pub(in crate::sqlite) struct ExclusiveLock<'a> {
     spare: &'a Spare,
     _held: Held,
 }
 
-impl Alone<'_> {
+impl ExclusiveLock<'_> {
     /// All of the log is in the file: that is durable before the spare goes.
     pub(in crate::sqlite) fn end(self) -> Result<(), StoreError> {
         let Spare { files, seal, .. } = self.spare;
@@ -210,8 +210,8 @@ pub(in crate::sqlite) fn beside(store: &Path, ending: &str) -> PathBuf {
 pub(in crate::sqlite) fn io_error(path: &Path, error: &io::Error) -> StoreError {
     let is_denied = error.kind() == ErrorKind::PermissionDenied;
     let help = if is_denied { "check its permissions and those of its directory" } else { "see to the disk" };
-    let told = format!("{}: {error}; {help} and start again", path.display());
-    if error.kind() == ErrorKind::StorageFull { StoreError::Full(told) } else { StoreError::Io(told) }
+    let message = format!("{}: {error}; {help} and start again", path.display());
+    if error.kind() == ErrorKind::StorageFull { StoreError::Full(message) } else { StoreError::Io(message) }
 }
 
 fn rotten(copy: &Path) -> StoreError {

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use dacapo_core::event::Event;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
-use super::{CloudEventError, draft::CloudEvent, outgoing::Shown, payload};
+use super::{CloudEventError, draft::CloudEvent, outgoing::OutgoingEvent, payload};
 
 const PREFIX: &str = "ce-";
 
@@ -29,18 +29,18 @@ pub(super) fn of_binary(headers: &HeaderMap, body: &[u8]) -> Result<CloudEvent, 
 
 /// An event in binary mode.
 pub(in crate::server::http) fn to_binary(event: &Event) -> (HeaderMap, Vec<u8>) {
-    let shown = Shown::of(event);
+    let outgoing = OutgoingEvent::of(event);
     let mut headers = HeaderMap::new();
-    for (name, value) in shown.attributes.iter().filter(|(name, _)| *name != "datacontenttype") {
+    for (name, value) in outgoing.attributes.iter().filter(|(name, _)| *name != "datacontenttype") {
         // Names are letters and digits, and what is encoded is visible ASCII.
         let name = HeaderName::try_from(format!("{PREFIX}{name}"));
         if let (Ok(name), Ok(value)) = (name, HeaderValue::try_from(encoded(value))) {
             headers.insert(name, value);
         }
     }
-    let content_type = shown.content_type();
+    let content_type = outgoing.content_type();
     headers.extend(content_type.and_then(|it| Some((header::CONTENT_TYPE, HeaderValue::try_from(it).ok()?))));
-    (headers, payload::body(event, shown.form, content_type))
+    (headers, payload::body(event, outgoing.form, content_type))
 }
 
 /// Headers should be ASCII. Programs that do not encode others write UTF-8, or what HTTP once meant by such bytes:

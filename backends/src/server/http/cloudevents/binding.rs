@@ -6,16 +6,16 @@ use dacapo_core::{Attributes, Data, Event, attributes::AttributeError};
 
 pub use super::ids::name_of;
 use super::{
-    kept::Kept,
-    outgoing::Shown,
+    extras::Extras,
+    outgoing::OutgoingEvent,
     payload::{self, Form},
 };
 
 /// An event in binary mode: all its attributes, and its body.
 pub fn binary(event: &Event) -> (BTreeMap<String, String>, Option<Vec<u8>>) {
-    let shown = Shown::of(event);
-    let body = (shown.form != Form::Absent).then(|| payload::body(event, shown.form, shown.content_type()));
-    (shown.attributes, body)
+    let outgoing = OutgoingEvent::of(event);
+    let body = (outgoing.form != Form::Absent).then(|| payload::body(event, outgoing.form, outgoing.content_type()));
+    (outgoing.attributes, body)
 }
 
 /// The member that bears a body in structured mode, with its JSON.
@@ -27,13 +27,13 @@ pub fn data_member(content_type: Option<&str>, body: Option<&[u8]>) -> Option<(&
 /// The data and attributes from which [`binary`] makes this body and these extensions again.
 pub fn stored(body: Option<&[u8]>, extensions: BTreeMap<String, String>) -> Result<(Data, Attributes), AttributeError> {
     let (data, form) = payload::of_any(extensions.get("datacontenttype").map(String::as_str), body);
-    Ok((data, Kept { form, ..Kept::default() }.with(extensions)?))
+    Ok((data, Extras { form, ..Extras::default() }.with(extensions)?))
 }
 
 /// One extension of an event, also if it is kept with others in one attribute.
 pub fn extension(event: &Event, name: &str) -> Option<String> {
     let plain = event.attributes.get(name).map(str::to_owned);
-    plain.or_else(|| Kept::of(&event.attributes).0.get(name).map(str::to_owned))
+    plain.or_else(|| Extras::of(&event.attributes).0.get(name).map(str::to_owned))
 }
 
 /// Whether a log can have the CloudEvent of this source and id under the id `logged`.

@@ -10,8 +10,9 @@ use dacapo_core::{
 };
 
 use super::{
-    CloudEventError, ids,
-    kept::{Kept, RELEASED_VALUE_BYTES_MAX},
+    CloudEventError,
+    extras::{Extras, RELEASED_VALUE_BYTES_MAX},
+    ids,
     outgoing::{self, own},
     payload::Form,
 };
@@ -39,7 +40,7 @@ pub(in crate::server::http) struct Draft {
     /// All but id, causation and attributes.
     event: NewEvent,
     extensions: BTreeMap<String, String>,
-    kept: Kept,
+    extras: Extras,
 }
 
 /// What the log says about a draft.
@@ -69,17 +70,17 @@ impl CloudEvent {
                 self.texts.remove(name);
             }
         }
-        let mut kept = Kept { form: self.form, ..Kept::default() };
-        self.leave_to_the_bus(&mut kept);
+        let mut extras = Extras { form: self.form, ..Extras::default() };
+        self.leave_to_the_bus(&mut extras);
         let (partition, subject) = (self.take("partitionkey"), self.take("subject"));
         let key = ids::name_of(partition.as_ref().or(subject.as_ref()).unwrap_or(&source));
         if let Some(partition) = partition.filter(|partition| *partition != key) {
-            kept.keep("partitionkey", partition);
+            extras.keep("partitionkey", partition);
         }
         match subject {
             Some(subject) if subject == key => {}
             Some(subject) => drop(self.texts.insert("subject".to_owned(), subject)),
-            None => kept.keep_absence("subject"),
+            None => extras.keep_absence("subject"),
         }
         let expectation = match self.take("expectedversion").as_deref() {
             None | Some("any") => Expectation::Any,
@@ -97,7 +98,7 @@ impl CloudEvent {
         let mut abridged = |name: &str, text: &str| {
             let short = ids::name_of(text);
             if short != text {
-                kept.keep(name, text);
+                extras.keep(name, text);
             }
             short
         };
@@ -113,7 +114,7 @@ impl CloudEvent {
             data: self.data,
             attributes: Attributes::default(),
         };
-        let draft = Draft { id, source, cause, event, extensions: self.texts, kept };
+        let draft = Draft { id, source, cause, event, extensions: self.texts, extras };
         // Whatever its place is, it can be written down.
         draft.alone()?;
         Ok(draft)
@@ -121,7 +122,7 @@ impl CloudEvent {
 
     /// Takes out what buses say of an event. What a bus of ours has set it says with a `keyversion` beside it, and it
     /// names what the event had brought under such a name: that stays, as does what came from elsewhere.
-    fn leave_to_the_bus(&mut self, kept: &mut Kept) {
+    fn leave_to_the_bus(&mut self, extras: &mut Extras) {
         let is_passed_on = self.take("keyversion").is_some();
         let brought = self.take(own::KEPT).unwrap_or_default();
         for name in own::ALWAYS {
@@ -131,13 +132,13 @@ impl CloudEvent {
             if let Some(text) = self.texts.remove(name)
                 && (!is_passed_on || brought.split(' ').any(|kept| kept == name))
             {
-                kept.keep(name, text);
+                extras.keep(name, text);
             }
         }
         if let Some(text) = self.texts.remove(OUTSIDE)
             && !(is_passed_on && self.texts.get("causationid") == Some(&text))
         {
-            kept.keep(OUTSIDE, text);
+            extras.keep(OUTSIDE, text);
         }
     }
 
@@ -186,9 +187,9 @@ impl Draft {
     /// The event for its place in the log.
     pub(super) fn event(&self, place: Place) -> Result<NewEvent, CloudEventError> {
         let Place { id, causation, source } = place;
-        let (mut extensions, mut kept) = (self.extensions.clone(), self.kept.clone());
+        let (mut extensions, mut extras) = (self.extensions.clone(), self.extras.clone());
         if id.as_str() != self.id {
-            kept.keep("id", &self.id);
+            extras.keep("id", &self.id);
         }
         if let Some(cause) =
             self.cause.as_ref().filter(|cause| causation.as_ref().is_none_or(|at| at.as_str() != **cause))
@@ -196,10 +197,10 @@ impl Draft {
             if causation.is_none() && cause.len() <= RELEASED_VALUE_BYTES_MAX && !cause.chars().any(char::is_control) {
                 extensions.insert(OUTSIDE.to_owned(), cause.clone());
             } else {
-                kept.keep("causationid", cause);
+                extras.keep("causationid", cause);
             }
         }
-        let attributes = kept.with(extensions).map_err(|error| CloudEventError::Attribute(error.to_string()))?;
+        let attributes = extras.with(extensions).map_err(|error| CloudEventError::Attribute(error.to_string()))?;
         let source = source.or_else(|| self.event.source.clone());
         Ok(NewEvent { id, causation, source, attributes, ..self.event.clone() })
     }
@@ -214,9 +215,9 @@ impl Draft {
 /// Whether the log's event is shown under this source and id. Before sources went out as they came, they were shown
 /// percent-encoded, and a client that read one then may send it again.
 pub(super) fn is_named(event: &Event, source: &str, id: &str) -> bool {
-    let (kept, _) = Kept::of(&event.attributes);
-    let own = kept.get("source").unwrap_or(event.source.as_str());
-    kept.get("id").unwrap_or(event.id.as_str()) == id && (own == source || outgoing::uri_reference(own) == source)
+    let (extras, _) = Extras::of(&event.attributes);
+    let own = extras.get("source").unwrap_or(event.source.as_str());
+    extras.get("id").unwrap_or(event.id.as_str()) == id && (own == source || outgoing::uri_reference(own) == source)
 }
 
 /// Any time of RFC 3339. The log's own begin in 1970; the calendar repeats itself after 400 years.

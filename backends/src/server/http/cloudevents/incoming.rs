@@ -30,11 +30,11 @@ pub(in crate::server::http) enum CloudEventError {
 impl CloudEventError {
     /// With the number of the event that it is about.
     fn in_batch(self, number: usize) -> Self {
-        let told = |why: String| format!("event {number} of the batch: {why}");
+        let numbered = |why: String| format!("event {number} of the batch: {why}");
         match self {
-            Self::NoCloudEvent(why) => Self::NoCloudEvent(told(why)),
-            Self::Attribute(why) => Self::Attribute(told(why)),
-            Self::Data(why) => Self::Data(told(why)),
+            Self::NoCloudEvent(why) => Self::NoCloudEvent(numbered(why)),
+            Self::Attribute(why) => Self::Attribute(numbered(why)),
+            Self::Data(why) => Self::Data(numbered(why)),
         }
     }
 }

@@ -10,14 +10,14 @@
 //! | `time`, `datacontenttype`, `dataschema`, `traceparent`, any other | an attribute of that name |
 //!
 //! What came in goes out as it came. Where an event has no field for it, or the field holds something else, it is kept
-//! beside ([`kept`]).
+//! beside ([`extras`]).
 
 mod binary;
 pub mod binding;
 mod draft;
+mod extras;
 mod ids;
 mod incoming;
-mod kept;
 mod outgoing;
 mod payload;
 mod publishing;

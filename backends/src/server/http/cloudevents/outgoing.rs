@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use super::{
     draft::{OUTSIDE, is_time},
-    kept::Kept,
+    extras::Extras,
     payload::{self, Form},
 };
 use crate::server::http::wall_time;
@@ -29,16 +29,16 @@ pub(super) mod own {
 }
 
 /// An event as a CloudEvent.
-pub(super) struct Shown {
+pub(super) struct OutgoingEvent {
     /// All its attributes.
     pub(super) attributes: BTreeMap<String, String>,
     /// What its data was when it came.
     pub(super) form: Form,
 }
 
-impl Shown {
+impl OutgoingEvent {
     pub(super) fn of(event: &Event) -> Self {
-        let (kept, extensions) = Kept::of(&event.attributes);
+        let (extras, extensions) = Extras::of(&event.attributes);
         let recorded = wall_time::show(event.time);
         // Twenty digits, so that texts sort like numbers.
         let position = format!("{:020}", event.position.0);
@@ -54,7 +54,7 @@ impl Shown {
             ("time", &recorded),
             ("recordedtime", &recorded),
         ]);
-        if kept.form == Form::Plain {
+        if extras.form == Form::Plain {
             all.insert("datacontenttype", "application/json");
         }
         let outside = extensions.get(OUTSIDE).copied();
@@ -62,8 +62,8 @@ impl Shown {
             event.causation.as_ref().map(dacapo_core::EventId::as_str).or(outside).map(|cause| ("causationid", cause)),
         );
         all.extend(extensions);
-        let brought: Vec<&str> = own::PERHAPS.into_iter().filter(|name| kept.get(name).is_some()).collect();
-        for (name, text) in &kept.members {
+        let brought: Vec<&str> = own::PERHAPS.into_iter().filter(|name| extras.get(name).is_some()).collect();
+        for (name, text) in &extras.members {
             match text {
                 Some(text) => all.insert(name, text),
                 None => all.remove(name.as_str()),
@@ -81,7 +81,7 @@ impl Shown {
         all.extend((!brought.is_empty()).then_some((own::KEPT, &*brought)));
         Self {
             attributes: all.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect(),
-            form: kept.form,
+            form: extras.form,
         }
     }
 
@@ -100,10 +100,10 @@ fn readable_time(time: &str) -> Option<String> {
 
 /// An event in structured mode. JSON data is the text that it came as.
 pub fn structured(event: &Event) -> String {
-    let shown = Shown::of(event);
-    let data = payload::member(&event.data, shown.form, shown.content_type());
+    let outgoing = OutgoingEvent::of(event);
+    let data = payload::member(&event.data, outgoing.form, outgoing.content_type());
     let mut members: BTreeMap<&str, Data> =
-        shown.attributes.iter().map(|(name, text)| (name.as_str(), Data::of(text))).collect();
+        outgoing.attributes.iter().map(|(name, text)| (name.as_str(), Data::of(text))).collect();
     members.extend(data);
     serde_json::to_string(&members).unwrap_or_else(|error| unreachable!("texts and JSON are always JSON: {error}"))
 }

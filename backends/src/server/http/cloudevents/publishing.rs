@@ -21,16 +21,16 @@ use dacapo_core::{
 use super::{
     draft::{Draft, Place, is_named},
     ids,
-    outgoing::Shown,
+    outgoing::OutgoingEvent,
 };
 use crate::server::{
     http::{HttpError, Permit},
-    shared::{Published, Shared},
+    shared::{PublishAnswer, Shared},
 };
 
 /// An event for its place in the log.
 #[derive(Debug, PartialEq)]
-struct Placed {
+struct Candidate {
     event: NewEvent,
     /// It is there, as far as the log was asked.
     is_known: bool,
@@ -42,22 +42,22 @@ pub(in crate::server::http) async fn publish(
     permit: &Permit,
     drafts: &[Draft],
     batch: impl Fn(Vec<NewEvent>) -> Publish,
-) -> Result<Published, HttpError> {
+) -> Result<PublishAnswer, HttpError> {
     if drafts.len() > BATCH_EVENTS_MAX {
         // The bus refuses so many under any ids. To look for the causes of all would keep the store busy for seconds.
         let events = drafts.iter().map(Draft::alone).collect::<Result<Vec<_>, _>>()?;
         return shared.publish(permit.clone(), batch(events)).await.map_err(HttpError::from);
     }
-    let mut events = placed(shared, drafts, false).await?;
+    let mut events = candidates(shared, drafts, false).await?;
     loop {
-        let published = publish_placed(shared, permit, &events, &batch).await?;
-        if !is_about_ids(&published) {
-            return Ok(published);
+        let answer = publish_candidates(shared, permit, &events, &batch).await?;
+        if !is_about_ids(&answer) {
+            return Ok(answer);
         }
         // Ends when the log has nothing new to say of these ids.
-        let again = placed(shared, drafts, true).await?;
+        let again = candidates(shared, drafts, true).await?;
         if again == events {
-            return Ok(published);
+            return Ok(answer);
         }
         events = again;
     }
@@ -65,18 +65,18 @@ pub(in crate::server::http) async fn publish(
 
 /// Publishes first those that are known, which changes nothing, and then the others, all or none. What stands there
 /// twice gets the same answer twice.
-async fn publish_placed(
+async fn publish_candidates(
     shared: &Arc<Shared>,
     permit: &Permit,
-    events: &[Placed],
+    events: &[Candidate],
     batch: &impl Fn(Vec<NewEvent>) -> Publish,
-) -> Result<Published, HttpError> {
+) -> Result<PublishAnswer, HttpError> {
     let mut places: BTreeMap<&EventId, usize> = BTreeMap::new();
     let mut firsts: Vec<usize> = Vec::with_capacity(events.len());
-    for (index, placed) in events.iter().enumerate() {
-        let first = *places.entry(&placed.event.id).or_insert(index);
+    for (index, candidate) in events.iter().enumerate() {
+        let first = *places.entry(&candidate.event.id).or_insert(index);
         // Two events under one id are for the bus to refuse.
-        firsts.push(if events[first] == *placed { first } else { index });
+        firsts.push(if events[first] == *candidate { first } else { index });
     }
     let mut answers: BTreeMap<usize, Receipt> = BTreeMap::new();
     for is_known in [true, false] {
@@ -87,18 +87,18 @@ async fn publish_placed(
         }
         let sent = batch(part.iter().map(|index| events[*index].event.clone()).collect());
         let receipts = match shared.publish(permit.clone(), sent).await? {
-            Published::Receipts(receipts) if part.len() < events.len() => receipts,
+            PublishAnswer::Receipts(receipts) if part.len() < events.len() => receipts,
             all => return Ok(all),
         };
         if let Some(failed) = receipts.receipts.iter().find(|receipt| !is_there(receipt)) {
             // Nothing new was accepted, so this is the answer for all of them.
             let receipts = vec![failed.clone(); events.len()];
-            return Ok(Published::Receipts(Receipts { request: 0, receipts }));
+            return Ok(PublishAnswer::Receipts(Receipts { request: 0, receipts }));
         }
         answers.extend(part.into_iter().zip(receipts.receipts));
     }
     let receipts = firsts.iter().filter_map(|first| answers.get(first).cloned()).collect();
-    Ok(Published::Receipts(Receipts { request: 0, receipts }))
+    Ok(PublishAnswer::Receipts(Receipts { request: 0, receipts }))
 }
 
 /// Whether the event is in the log.
@@ -107,16 +107,16 @@ fn is_there(receipt: &Receipt) -> bool {
 }
 
 /// Whether something was refused because of what the log has under its id.
-fn is_about_ids(published: &Published) -> bool {
-    let Published::Receipts(receipts) = published else { return false };
+fn is_about_ids(answer: &PublishAnswer) -> bool {
+    let PublishAnswer::Receipts(receipts) = answer else { return false };
     receipts.receipts.iter().any(|receipt| {
         matches!(receipt, Receipt::Refused { reason: Refusal::IdHasOtherContent | Refusal::BatchPartlyKnown, .. })
     })
 }
 
 /// The events, each for its place in the log. Causes are always looked for, ids only on demand.
-async fn placed(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> Result<Vec<Placed>, HttpError> {
-    let mut placed: Vec<Placed> = Vec::with_capacity(drafts.len());
+async fn candidates(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> Result<Vec<Candidate>, HttpError> {
+    let mut candidates: Vec<Candidate> = Vec::with_capacity(drafts.len());
     // Whose the ids of this batch are, and the correlation of each of its events.
     let mut sources: BTreeMap<EventId, &str> = BTreeMap::new();
     let mut correlations: Vec<CorrelationId> = Vec::with_capacity(drafts.len());
@@ -138,15 +138,15 @@ async fn placed(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> Resul
         let cause = match (&logged, &draft.cause) {
             (_, None) => None,
             // As it was found then: perhaps the cause came later than the event.
-            (Some(logged), Some(cause)) if Shown::of(logged).attributes.get("causationid") == Some(cause) => {
+            (Some(logged), Some(cause)) if OutgoingEvent::of(logged).attributes.get("causationid") == Some(cause) => {
                 logged.causation.clone().map(|cause| (cause, logged.correlation.clone()))
             }
             (_, Some(cause)) => {
-                let earlier = drafts.iter().zip(&placed).zip(&correlations);
+                let earlier = drafts.iter().zip(&candidates).zip(&correlations);
                 let earlier: Vec<_> = earlier.filter(|((other, _), _)| other.id == *cause).collect();
                 let of = |own: bool| {
                     let found = earlier.iter().find(|((other, _), _)| (other.source == draft.source) == own);
-                    found.map(|((_, placed), correlation)| (placed.event.id.clone(), (*correlation).clone()))
+                    found.map(|((_, candidate), correlation)| (candidate.event.id.clone(), (*correlation).clone()))
                 };
                 let found = match of(true) {
                     Some(own) => Some(own),
@@ -160,16 +160,16 @@ async fn placed(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> Resul
         let source = logged.as_ref().map(|event| event.source.clone());
         let event = draft.event(Place { id, causation, source })?;
         let is_known = logged.is_some();
-        let first = placed.iter().find(|earlier| earlier.is_known == is_known);
+        let first = candidates.iter().find(|earlier| earlier.is_known == is_known);
         let first = first.map_or(&event.id, |first| &first.event.id);
         // As the bus names what a batch begins.
         let begun = || CorrelationId::of(first.as_str());
         let known = logged.map(|event| event.correlation.clone());
         correlations.push(known.or_else(|| event.correlation.clone()).or(correlation).unwrap_or_else(begun));
         sources.insert(event.id.clone(), &draft.source);
-        placed.push(Placed { event, is_known });
+        candidates.push(Candidate { event, is_known });
     }
-    Ok(placed)
+    Ok(candidates)
 }
 
 /// The event that another of this source means by its `causationid`: one of the same source first.

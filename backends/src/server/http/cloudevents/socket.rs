@@ -29,10 +29,10 @@ use crate::server::{
     http::{
         HttpError, Permit, events,
         fields::Fields,
-        follow::{Followed, Follower},
+        follow::{FollowItem, Follower},
         place::OtherLog,
     },
-    shared::{Published, Shared},
+    shared::{PublishAnswer, Shared},
 };
 
 /// The name of the sub-protocol.
@@ -124,7 +124,7 @@ async fn run(
                 Some(Ok(Message::Close(_))) | None => return None,
             },
             followed = next => match followed {
-                Some(Followed::Event(event)) => {
+                Some(FollowItem::Event(event)) => {
                     let event = shared.access.retirements().marked(&event);
                     let sent = tokio::select! {
                         biased;
@@ -135,8 +135,8 @@ async fn run(
                         return None;
                     }
                 }
-                Some(Followed::Nothing(_)) => {}
-                Some(Followed::Failed(error)) => return Some((1_011, error.message().to_owned())),
+                Some(FollowItem::Nothing(_)) => {}
+                Some(FollowItem::Failed(error)) => return Some((1_011, error.message().to_owned())),
                 None if shared.access.may_read(&shared.world, &permit.speaker) => {
                     return Some((1_001, "the bus is shutting down".to_owned()));
                 }
@@ -167,8 +167,8 @@ async fn close(socket: &mut WebSocket, shared: &Shared, code: u16, reason: &str)
         if socket.send(close).await.is_err() {
             return;
         }
-        while let Some(heard) = socket.recv().await {
-            if heard.is_err() {
+        while let Some(received) = socket.recv().await {
+            if received.is_err() {
                 // What cannot be read cannot be waited out; closing over unread bytes would reset the connection.
                 sleep(shared.config.close_deadline).await;
             }
@@ -186,7 +186,7 @@ async fn publish(shared: &Arc<Shared>, permit: &Permit, text: &str) -> Result<()
         let answer = super::publish(shared, permit, std::slice::from_ref(&event), publish).await;
         let answer = answer.map_err(|error| (1_001, error.message().to_owned()))?;
         match answer {
-            Published::Receipts(receipts) => match receipts.receipts.into_iter().next() {
+            PublishAnswer::Receipts(receipts) => match receipts.receipts.into_iter().next() {
                 Some(Receipt::Throttled) => sleep(PAUSE).await,
                 Some(Receipt::Inconsistent { key, head, .. }) => {
                     return Err((1_008, format!("{} expected another version of {key}, which is at {head}", event.id)));
@@ -194,7 +194,7 @@ async fn publish(shared: &Arc<Shared>, permit: &Permit, text: &str) -> Result<()
                 Some(Receipt::Refused { message, .. }) => return Err((1_008, message)),
                 Some(Receipt::Accepted { .. } | Receipt::Duplicate { .. }) | None => return Ok(()),
             },
-            Published::Error(error) => return Err((1_008, error.message)),
+            PublishAnswer::Error(error) => return Err((1_008, error.message)),
         }
     }
 }

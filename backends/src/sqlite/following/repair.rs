@@ -1,4 +1,4 @@
-//! Checking all files of a follower, and mending those that are damaged.
+//! Checking all files of a follower, and repairing those that are damaged.
 //!
 //! No file is changed or removed until a sound one has the name that holds as much.
 //!
@@ -21,7 +21,7 @@ use crate::{
 
 /// Which of two copies are sound.
 #[derive(Clone, Copy)]
-struct Sound {
+struct Soundness {
     named: bool,
     twin: bool,
 }
@@ -35,13 +35,13 @@ impl Follower {
         let difference = std::mem::take(&mut self.scrub).difference;
         let mut found = Vec::new();
         if self.backup.is_named {
-            self.mend_named_files(difference, &mut found)?;
+            self.repair_named_files(difference, &mut found)?;
         }
         for twins in [&self.backup, &self.values] {
             if twins.is_named {
                 twins.discard_first_copy()?;
             } else if twins.has_twin()
-                && let Some(damage) = damage::told(&twins.twin(), twins.open_twin().and_then(damage::check_pages))?
+                && let Some(damage) = damage::describe(&twins.twin(), twins.open_twin().and_then(damage::check_pages))?
             {
                 twins.discard_twin()?;
                 found.push(format!("{damage}; it is made again"));
@@ -51,12 +51,12 @@ impl Follower {
         Ok(found)
     }
 
-    fn mend_named_files(&mut self, difference: Option<String>, found: &mut Vec<String>) -> Result<(), StoreError> {
-        let backup = self.mend_backup(found)?;
+    fn repair_named_files(&mut self, difference: Option<String>, found: &mut Vec<String>) -> Result<(), StoreError> {
+        let backup = self.repair_backup(found)?;
         if !backup.named && !backup.twin {
             return self.copy_again(found);
         }
-        let values = self.mend_values(backup, found)?;
+        let values = self.repair_values(backup, found)?;
         if !backup.named || (self.values.is_named && !values.named) {
             // The values may be ahead of their backup, but not behind it.
             let from_values =
@@ -71,14 +71,14 @@ impl Follower {
             found.push(format!("one of its copies is damaged ({difference})"));
             return self.copy_again(found);
         }
-        if let Some(damage) = damage::told(&list::beside(&self.backup.path), self.check_list())? {
+        if let Some(damage) = damage::describe(&list::beside(&self.backup.path), self.check_list())? {
             self.write_list_of(&mut Db::new(self.backup.open_named()?))?;
             found.push(format!("{damage}; it is written again"));
         }
         Ok(())
     }
 
-    fn mend_backup(&mut self, found: &mut Vec<String>) -> Result<Sound, StoreError> {
+    fn repair_backup(&mut self, found: &mut Vec<String>) -> Result<Soundness, StoreError> {
         let sound = examine(&self.backup, damage::check_backup, found)?;
         let is_level = || {
             let twin = self.backup.open_twin()?;
@@ -97,9 +97,9 @@ impl Follower {
     }
 
     /// One copy of the backup must be sound.
-    fn mend_values(&mut self, backup: Sound, found: &mut Vec<String>) -> Result<Sound, StoreError> {
+    fn repair_values(&mut self, backup: Soundness, found: &mut Vec<String>) -> Result<Soundness, StoreError> {
         if !self.values.is_named {
-            return Ok(Sound { named: false, twin: false });
+            return Ok(Soundness { named: false, twin: false });
         }
         let open_backup = || if backup.named { self.backup.open_named() } else { self.backup.open_twin() };
         let sound = examine(&self.values, |file| damage::check_values(file, open_backup()?), found)?;
@@ -165,15 +165,15 @@ fn examine(
     twins: &Twins,
     check: impl Fn(Connection) -> Result<(), StoreError>,
     found: &mut Vec<String>,
-) -> Result<Sound, StoreError> {
+) -> Result<Soundness, StoreError> {
     let of_named = if twins.is_missing() {
         Some(damage::missing(&twins.path))
     } else {
-        damage::told(&twins.path, twins.open_named().and_then(&check))?
+        damage::describe(&twins.path, twins.open_named().and_then(&check))?
     };
     let of_twin =
-        if twins.has_twin() { damage::told(&twins.twin(), twins.open_twin().and_then(&check))? } else { None };
-    let sound = Sound { named: of_named.is_none(), twin: twins.has_twin() && of_twin.is_none() };
+        if twins.has_twin() { damage::describe(&twins.twin(), twins.open_twin().and_then(&check))? } else { None };
+    let sound = Soundness { named: of_named.is_none(), twin: twins.has_twin() && of_twin.is_none() };
     found.extend(of_named);
     match of_twin {
         Some(damage) if sound.named => {
@@ -189,13 +189,13 @@ fn examine(
 fn replace_if(
     can_replace: bool,
     twins: &mut Twins,
-    sound: Sound,
+    sound: Soundness,
     found: &mut Vec<String>,
-) -> Result<Sound, StoreError> {
+) -> Result<Soundness, StoreError> {
     if sound.named || !can_replace {
         return Ok(sound);
     }
     twins.replace()?;
     found.push("its twin takes its place".to_owned());
-    Ok(Sound { named: true, twin: false })
+    Ok(Soundness { named: true, twin: false })
 }

@@ -28,13 +28,13 @@ const UNCOUNTED: [&str; 3] = ["datacontenttype", "time", TRACEPARENT];
 
 /// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Kept {
+pub(super) struct Extras {
     /// By name; none for what came without.
     pub(super) members: BTreeMap<String, Option<String>>,
     pub(super) form: Form,
 }
 
-impl Kept {
+impl Extras {
     /// Keeps what came under a name.
     pub(super) fn keep(&mut self, name: &str, text: impl Into<String>) {
         self.members.insert(name.to_owned(), Some(text.into()));
@@ -122,14 +122,14 @@ impl Kept {
     pub(super) fn of(attributes: &Attributes) -> (Self, BTreeMap<&str, &str>) {
         let all: BTreeMap<&str, &str> = attributes.iter().collect();
         let pieces: Vec<&str> = (0..).map_while(|index| all.get(name_of(index).as_str()).copied()).collect();
-        let Some(kept) = read(&pieces.concat()) else { return (Self::default(), all) };
+        let Some(extras) = read(&pieces.concat()) else { return (Self::default(), all) };
         let is_piece = |name: &str| (0..pieces.len()).any(|index| name == name_of(index));
-        (kept, all.into_iter().filter(|(name, _)| !is_piece(name)).collect())
+        (extras, all.into_iter().filter(|(name, _)| !is_piece(name)).collect())
     }
 }
 
 /// Events that were not published as CloudEvents may have an attribute of that name too; it is then one like any other.
-fn read(text: &str) -> Option<Kept> {
+fn read(text: &str) -> Option<Extras> {
     let mut members: BTreeMap<String, Option<String>> = serde_json::from_str(text).ok()?;
     let form = match members.remove(DATA) {
         Some(word) => Form::of_word(&word?)?,
@@ -138,7 +138,7 @@ fn read(text: &str) -> Option<Kept> {
     let letters =
         |name: &String| !name.is_empty() && name.bytes().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit());
     let is_fixed = |name: &String| ["specversion", "type"].contains(&name.as_str());
-    members.keys().all(|name| letters(name) && !is_fixed(name)).then_some(Kept { members, form })
+    members.keys().all(|name| letters(name) && !is_fixed(name)).then_some(Extras { members, form })
 }
 
 fn name_of(piece: usize) -> String {
@@ -169,34 +169,34 @@ mod tests {
         counted <= 16 && attributes.iter().all(|(name, value)| name.len() <= 20 && value.len() <= 1_024)
     }
 
-    fn there_and_back(kept: &Kept, given: &BTreeMap<String, String>) -> Attributes {
-        let attributes = kept.clone().with(given.clone()).expect("fits");
-        let (again, others) = Kept::of(&attributes);
+    fn there_and_back(extras: &Extras, given: &BTreeMap<String, String>) -> Attributes {
+        let attributes = extras.clone().with(given.clone()).expect("fits");
+        let (again, others) = Extras::of(&attributes);
         let mut all = again.members;
         all.extend(others.into_iter().map(|(name, value)| (name.to_owned(), Some(value.to_owned()))));
-        let mut expected = kept.members.clone();
+        let mut expected = extras.members.clone();
         expected.extend(given.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
-        assert_eq!((all, again.form), (expected, kept.form));
+        assert_eq!((all, again.form), (expected, extras.form));
         attributes
     }
 
     #[test]
     fn nothing_to_keep_takes_no_attribute() {
-        let attributes = there_and_back(&Kept::default(), &extensions(16, "1"));
+        let attributes = there_and_back(&Extras::default(), &extensions(16, "1"));
         assert_eq!(attributes.iter().count(), 16);
     }
 
     #[test]
     fn what_released_versions_would_refuse_is_packed_such_that_they_take_it() {
-        let mut kept = Kept { form: Form::Absent, ..Kept::default() };
-        kept.keep_absence("subject");
-        kept.keep("sequence", "0007");
+        let mut extras = Extras { form: Form::Absent, ..Extras::default() };
+        extras.keep_absence("subject");
+        extras.keep("sequence", "0007");
         let long = BTreeMap::from([("iodebeziumtxtotalorder".to_owned(), "é".repeat(2_000))]);
         for given in [extensions(17, "1"), extensions(100, "é"), extensions(15, "1"), long, extensions(12, "\u{85}\"")]
         {
-            assert!(is_released(&there_and_back(&kept, &given)), "{given:?}");
+            assert!(is_released(&there_and_back(&extras, &given)), "{given:?}");
         }
-        let large = there_and_back(&kept, &extensions(60, &"x".repeat(1_000)));
+        let large = there_and_back(&extras, &extensions(60, &"x".repeat(1_000)));
         assert!(!is_released(&large) && large.get("ext59").is_some(), "there is no room for it elsewhere");
     }
 
@@ -204,8 +204,8 @@ mod tests {
     fn an_attribute_of_that_name_that_is_something_else_is_one_like_any_other() {
         for other in ["yes", "{}x", r#"{"type":"Forged"}"#, r#"{"data":"new"}"#, r#"{"a b":"c"}"#] {
             let attributes = Attributes::default().with(NAME, other).expect("is one");
-            assert_eq!(Kept::of(&attributes), (Kept::default(), BTreeMap::from([(NAME, other)])));
+            assert_eq!(Extras::of(&attributes), (Extras::default(), BTreeMap::from([(NAME, other)])));
         }
-        assert_eq!(Kept::of(&Attributes::default()), (Kept::default(), BTreeMap::new()));
+        assert_eq!(Extras::of(&Attributes::default()), (Extras::default(), BTreeMap::new()));
     }
 }

@@ -22,7 +22,7 @@ const KEYS_MAX: usize = 28_000;
 
 /// What one connection remembers.
 #[derive(Debug, Default)]
-pub(in crate::sqlite) struct Seen {
+pub(in crate::sqlite) struct RowCache {
     by_id: Unordered<i64, Arc<str>>,
     by_name: Unordered<Arc<str>, i64>,
     /// By the remainder of their position.
@@ -31,7 +31,7 @@ pub(in crate::sqlite) struct Seen {
     last: Unordered<Key, (Version, EventType)>,
 }
 
-impl Seen {
+impl RowCache {
     /// Forgets all: after a transaction that was rolled back, for another file, and before a file is checked.
     pub(in crate::sqlite) fn clear(&mut self) {
         self.by_id.clear();
