@@ -65,8 +65,8 @@ impl Cursors {
             .filter_map(|position| log.at(*position))
             .take_while(|entry| !service.takes(&entry.event) || service.done(entry.event.position).is_none())
             .find(|entry| service.takes(&entry.event))?;
-        let told = format!("the lane {} of {} goes on at version {}", lane.key, lane.service, lane.next_version);
-        Some((describe(&told, undone), vec![undone.durable]))
+        let subject = format!("the lane {} of {} goes on at version {}", lane.key, lane.service, lane.next_version);
+        Some((describe(&subject, undone), vec![undone.durable]))
     }
 
     fn frontier(&mut self, log: &Log, name: &ServiceName, frontier: Position) -> Option<Passed> {
@@ -85,10 +85,10 @@ impl Cursors {
     }
 }
 
-fn describe(told: &str, undone: &Entry) -> String {
+fn describe(subject: &str, undone: &Entry) -> String {
     let event = &undone.event;
     format!(
-        "{told}, over version {} of {} (position {}), which has not ended; a restart would lose it",
+        "{subject}, over version {} of {} (position {}), which has not ended; a restart would lose it",
         event.version, event.key, event.position
     )
 }

@@ -29,12 +29,12 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ForgettingIsObeyed {
-    lives: BTreeMap<(InstanceName, u64), Life>,
+    incarnations: BTreeMap<(InstanceName, u64), Memory>,
     checks: u64,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Life {
+struct Memory {
     /// The latest forgetting that it has obeyed.
     obeyed: Position,
     /// For each state, the persons whose values went into it, and when.
@@ -55,7 +55,7 @@ impl Observer for ForgettingIsObeyed {
             What::Applied { instance, incarnation, key, position, .. } => {
                 let values = known.log().at(*position).into_iter().flat_map(|entry| personal::values(&entry.event));
                 for person in values.flat_map(|value| value.about) {
-                    self.life(instance, *incarnation)
+                    self.memory(instance, *incarnation)
                         .states
                         .entry(key.clone())
                         .or_default()
@@ -63,11 +63,11 @@ impl Observer for ForgettingIsObeyed {
                 }
             }
             What::Forgotten { instance, incarnation, key, .. } => {
-                self.life(instance, *incarnation).states.retain(|own, _| key.as_ref().is_some_and(|key| key != own));
+                self.memory(instance, *incarnation).states.retain(|own, _| key.as_ref().is_some_and(|key| key != own));
             }
             What::ForgettingObeyed { instance, incarnation, position, .. } => {
                 self.checks += 1;
-                return self.life(instance, *incarnation).obey(known.log(), record, *position);
+                return self.memory(instance, *incarnation).obey(known.log(), record, *position);
             }
             _ => {}
         }
@@ -82,12 +82,12 @@ impl Observer for ForgettingIsObeyed {
 }
 
 impl ForgettingIsObeyed {
-    fn life(&mut self, instance: &InstanceName, incarnation: u64) -> &mut Life {
-        self.lives.entry((instance.clone(), incarnation)).or_default()
+    fn memory(&mut self, instance: &InstanceName, incarnation: u64) -> &mut Memory {
+        self.incarnations.entry((instance.clone(), incarnation)).or_default()
     }
 }
 
-impl Life {
+impl Memory {
     fn obey(&mut self, log: &Log, record: &Record, latest: Position) -> Verdict {
         let news = std::mem::replace(&mut self.obeyed, latest).next()..=latest;
         let changes = log.positions_of(&personal::key()).iter().filter(|position| news.contains(position));

@@ -32,30 +32,30 @@ const READ_MODELS: Promise = Promise {
 /// The promise of read models in Rust. It must stand before that of timers, which takes every error for a timer's.
 #[doc(hidden)]
 pub fn of_read_models() -> Box<dyn Property> {
-    Box::new(Checked { promise: &READ_MODELS, check: Check::Errors, checks: 0 })
+    Box::new(HandlerCheck { promise: &READ_MODELS, check: Check::Errors, checks: 0 })
 }
 
 /// The promise of timers in Rust. Nobody waits for a timer, so its errors show nowhere else.
 pub fn of_timers() -> Box<dyn Property> {
-    Box::new(Checked { promise: &TIMERS, check: Check::Errors, checks: 0 })
+    Box::new(HandlerCheck { promise: &TIMERS, check: Check::Errors, checks: 0 })
 }
 
 /// The promises of handlers. What a rebuild handler makes is judged by `rebuild_equals_live`.
 pub fn properties() -> Vec<Box<dyn Property>> {
     vec![
-        Box::new(Checked { promise: &TRANSACTIONS, check: Check::SecondCall, checks: 0 }),
-        Box::new(Checked { promise: &ERRORS, check: Check::Errors, checks: 0 }),
+        Box::new(HandlerCheck { promise: &TRANSACTIONS, check: Check::SecondCall, checks: 0 }),
+        Box::new(HandlerCheck { promise: &ERRORS, check: Check::Errors, checks: 0 }),
     ]
 }
 
 /// Judges what was found.
-struct Checked {
+struct HandlerCheck {
     promise: &'static Promise,
     check: Check,
     checks: u64,
 }
 
-impl Property for Checked {
+impl Property for HandlerCheck {
     fn name(&self) -> &'static str {
         self.promise.name
     }

@@ -81,7 +81,7 @@ impl Judge {
         Self::of(bus_observers(limits), scenario)
     }
 
-    /// The same for a run that trusts the bus: only those of its promises that the code of a service can break.
+    /// The judge of a run that trusts the bus: only those of its promises that the code of a service can break.
     #[doc(hidden)]
     pub fn of_services(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         let mut observers = bus_observers(limits);
@@ -89,7 +89,7 @@ impl Judge {
         Self::of(observers, scenario)
     }
 
-    /// The same for several buses on a replicated database, with the [promises of a cluster](cluster).
+    /// The judge of several buses on a replicated database, with the [promises of a cluster](cluster).
     pub fn of_cluster(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         Self::of(bus_observers(limits).into_iter().chain(cluster::observers()).collect(), scenario)
     }
@@ -111,14 +111,14 @@ impl Judge {
         Self { known: Known::default(), observers, properties, renewal, lookers, violation: None }
     }
 
-    /// The same for a run in which a backup may take the store's place, with one more set of the scenario's properties
+    /// Prepares for a run in which a backup may take the store's place, with one more set of the scenario's properties
     /// for each time.
     #[must_use]
     pub fn renewing(self, spares: Vec<Vec<Box<dyn Property>>>) -> Self {
         Self { renewal: Renewal::with(spares), ..self }
     }
 
-    /// The same, which also demands [one key for each intent](crate::one_key_per_intent).
+    /// Also demands [one key for each intent](crate::one_key_per_intent).
     #[doc(hidden)]
     #[must_use]
     pub fn judging_keys(mut self) -> Self {
@@ -344,8 +344,8 @@ mod tests {
         let broken_at = run.records().len() as u64;
         run.commit_events([event("b", "acc-1", 7, 7)]);
         let mut judge = Judge::new(&Limits::default(), vec![]);
-        let told = run.records().iter().filter(|record| judge.observe(record).is_err()).count();
-        assert_eq!(told, 1);
+        let reported = run.records().iter().filter(|record| judge.observe(record).is_err()).count();
+        assert_eq!(reported, 1);
         assert_eq!(judge.finish().expect_err("it is broken").step, broken_at);
         assert_eq!(judge.violation().map(|violation| violation.step), Some(broken_at));
     }

@@ -85,7 +85,7 @@ kinds! {
     /// A bus has received a `bye`.
     BYE,
     /// A bus has received a `ready`, `read` or `ping`.
-    HEARD_OTHER,
+    RECEIVED_OTHER,
     /// A bus has sent a `welcome`.
     WELCOME,
     /// A bus has sent a `receipts`.
@@ -146,7 +146,7 @@ impl Kinds {
         .and(Self::REBUILD)
         .and(Self::CREDIT)
         .and(Self::BYE)
-        .and(Self::HEARD_OTHER);
+        .and(Self::RECEIVED_OTHER);
     /// Any frame that a bus has sent.
     pub const SAID: Self = Self::WELCOME
         .and(Self::RECEIPTS)
@@ -186,7 +186,7 @@ impl Kinds {
             What::OperationAnswered { .. } => Self::OPERATION_ANSWERED,
             What::OperationUnknown { .. } => Self::OPERATION_UNKNOWN,
             What::OperationSkipped { .. } => Self::OPERATION_SKIPPED,
-            What::FrameReceived { frame: Frame::ToBus(frame), .. } => Self::heard(frame),
+            What::FrameReceived { frame: Frame::ToBus(frame), .. } => Self::received(frame),
             What::FrameSent { frame: Frame::FromBus(frame), .. } => Self::said(frame),
             What::FrameSent { .. } | What::FrameReceived { .. } => Self::FRAME_AT_PEER,
             What::Connected { .. } => Self::CONNECTED,
@@ -212,7 +212,7 @@ impl Kinds {
         }
     }
 
-    fn heard(frame: &ToBus) -> Self {
+    fn received(frame: &ToBus) -> Self {
         match frame {
             ToBus::Hello(_) => Self::HELLO,
             ToBus::Publish(_) => Self::PUBLISH,
@@ -222,7 +222,7 @@ impl Kinds {
             ToBus::Rebuild(_) => Self::REBUILD,
             ToBus::Credit(_) => Self::CREDIT,
             ToBus::Bye(_) => Self::BYE,
-            ToBus::Ready(_) | ToBus::Read(_) | ToBus::Ping(_) => Self::HEARD_OTHER,
+            ToBus::Ready(_) | ToBus::Read(_) | ToBus::Ping(_) => Self::RECEIVED_OTHER,
         }
     }
 

@@ -15,7 +15,7 @@ use crate::{
     log::Log,
     logs::Logs,
     property::Moment,
-    releases::Declared,
+    releases::DeclaredTypes,
 };
 
 /// The log and the connections, up to and including the record that is being judged.
@@ -24,7 +24,7 @@ pub struct Known {
     step: u64,
     pub(crate) logs: Logs,
     connections: Connections,
-    pub(crate) declared: Declared,
+    pub(crate) declared: DeclaredTypes,
     /// The services of which an instance has asked the bus to retry parked keys.
     pub(crate) retrying_parked: BTreeSet<ServiceName>,
     pub(crate) leaders: Leaders,

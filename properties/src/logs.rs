@@ -16,7 +16,7 @@ use crate::{log::Log, property::Moment};
 
 /// A log that was replaced.
 #[derive(Debug, Clone)]
-struct Former {
+struct FormerLog {
     log: Log,
     /// Up to here its successor is the same.
     shared: Position,
@@ -26,9 +26,9 @@ struct Former {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Logs {
     pub(crate) present: Log,
-    former: Vec<Former>,
+    former: Vec<FormerLog>,
     /// How many replacements a node has heard of.
-    heard: BTreeMap<NodeName, usize>,
+    known_to: BTreeMap<NodeName, usize>,
     /// The nodes that have opened a connection since the last replacement.
     connected: BTreeSet<NodeName>,
 }
@@ -39,7 +39,7 @@ impl Logs {
             What::CommitDurable { commit } => self.present.append(commit, Moment::from(record)),
             What::Found { commit } => {
                 self.present.append(commit, Moment::from(record));
-                let Some(Former { log, shared }) = self.former.last_mut() else { return };
+                let Some(FormerLog { log, shared }) = self.former.last_mut() else { return };
                 for event in &commit.events {
                     if log.at(shared.next()).is_some_and(|entry| entry.event == *event) {
                         *shared = event.position;
@@ -49,7 +49,7 @@ impl Logs {
             What::LogReplaced { as_of, .. } => {
                 let before = self.present.as_of(*as_of);
                 let log = std::mem::replace(&mut self.present, before);
-                self.former.push(Former { log, shared: self.present.end() });
+                self.former.push(FormerLog { log, shared: self.present.end() });
                 self.connected.clear();
             }
             _ if self.former.is_empty() => {}
@@ -59,14 +59,14 @@ impl Logs {
             What::FrameReceived { frame: Frame::FromBus(frame), .. }
                 if matches!(**frame, FromBus::Welcome(_)) && self.connected.contains(&record.node) =>
             {
-                self.heard.insert(record.node.clone(), self.former.len());
+                self.known_to.insert(record.node.clone(), self.former.len());
             }
             _ => {}
         }
     }
 
-    fn heard(&self, node: &NodeName) -> usize {
-        self.heard.get(node).copied().unwrap_or_default()
+    fn known_to(&self, node: &NodeName) -> usize {
+        self.known_to.get(node).copied().unwrap_or_default()
     }
 
     pub(crate) fn replacements(&self) -> usize {
@@ -80,11 +80,11 @@ impl Logs {
 
     /// The log that a node other than a bus goes by.
     pub(crate) fn of(&self, node: &NodeName) -> &Log {
-        self.former.get(self.heard(node)).map_or(&self.present, |former| &former.log)
+        self.former.get(self.known_to(node)).map_or(&self.present, |former| &former.log)
     }
 
     /// Up to where the log that a node goes by is the present one; none: to its end.
     pub(crate) fn shared_with(&self, node: &NodeName) -> Option<Position> {
-        self.former[self.heard(node)..].iter().map(|former| former.shared).min()
+        self.former[self.known_to(node)..].iter().map(|former| former.shared).min()
     }
 }

@@ -88,7 +88,7 @@ impl Risk {
 
 /// What is known of an event.
 #[derive(Debug, Clone, Copy)]
-struct Named {
+struct EventFacts {
     lineage: Lineage,
     /// The digest of its source and type, if it is a version of a public event.
     version: Option<u64>,
@@ -100,7 +100,7 @@ struct Named {
     is_by_order: bool,
 }
 
-impl Named {
+impl EventFacts {
     fn root(lineage: Lineage) -> Self {
         Self { lineage, version: None, risk: None, lone_type: None, is_by_order: false }
     }
@@ -108,7 +108,7 @@ impl Named {
 
 /// A call as its outside sees it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct Sight {
+struct OutsideView {
     idempotency_key: String,
     key: Key,
     target: String,
@@ -118,11 +118,11 @@ struct Sight {
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct OneKeyPerIntent {
-    events: BTreeMap<EventId, Named>,
+    events: BTreeMap<EventId, EventFacts>,
     /// The intent of each call, and the version of its cause.
-    asked: BTreeMap<Sight, (Lineage, Option<u64>)>,
+    asked: BTreeMap<OutsideView, (Lineage, Option<u64>)>,
     /// What outsides have seen first of each intent.
-    seen: BTreeMap<Lineage, (Sight, Moment)>,
+    seen: BTreeMap<Lineage, (OutsideView, Moment)>,
     intents_by_key: BTreeMap<(String, Option<u64>), Lineage>,
     /// The first event of each fact.
     facts: BTreeMap<String, Arc<Event>>,
@@ -182,14 +182,14 @@ impl OneKeyPerIntent {
             let is_not_first =
                 is_version && counted(digest_of(cause.lineage, &(&event.source, &event.event_type))).1 > 0;
             let is_lone = is_not_first && event.attributes.get(KEYED_FACT).is_some_and(|it| it.ends_with("/1"));
-            let named = Named {
+            let facts = EventFacts {
                 lineage: digest_of(alike, &earlier),
                 version: is_version.then(|| digest_of(0, &(&event.source, &event.event_type))),
                 risk: if is_version { self.risk_of_version(event, is_not_first) } else { None },
                 lone_type: is_lone.then(|| digest_of(0, &event.event_type)),
                 is_by_order: cause.is_by_order || earlier > 0,
             };
-            self.events.insert(event.id.clone(), named);
+            self.events.insert(event.id.clone(), facts);
             if let Some(call) = default_call(event) {
                 let intent = digest_of(1, &counted(digest_of(kind, &call.target)));
                 self.note_risks(event, cause);
@@ -222,7 +222,7 @@ impl OneKeyPerIntent {
         (is_not_first && keyed.is_none()).then_some(Risk::ByPlaceOfVersion)
     }
 
-    fn note_risks(&mut self, call: &Event, cause: Named) {
+    fn note_risks(&mut self, call: &Event, cause: EventFacts) {
         let mut note = |risk| self.risks.push((call.event_type.clone(), risk));
         if cause.is_by_order {
             note(Risk::ByOrder);
@@ -235,30 +235,30 @@ impl OneKeyPerIntent {
     }
 
     /// What has led to an event. The answer to a request or tick is among the `following` events of its commit.
-    fn origin(&self, event: &Event, following: &[Arc<Event>]) -> Named {
+    fn origin(&self, event: &Event, following: &[Arc<Event>]) -> EventFacts {
         if let Some(cause) = &event.causation {
-            return self.events.get(cause).copied().unwrap_or_else(|| Named::root(digest_of(0, cause)));
+            return self.events.get(cause).copied().unwrap_or_else(|| EventFacts::root(digest_of(0, cause)));
         }
         let mut batch = following.iter().take_while(|it| it.correlation == event.correlation);
         let answer = batch.find(|it| it.event_type.as_str() == REQUEST_ANSWERED);
-        Named::root(answer.map_or_else(|| digest_of(0, &event.id), |answer| digest_of(1, &answer.key)))
+        EventFacts::root(answer.map_or_else(|| digest_of(0, &event.id), |answer| digest_of(1, &answer.key)))
     }
 
     fn judge(&mut self, record: &Record, Called { outside, key, request, .. }: &Called) -> Verdict {
-        let sight = Sight::of(key, request);
-        let Some(&(intent, version)) = self.asked.get(&sight) else { return Ok(()) };
+        let view = OutsideView::of(key, request);
+        let Some(&(intent, version)) = self.asked.get(&view) else { return Ok(()) };
         self.checks += 1;
-        self.seen.entry(intent).or_insert_with(|| (sight.clone(), record.into()));
-        let owner = *self.intents_by_key.entry((sight.idempotency_key.clone(), version)).or_insert(intent);
+        self.seen.entry(intent).or_insert_with(|| (view.clone(), record.into()));
+        let owner = *self.intents_by_key.entry((view.idempotency_key.clone(), version)).or_insert(intent);
         let (first, when) = &self.seen[&owner];
         let flaw = if owner != intent {
             format!("which was that of another call, {} for {}", first.target, first.key)
-        } else if *first != sight {
+        } else if *first != view {
             format!("and has got the same call under {}", first.idempotency_key)
         } else {
             return Ok(());
         };
-        let Sight { idempotency_key, target, .. } = sight;
+        let OutsideView { idempotency_key, target, .. } = view;
         let message = format!("{outside} gets {target} for {key} under the key {idempotency_key}, {flaw}");
         PROMISE.broken(record, message, &[*when])
     }
@@ -286,7 +286,7 @@ impl Observer for OneKeyPerIntent {
     }
 }
 
-impl Sight {
+impl OutsideView {
     fn of(key: &Key, CallRequest { method, path, idempotency_key, .. }: &CallRequest) -> Self {
         Self { idempotency_key: idempotency_key.clone(), key: key.clone(), target: format!("{method} {path}") }
     }
@@ -302,7 +302,7 @@ fn call_name(event: &Event) -> Option<[String; 4]> {
 }
 
 /// What a courier sends for an event, if that is a call without a key of its own.
-fn default_call(event: &Event) -> Option<Sight> {
+fn default_call(event: &Event) -> Option<OutsideView> {
     event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
     let data: Value = event.data.to().ok()?;
     let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
@@ -312,7 +312,7 @@ fn default_call(event: &Event) -> Option<Sight> {
     } else {
         event.attributes.get(PLACE)?;
     }
-    Some(Sight::of(&event.key, &request))
+    Some(OutsideView::of(&event.key, &request))
 }
 
 fn timer_name(event: &Event) -> Option<String> {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// Something that a customer does: one HTTP request to a service, repeated with the same idempotency key until its
 /// outcome is known.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Written", into = "Written")]
+#[serde(from = "StoredOperation", into = "StoredOperation")]
 pub struct Operation {
     /// Its identity in the plan, and (as `op-<id>`) its idempotency key.
     pub id: u64,
@@ -191,7 +191,7 @@ impl Operation {
         RequestDetails::read(&self.path)
     }
 
-    /// The same without details, for code that reads `path`.
+    /// This operation without details, for code that reads `path`.
     #[must_use]
     pub fn without_details(&self) -> Self {
         Self { path: self.target().to_owned(), ..self.clone() }
@@ -211,7 +211,8 @@ impl Operation {
 
 /// An operation in a file.
 #[derive(Serialize, Deserialize)]
-struct Written {
+#[serde(rename = "Written", expecting = "struct Written")]
+struct StoredOperation {
     id: u64,
     customer: u32,
     at_us: u64,
@@ -225,7 +226,7 @@ struct Written {
     details: Option<RequestDetails>,
 }
 
-impl From<Operation> for Written {
+impl From<Operation> for StoredOperation {
     fn from(operation: Operation) -> Self {
         let details = Some(operation.details()).filter(|details| *details != RequestDetails::default());
         let Operation { id, customer, at_us, after, service, method, mut path, body } = operation;
@@ -234,8 +235,10 @@ impl From<Operation> for Written {
     }
 }
 
-impl From<Written> for Operation {
-    fn from(Written { id, customer, at_us, after, service, method, mut path, body, details }: Written) -> Self {
+impl From<StoredOperation> for Operation {
+    fn from(
+        StoredOperation { id, customer, at_us, after, service, method, mut path, body, details }: StoredOperation,
+    ) -> Self {
         details.unwrap_or_default().write(&mut path);
         Self { id, customer, at_us, after, service, method, path, body }
     }

@@ -90,7 +90,7 @@ impl RefusalIsCertain {
         if progress.open_calls > 0 {
             progress.effect.get_or_insert(record.into());
         }
-        progress.refusal.map_or(Ok(()), |(status, told)| intent.broken(record, status, told))
+        progress.refusal.map_or(Ok(()), |(status, reported)| intent.broken(record, status, reported))
     }
 }
 
@@ -162,14 +162,14 @@ mod tests {
     use dacapo_core::{Data, EventType, ServiceName};
     use serde_json::json;
 
-    use self::Step::{Ask, Doubt, Mock, Tell};
+    use self::Step::{Ask, Doubt, Mock, Report};
     use super::*;
     use crate::testing::{Run, caused, event};
 
     enum Step {
         Ask,
         Mock(u16),
-        Tell(u16),
+        Report(u16),
         Doubt(u16),
     }
 
@@ -189,7 +189,7 @@ mod tests {
                     let called = Called { outside, key: Key::of("k"), request: request.clone(), served, mishap: None };
                     run.node("shop.bank-0", What::Called { called: Box::new(called) });
                 }
-                Tell(status) | Doubt(status) => {
+                Report(status) | Doubt(status) => {
                     let data = Data::of(&json!({ "status": status, "in_doubt": matches!(step, Doubt(_)) }));
                     run.commit_events([Event { data, ..caused(event("answer", "k", n, n), "call") }]);
                 }
@@ -201,15 +201,18 @@ mod tests {
 
     #[test]
     fn an_effect_before_or_after_a_certain_failure_breaks_it() {
-        assert!(!holds("POST", &[Ask, Mock(201), Tell(401)]));
-        assert!(!holds("POST", &[Ask, Tell(409), Mock(201)]));
-        assert!(!holds("POST", &[Ask, Doubt(409), Ask, Tell(409), Mock(201)]));
+        assert!(!holds("POST", &[Ask, Mock(201), Report(401)]));
+        assert!(!holds("POST", &[Ask, Report(409), Mock(201)]));
+        assert!(!holds("POST", &[Ask, Doubt(409), Ask, Report(409), Mock(201)]));
     }
 
     #[test]
     fn a_doubt_a_true_refusal_a_read_and_the_effect_of_another_call_keep_it() {
         assert!(holds("POST", &[Ask, Mock(201), Doubt(409), Mock(201)]));
-        assert!(holds("POST", &[Ask, Mock(402), Tell(402), Ask, Mock(201), Tell(201), Ask, Mock(422), Tell(422)]));
-        assert!(holds("GET", &[Ask, Mock(200), Tell(404)]));
+        assert!(holds(
+            "POST",
+            &[Ask, Mock(402), Report(402), Ask, Mock(201), Report(201), Ask, Mock(422), Report(422)]
+        ));
+        assert!(holds("GET", &[Ask, Mock(200), Report(404)]));
     }
 }

@@ -18,12 +18,12 @@ pub(crate) fn is_former(incarnation: u64) -> bool {
 
 /// The types in each incarnation's `hello`.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Declared(BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, Vec<EventType>>>>);
+pub(crate) struct DeclaredTypes(BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, Vec<EventType>>>>);
 
-impl Declared {
+impl DeclaredTypes {
     pub(crate) fn hello(&mut self, hello: &Hello) {
-        let lives = self.0.entry(hello.service.clone()).or_default().entry(hello.instance.clone()).or_default();
-        lives.insert(hello.incarnation, hello.clone().without_options().types);
+        let incarnations = self.0.entry(hello.service.clone()).or_default().entry(hello.instance.clone()).or_default();
+        incarnations.insert(hello.incarnation, hello.clone().without_options().types);
     }
 
     pub(crate) fn by(&self, service: &ServiceName, instance: &InstanceName, incarnation: u64) -> Option<&[EventType]> {

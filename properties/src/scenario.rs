@@ -38,7 +38,7 @@ impl ServiceSpec {
         (self.make)(InstanceConfig::new(InstanceName::of("asked"), 1))
     }
 
-    /// The same with a fault of one's own: `fails` sees an event and the number of the attempt, and says why handling
+    /// Adds a fault of one's own: `fails` sees an event and the number of the attempt, and says why handling
     /// it fails, if it does.
     #[must_use]
     pub fn failing(self, fails: impl Fn(&Event, u32) -> Option<String> + Clone + Send + Sync + 'static) -> Self {
@@ -143,7 +143,7 @@ pub trait Scenario: Send + Sync {
     ) -> Result<Vec<Operation>, String> {
         Ok(self.workload(draw, customers, operations, duration_us))
     }
-    /// The same, and says which action each operation was drawn from.
+    /// Draws a workload, and says which action each operation was drawn from.
     #[doc(hidden)]
     fn try_workload_by_action(
         &self,
@@ -154,7 +154,7 @@ pub trait Scenario: Send + Sync {
     ) -> Result<DrawnWorkload, String> {
         self.try_workload(draw, customers, operations, duration_us).map(DrawnWorkload::from)
     }
-    /// The same for [`inspections`](Self::inspections).
+    /// [`inspections`](Self::inspections), with an error where that would panic because of a mistake in a script.
     #[doc(hidden)]
     fn try_inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         Ok(self.inspections(operations, first_id))

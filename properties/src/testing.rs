@@ -180,7 +180,7 @@ impl Run {
         self.node("bus", What::FrameSent { connection, frame: Frame::from(frame.into()) });
     }
 
-    fn heard(&mut self, connection: u64, frame: impl Into<ToBus>) {
+    fn receive(&mut self, connection: u64, frame: impl Into<ToBus>) {
         self.node("bus", What::FrameReceived { connection, frame: Frame::from(frame.into()) });
     }
 
@@ -258,7 +258,7 @@ impl Run {
 
     /// A hello that the bus has not responded to.
     pub(crate) fn greet(&mut self, connection: u64, service: &str, instance: &str, incarnation: u64, credit: u32) {
-        self.heard(
+        self.receive(
             connection,
             wire::Hello {
                 service: ServiceName::of(service),
@@ -298,12 +298,12 @@ impl Run {
     }
 
     pub(crate) fn ready(&mut self, connection: u64) {
-        self.heard(connection, wire::Ready {});
+        self.receive(connection, wire::Ready {});
     }
 
     /// An instance changes its credit.
     pub(crate) fn credit(&mut self, connection: u64, credit: u32) {
-        self.heard(connection, wire::Credit { request: None, credit });
+        self.receive(connection, wire::Credit { request: None, credit });
     }
 
     /// The bus hands the next commit to its store.
@@ -313,7 +313,7 @@ impl Run {
 
     pub(crate) fn extend(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let token = self.token(connection, epoch, attempt);
-        self.heard(connection, wire::Extend { position: Position(position), token });
+        self.receive(connection, wire::Extend { position: Position(position), token });
     }
 
     pub(crate) fn publish(&mut self, connection: u64, request: u64, events: impl Into<Vec<NewEvent>>) {
@@ -327,7 +327,7 @@ impl Run {
         events: impl Into<Vec<NewEvent>>,
         guards: impl Into<Vec<Guard>>,
     ) {
-        self.heard(connection, wire::Publish { request, events: events.into(), guards: guards.into() });
+        self.receive(connection, wire::Publish { request, events: events.into(), guards: guards.into() });
     }
 
     pub(crate) fn receipts(&mut self, connection: u64, request: u64, receipts: impl Into<Vec<Receipt>>) {
@@ -361,7 +361,7 @@ impl Run {
     ) {
         let token = self.token(connection, epoch, attempt);
         let complete = wire::Complete { position: Position(position), token, events: events.into(), guards: vec![] };
-        self.heard(connection, complete);
+        self.receive(connection, complete);
     }
 
     pub(crate) fn completed(&mut self, connection: u64, position: u64, already: bool) {
@@ -383,7 +383,7 @@ impl Run {
     /// From the beginning, all types, followed.
     pub(crate) fn rebuild(&mut self, connection: u64, request: u64, after: u64) {
         let after = Position(after);
-        self.heard(connection, wire::Rebuild { request, after, types: vec![], follow: true, credit: 9 });
+        self.receive(connection, wire::Rebuild { request, after, types: vec![], follow: true, credit: 9 });
     }
 
     /// A page of a rebuild: the events that were committed at these positions.
@@ -407,7 +407,7 @@ impl Run {
 
     pub(crate) fn nack(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let token = self.token(connection, epoch, attempt);
-        self.heard(connection, wire::Nack { position: Position(position), token, reason: "it failed".to_owned() });
+        self.receive(connection, wire::Nack { position: Position(position), token, reason: "it failed".to_owned() });
     }
 
     /// A backup takes the store's place, which was made after this step.

@@ -33,7 +33,7 @@ pub const PROMISE: Promise = Promise {
 pub struct CompletesOnce {
     /// Ids that were sent with completions that are not in the log: by which service, of which event, when last.
     sent: Unordered<EventId, (ServiceName, Position, Moment)>,
-    /// The same, by what they complete.
+    /// The ids of `sent`, by what they complete.
     of: Unordered<(ServiceName, Position), BTreeSet<EventId>>,
     already: u64,
     checks: u64,

@@ -46,11 +46,11 @@ const COMMITS_OF_DOUBT: u64 = 3;
 struct Steady {
     /// Where the log ended when that time began.
     after: Position,
-    sent: Vec<Sent>,
+    sent: Vec<FirstDelivery>,
 }
 
 #[derive(Debug, Clone)]
-struct Sent {
+struct FirstDelivery {
     step: u64,
     /// The last commit that was handed on by then.
     commit: u64,
@@ -80,7 +80,7 @@ impl Observer for DeliveryIsFair {
             .and(Kinds::DELIVER)
             .and(Kinds::HELLO)
             .and(Kinds::WELCOME)
-            .and(Kinds::HEARD_OTHER)
+            .and(Kinds::RECEIVED_OTHER)
             .and(Kinds::BYE)
             .and(Kinds::DISCONNECTED)
     }
@@ -145,7 +145,12 @@ impl DeliveryIsFair {
         let Some(name) = self.members.service_of(connection) else { return Ok(()) };
         let (Some(service), Some(_)) = (log.service(name), self.members.settled_credit(name)) else { return Ok(()) };
         let steady = self.services.entry(name.clone()).or_insert_with(|| Steady { after: log.end(), sent: Vec::new() });
-        steady.sent.push(Sent { step: record.step, commit: self.submitted, connection, position: event.position });
+        steady.sent.push(FirstDelivery {
+            step: record.step,
+            commit: self.submitted,
+            connection,
+            position: event.position,
+        });
 
         let is_explained = service.behind(&event.key).is_some()
             || known.declared.one_lacks(name, &event.event_type)

@@ -42,7 +42,7 @@ pub const PROMISE: Promise = Promise {
 
 /// What a batch was sent with: the answer bears the same number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Asked {
+enum BatchId {
     Publish(u64),
     Complete(Position),
 }
@@ -50,7 +50,7 @@ enum Asked {
 #[derive(Debug, Clone)]
 struct Batch {
     from: u64,
-    asked: Asked,
+    id: BatchId,
     /// What was sent, as it came.
     frame: Hashed<ToBus>,
     received: Moment,
@@ -67,7 +67,7 @@ struct Open {
 }
 
 /// Questions of one bus that wait for their answers, oldest first.
-type Waiting = BTreeMap<(u64, Asked), VecDeque<Open>>;
+type Waiting = BTreeMap<(u64, BatchId), VecDeque<Open>>;
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
@@ -108,11 +108,11 @@ impl Observer for ExpectationsHold {
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 match &**frame {
                     ToBus::Publish(publish) => {
-                        self.asked(record, *connection, Asked::Publish(publish.request), None, frame);
+                        self.asked(record, *connection, BatchId::Publish(publish.request), None, frame);
                     }
                     ToBus::Complete(complete) => {
-                        let asked = Asked::Complete(complete.position);
-                        self.asked(record, *connection, asked, Some(complete.token), frame);
+                        let id = BatchId::Complete(complete.position);
+                        self.asked(record, *connection, id, Some(complete.token), frame);
                     }
                     _ => {}
                 }
@@ -140,14 +140,14 @@ impl Observer for ExpectationsHold {
             }
             What::Disconnected { connection } => {
                 if let Some(waiting) = self.waiting.get_mut(&record.node) {
-                    let first = (*connection, Asked::Publish(0));
+                    let first = (*connection, BatchId::Publish(0));
                     let gone: Vec<_> = waiting
                         .range(first..)
                         .take_while(|((from, _), _)| from == connection)
-                        .map(|(asked, _)| *asked)
+                        .map(|(id, _)| *id)
                         .collect();
-                    for asked in &gone {
-                        waiting.remove(asked);
+                    for id in &gone {
+                        waiting.remove(id);
                     }
                 }
                 Ok(())
@@ -160,13 +160,11 @@ impl Observer for ExpectationsHold {
         for (first, batches) in self.batches.sorted() {
             for batch in batches {
                 let (events, guards) = (batch.events(), batch.guards());
-                (first, batch.from, batch.asked, events, guards, batch.received.step >= self.recovered).hash(to);
+                (first, batch.from, batch.id, events, guards, batch.received.step >= self.recovered).hash(to);
             }
         }
-        for ((node, waiting), (asked, queue)) in
-            self.waiting.iter().flat_map(|of| of.1.iter().map(move |asked| (of, asked)))
-        {
-            (node, waiting.len(), asked, queue.len()).hash(to);
+        for ((node, waiting), (id, queue)) in self.waiting.iter().flat_map(|of| of.1.iter().map(move |id| (of, id))) {
+            (node, waiting.len(), id, queue.len()).hash(to);
             for Open { first, token, step } in queue {
                 let batches = first.as_ref().and_then(|first| self.batches.get(first));
                 let index = batches.and_then(|them| them.iter().position(|batch| batch.received.step == *step));
@@ -190,18 +188,14 @@ impl Observer for ExpectationsHold {
 }
 
 impl ExpectationsHold {
-    fn asked(&mut self, record: &Record, from: u64, asked: Asked, token: Option<Token>, frame: &Hashed<ToBus>) {
-        let batch = Batch { from, asked, frame: frame.clone(), received: Moment::from(record) };
+    fn asked(&mut self, record: &Record, from: u64, id: BatchId, token: Option<Token>, frame: &Hashed<ToBus>) {
+        let batch = Batch { from, id, frame: frame.clone(), received: Moment::from(record) };
         let first = batch.events().first().map(|event| event.id.clone());
         if !self.waiting.contains_key(&record.node) {
             self.waiting.insert(record.node.clone(), Waiting::new());
         }
         if let Some(waiting) = self.waiting.get_mut(&record.node) {
-            waiting.entry((from, asked)).or_default().push_back(Open {
-                first: first.clone(),
-                token,
-                step: record.step,
-            });
+            waiting.entry((from, id)).or_default().push_back(Open { first: first.clone(), token, step: record.step });
         }
         if let Some(first) = first {
             self.batches.entry(first).or_default().push(batch);
@@ -209,31 +203,31 @@ impl ExpectationsHold {
     }
 
     fn answered(&mut self, record: &Record, connection: u64, frame: &FromBus) {
-        let (asked, token, entered) = match frame {
+        let (id, token, entered) = match frame {
             FromBus::Receipts(receipts) => {
                 let mut entered = true;
                 for receipt in &receipts.receipts {
                     self.inconsistent += u64::from(matches!(receipt, Receipt::Inconsistent { .. }));
                     entered &= matches!(receipt, Receipt::Accepted { .. });
                 }
-                (Asked::Publish(receipts.request), None, entered)
+                (BatchId::Publish(receipts.request), None, entered)
             }
-            FromBus::Completed(completed) => (Asked::Complete(completed.position), None, !completed.already),
+            FromBus::Completed(completed) => (BatchId::Complete(completed.position), None, !completed.already),
             FromBus::Conflict(conflict) => {
                 self.conflicts += 1;
-                (Asked::Complete(conflict.position), Some(conflict.token), false)
+                (BatchId::Complete(conflict.position), Some(conflict.token), false)
             }
             // It may also answer a nack, or nothing at all: of a completion it speaks only with that one's token.
-            FromBus::Fenced(fenced) => (Asked::Complete(fenced.position), Some(fenced.token), false),
-            FromBus::Rejected(rejected) => (Asked::Complete(rejected.position), Some(rejected.token), false),
+            FromBus::Fenced(fenced) => (BatchId::Complete(fenced.position), Some(fenced.token), false),
+            FromBus::Rejected(rejected) => (BatchId::Complete(rejected.position), Some(rejected.token), false),
             _ => return,
         };
         let Some(waiting) = self.waiting.get_mut(&record.node) else { return };
-        let Some(queue) = waiting.get_mut(&(connection, asked)) else { return };
+        let Some(queue) = waiting.get_mut(&(connection, id)) else { return };
         let which = queue.iter().position(|open| token.is_none() || open.token == token);
         let answered = which.and_then(|which| queue.remove(which));
         if queue.is_empty() {
-            waiting.remove(&(connection, asked));
+            waiting.remove(&(connection, id));
         }
         let Some(Open { first: Some(first), step, .. }) = answered.filter(|_| !entered) else { return };
         if let Some(batches) = self.batches.get_mut(&first) {
@@ -323,11 +317,11 @@ impl Batch {
     }
 
     fn describe(&self) -> String {
-        let asked = match self.asked {
-            Asked::Publish(request) => format!("publish {request}"),
-            Asked::Complete(position) => format!("the completion of position {position}"),
+        let id = match self.id {
+            BatchId::Publish(request) => format!("publish {request}"),
+            BatchId::Complete(position) => format!("the completion of position {position}"),
         };
-        format!("{asked} on connection {} ({})", self.from, self.received)
+        format!("{id} on connection {} ({})", self.from, self.received)
     }
 
     /// Whether the batch may do without the last events that a key had at `before`: so many as it has not seen. The error

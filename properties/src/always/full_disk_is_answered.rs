@@ -162,7 +162,7 @@ mod tests {
     use super::*;
     use crate::testing::{Run, accepted, new_event};
 
-    fn heard(request: u64) -> What {
+    fn received(request: u64) -> What {
         let frame = ToBus::from(Publish { request, events: vec![new_event("e", "acc-1")], guards: vec![] });
         What::FrameReceived { connection: 1, frame: frame.into() }
     }
@@ -184,18 +184,18 @@ mod tests {
     #[test]
     fn who_is_throttled_at_once_has_his_answer() {
         let parted = What::Disconnected { connection: 1 };
-        run([heard(1), said(1, Receipt::Throttled), parted]).holds(FullDiskIsAnswered::default());
+        run([received(1), said(1, Receipt::Throttled), parted]).holds(FullDiskIsAnswered::default());
     }
 
     #[test]
     fn a_publish_that_is_taken_refused_or_forgotten_is_seen() {
-        run([heard(1), said(1, accepted(1, 1))]).fails(FullDiskIsAnswered::default(), "as if there were room");
+        run([received(1), said(1, accepted(1, 1))]).fails(FullDiskIsAnswered::default(), "as if there were room");
         let refused = |reason| Receipt::Refused { reason, message: String::new() };
-        run([heard(1), said(1, refused(Refusal::Forbidden))]).holds(FullDiskIsAnswered::default());
-        run([heard(1), said(1, refused(Refusal::EmptyBatch))])
+        run([received(1), said(1, refused(Refusal::Forbidden))]).holds(FullDiskIsAnswered::default());
+        run([received(1), said(1, refused(Refusal::EmptyBatch))])
             .fails(FullDiskIsAnswered::default(), "as if there were room");
         let parted = What::Disconnected { connection: 1 };
-        run([heard(1), parted]).fails(FullDiskIsAnswered::default(), "got no answer");
+        run([received(1), parted]).fails(FullDiskIsAnswered::default(), "got no answer");
     }
 
     #[test]
@@ -209,6 +209,6 @@ mod tests {
     fn after_a_recovery_everything_is_as_ever() {
         let recovered = dacapo_core::store::Recovered::default();
         let recovered = What::Recovered { recovered: Box::new(recovered) };
-        run([recovered, heard(1), said(1, accepted(1, 1))]).holds(FullDiskIsAnswered::default());
+        run([recovered, received(1), said(1, accepted(1, 1))]).holds(FullDiskIsAnswered::default());
     }
 }

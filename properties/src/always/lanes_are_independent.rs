@@ -108,7 +108,7 @@ impl Observer for LanesAreIndependent {
             .and(Kinds::DELIVER)
             .and(Kinds::HELLO)
             .and(Kinds::WELCOME)
-            .and(Kinds::HEARD_OTHER)
+            .and(Kinds::RECEIVED_OTHER)
             .and(Kinds::CREDIT)
             .and(Kinds::BYE)
             .and(Kinds::DISCONNECTED)
@@ -125,11 +125,11 @@ impl Observer for LanesAreIndependent {
                 let registered = known.log().services().filter(|(_, service)| !service.types().is_empty());
                 self.services = registered.map(|(name, _)| (name.clone(), Service::of(known.log(), name))).collect();
             }
-            What::Recovered { .. } => self.begin_life(&record.node),
+            What::Recovered { .. } => self.begin_incarnation(&record.node),
             // It ends, and says so; what it owes is owed by the next life.
             What::Draining {} => {
                 self.ends = true;
-                self.end_life();
+                self.end_incarnation();
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } if matches!(**frame, FromBus::Deliver(_)) => {
                 if let FromBus::Deliver(deliver) = &**frame {
@@ -182,15 +182,15 @@ impl LanesAreIndependent {
     }
 
     /// A bus starts: it knows no instance, and reads the log from each service's frontier.
-    fn begin_life(&mut self, bus: &NodeName) {
+    fn begin_incarnation(&mut self, bus: &NodeName) {
         self.members = Members::of(bus);
         self.submitted = 0;
         self.ends = false;
-        self.end_life();
+        self.end_incarnation();
     }
 
     /// A bus delivers nothing more until another one begins.
-    fn end_life(&mut self) {
+    fn end_incarnation(&mut self) {
         for service in self.services.values_mut() {
             service.live = false;
             service.settled = None;

@@ -33,7 +33,7 @@ type States = Unordered<Key, (Version, Moment)>;
 #[derive(Debug, Clone, Default)]
 pub struct NoDuplicateProcessing {
     /// By incarnation, for a former one may still be alive and not know that it has been replaced.
-    lives: BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, States>>>,
+    incarnations: BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, States>>>,
     hydrated: u64,
     rebuilt: u64,
     forgotten: u64,
@@ -72,9 +72,9 @@ impl Observer for NoDuplicateProcessing {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        for (service, instances) in &self.lives {
-            for (instance, lives) in instances {
-                for (incarnation, states) in lives {
+        for (service, instances) in &self.incarnations {
+            for (instance, incarnations) in instances {
+                for (incarnation, states) in incarnations {
                     (service, instance, incarnation).hash(to);
                     for (key, (version, _)) in states.sorted() {
                         (key, version).hash(to);
@@ -99,8 +99,8 @@ impl Observer for NoDuplicateProcessing {
 
 impl NoDuplicateProcessing {
     fn states(&mut self, service: &ServiceName, instance: &InstanceName, incarnation: u64) -> &mut States {
-        let lives = self.lives.entry(service.clone()).or_default().entry(instance.clone()).or_default();
-        lives.entry(incarnation).or_default()
+        let incarnations = self.incarnations.entry(service.clone()).or_default().entry(instance.clone()).or_default();
+        incarnations.entry(incarnation).or_default()
     }
 
     /// Without `declared`, the state is folded from all types that its service takes.
@@ -112,25 +112,25 @@ impl NoDuplicateProcessing {
         };
         self.checks += 1;
         let now = Moment::from(record);
-        let told =
+        let describe =
             || format!("{instance} of {service} applied version {version} of {key} (position {position}, {how:?})");
         let stands = log.at(*position).filter(|entry| entry.event.key == *key && entry.event.version == *version);
         if stands.is_none() {
-            let message = format!("{}, which is not in the log", told());
+            let message = format!("{}, which is not in the log", describe());
             return PROMISE.broken(record, message, &[]);
         }
         let last = self.states(service, instance, *incarnation).insert(key.clone(), (*version, now));
         let (before, when) = last.unwrap_or_default();
         let earlier: Vec<Moment> = last.map(|(_, when)| when).into_iter().collect();
         if *version <= before {
-            let message = format!("{}, but its state had version {before} already ({when})", told());
+            let message = format!("{}, but its state had version {before} already ({when})", describe());
             return PROMISE.broken(record, message, &earlier);
         }
         // A state may have passed over versions of other types, which `after` then counts.
         if *after < before || *after >= *version {
             let message = format!(
                 "{} to a state of version {after}, but the version that went into that state last is {before}{}",
-                told(),
+                describe(),
                 last.map(|(_, when)| format!(" ({when})")).unwrap_or_default()
             );
             return PROMISE.broken(record, message, &earlier);
@@ -145,7 +145,7 @@ impl NoDuplicateProcessing {
         let message = format!(
             "{} after version {before}, but version {} (position {}, {}) between them, which {service} takes, never \
              went into that state",
-            told(),
+            describe(),
             missed.event.version,
             missed.event.position,
             missed.event.event_type

@@ -34,7 +34,7 @@ pub const PROMISE: Promise = Promise {
 
 /// The last delivery of a lane.
 #[derive(Debug, Clone)]
-struct Owned {
+struct LastDelivery {
     bus: NodeName,
     position: Position,
     delivery: Delivery,
@@ -47,7 +47,7 @@ struct Owned {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct OneOwnerPerLane {
-    lanes: BTreeMap<ServiceName, Unordered<Key, Owned>>,
+    lanes: BTreeMap<ServiceName, Unordered<Key, LastDelivery>>,
     /// The newest term that a bus recovered with, and when.
     term: (Term, Moment),
     fenced: u64,
@@ -116,7 +116,7 @@ impl Observer for OneOwnerPerLane {
     fn memory(&self, known: &Known, now: Timestamp, to: &mut StableHasher) {
         self.term.0.hash(to);
         for (service, lanes) in &self.lanes {
-            for (key, Owned { bus, position, delivery, renewed, closed }) in lanes.sorted() {
+            for (key, LastDelivery { bus, position, delivery, renewed, closed }) in lanes.sorted() {
                 (service, key, bus, position, closed).hash(to);
                 delivery.memory(to);
                 // What is over cannot become late.
@@ -159,9 +159,14 @@ impl OneOwnerPerLane {
             connection,
             sent: now,
         };
-        let owned =
-            Owned { bus: record.node.clone(), position: deliver.event.position, delivery, renewed: now, closed: false };
-        self.lanes.entry(owner.service.clone()).or_default().insert(key.clone(), owned);
+        let last = LastDelivery {
+            bus: record.node.clone(),
+            position: deliver.event.position,
+            delivery,
+            renewed: now,
+            closed: false,
+        };
+        self.lanes.entry(owner.service.clone()).or_default().insert(key.clone(), last);
         Ok(())
     }
 
@@ -177,7 +182,7 @@ impl OneOwnerPerLane {
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return };
         let Some(entry) = known.log().at(position) else { return };
         let lane = self.lanes.get_mut(&owner.service).and_then(|lanes| lanes.get_mut(&entry.event.key));
-        let last = |lane: &&mut Owned| lane.delivery.connection == connection && lane.delivery.token == token;
+        let last = |lane: &&mut LastDelivery| lane.delivery.connection == connection && lane.delivery.token == token;
         let Some(lane) = lane.filter(last) else { return };
         lane.closed |= closes;
         lane.renewed = Moment::from(record);
@@ -204,7 +209,7 @@ impl OneOwnerPerLane {
         let done = known.log().service(&completion.service).and_then(|service| service.done(completion.position));
         // A completion that repeats one breaks `completes_once`.
         let Some(done) = done.filter(|done| done.durable.step == record.step) else { return Ok(()) };
-        let told = || {
+        let describe = || {
             let by = completion.instance.as_ref().map_or("nobody", |instance| instance.as_str());
             format!(
                 "the completion of position {} ({} of {}) by {by} with epoch {} and attempt {} under term {term} became \
@@ -213,7 +218,7 @@ impl OneOwnerPerLane {
             )
         };
         let Some(last) = &done.delivery else {
-            let message = format!("{}, but {} was never delivered it", told(), completion.service);
+            let message = format!("{}, but {} was never delivered it", describe(), completion.service);
             return PROMISE.broken(record, message, &[]);
         };
         let right = last.token.term == term
@@ -223,13 +228,13 @@ impl OneOwnerPerLane {
         if right {
             return Ok(());
         }
-        PROMISE.broken(record, format!("{}, but it was last {last}", told()), &[last.sent])
+        PROMISE.broken(record, format!("{}, but it was last {last}", describe()), &[last.sent])
     }
 }
 
 /// Whether this delivery may follow the lane's last one of the same term.
-fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver, last: &Owned) -> Verdict {
-    let told = || {
+fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver, last: &LastDelivery) -> Verdict {
+    let describe = || {
         format!(
             "{} delivered version {} of {} (position {}) to {} (incarnation {}) of {} with epoch {}",
             record.node,
@@ -244,14 +249,14 @@ fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver
     };
     let before = &last.delivery;
     if deliver.token.epoch < before.token.epoch {
-        let message = format!("{}, but position {} of the lane was {before} already", told(), last.position);
+        let message = format!("{}, but position {} of the lane was {before} already", describe(), last.position);
         return PROMISE.broken(record, message, &[before.sent]);
     }
     let same = (&owner.instance, owner.incarnation) == (&before.instance, before.incarnation);
     if !same && deliver.token.epoch == before.token.epoch {
         let message = format!(
             "{}, but with that epoch position {} of the lane was {before}: two owners of one epoch",
-            told(),
+            describe(),
             last.position
         );
         return PROMISE.broken(record, message, &[before.sent]);
@@ -259,7 +264,7 @@ fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver
     if owner.instance != before.instance && is_open(known, record, owner, last) {
         let message = format!(
             "{}, but position {} of the lane is open: it was {before}, who neither left nor is late",
-            told(),
+            describe(),
             last.position
         );
         return PROMISE.broken(record, message, &[before.sent]);
@@ -268,7 +273,7 @@ fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver
 }
 
 /// Whether the lane's last delivery is surely still its owner's.
-fn is_open(known: &Known, record: &Record, owner: &Introduced, last: &Owned) -> bool {
+fn is_open(known: &Known, record: &Record, owner: &Introduced, last: &LastDelivery) -> bool {
     let ended =
         known.log().service(&owner.service).is_some_and(|service| service.done(last.position).is_some()) || last.closed;
     let connection = known.connections().get(&last.bus, last.delivery.connection);

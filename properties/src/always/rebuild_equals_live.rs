@@ -45,7 +45,7 @@ type Release = (ServiceName, bool, Position);
 
 /// A digest, and where it was seen.
 #[derive(Debug, Clone)]
-struct Seen {
+struct Sample {
     digest: u64,
     instance: InstanceName,
     incarnation: u64,
@@ -57,8 +57,8 @@ struct Seen {
 /// Judges [`PROMISE`]. The first digest that is seen is what the others are held against.
 #[derive(Debug, Clone, Default)]
 pub struct RebuildEqualsLive {
-    states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Seen>>>,
-    views: BTreeMap<Release, BTreeMap<Position, Seen>>,
+    states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Sample>>>,
+    views: BTreeMap<Release, BTreeMap<Position, Sample>>,
     obeyed: BTreeMap<(InstanceName, u64), Position>,
     streams: Streams,
     rebuilds: u64,
@@ -95,7 +95,7 @@ impl Observer for RebuildEqualsLive {
             }
             What::Applied { service, instance, incarnation, code, key, version, digest, how, .. } => {
                 let how = Some(*how);
-                let now = Seen { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how, when };
+                let now = Sample { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how, when };
                 let states = self.states.entry((self.release(service, &now), *code)).or_default();
                 match states.entry(key.clone()).or_default().entry(*version) {
                     Entry::Occupied(first) => {
@@ -110,7 +110,7 @@ impl Observer for RebuildEqualsLive {
             }
             What::Viewed { service, instance, incarnation, position, digest } => {
                 let now =
-                    Seen { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how: None, when };
+                    Sample { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how: None, when };
                 match self.views.entry(self.release(service, &now)).or_default().entry(*position) {
                     Entry::Occupied(first) => {
                         self.checks += 1;
@@ -145,15 +145,15 @@ impl Observer for RebuildEqualsLive {
         for (code, states) in &self.states {
             for (key, versions) in states.sorted() {
                 (code, key).hash(to);
-                for (version, seen) in versions {
-                    (version, seen.digest).hash(to);
+                for (version, sample) in versions {
+                    (version, sample.digest).hash(to);
                 }
             }
         }
         for (service, views) in &self.views {
             service.hash(to);
-            for (position, seen) in views {
-                (position, seen.digest).hash(to);
+            for (position, sample) in views {
+                (position, sample.digest).hash(to);
             }
         }
         self.streams.memory(to);
@@ -169,9 +169,9 @@ impl Observer for RebuildEqualsLive {
 }
 
 impl RebuildEqualsLive {
-    fn release(&self, service: &ServiceName, seen: &Seen) -> Release {
-        let obeyed = self.obeyed.get(&(seen.instance.clone(), seen.incarnation));
-        (service.clone(), is_former(seen.incarnation), obeyed.copied().unwrap_or_default())
+    fn release(&self, service: &ServiceName, sample: &Sample) -> Release {
+        let obeyed = self.obeyed.get(&(sample.instance.clone(), sample.incarnation));
+        (service.clone(), is_former(sample.incarnation), obeyed.copied().unwrap_or_default())
     }
 
     /// The log is another one: behind its end, versions and positions will be of other events.
@@ -185,7 +185,7 @@ impl RebuildEqualsLive {
     }
 }
 
-impl fmt::Display for Seen {
+impl fmt::Display for Sample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "at {} (incarnation {}", self.instance, self.incarnation)?;
         if let Some(how) = self.how {
@@ -195,7 +195,13 @@ impl fmt::Display for Seen {
     }
 }
 
-fn same(record: &Record, what: impl FnOnce() -> String, service: &ServiceName, first: &Seen, now: &Seen) -> Verdict {
+fn same(
+    record: &Record,
+    what: impl FnOnce() -> String,
+    service: &ServiceName,
+    first: &Sample,
+    now: &Sample,
+) -> Verdict {
     if now.digest == first.digest {
         return Ok(());
     }

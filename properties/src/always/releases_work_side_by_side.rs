@@ -115,10 +115,10 @@ fn lacks_a_type(log: &Log, service: &ServiceName, declared: &[EventType]) -> boo
 
 fn delivered(log: &Log, who: &Introduced, declared: &[EventType], deliver: &Deliver) -> Option<String> {
     let event = &deliver.event;
-    let told =
+    let describe =
         || format!("delivered {} (version {} of {}) to {}", event.event_type, event.version, event.key, who.instance);
     if !declared.contains(&event.event_type) {
-        return Some(format!("{}, whose release does not take that type", told()));
+        return Some(format!("{}, whose release does not take that type", describe()));
     }
     let between =
         log.positions_of(&event.key).get(deliver.previous.0 as usize..event.version.0.saturating_sub(1) as usize)?;
@@ -126,7 +126,7 @@ fn delivered(log: &Log, who: &Introduced, declared: &[EventType], deliver: &Deli
         between.iter().filter_map(|position| log.at(*position)).find(|it| declared.contains(&it.event.event_type))?;
     Some(format!(
         "{} as the next after version {}, but its release also takes version {}",
-        told(),
+        describe(),
         deliver.previous,
         hidden.event.version
     ))

@@ -63,11 +63,11 @@ impl Observer for ShownIsDurable {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
-                let mut sent = Sent { known, record, connection: *connection, last: Position::ZERO };
-                sent.frame(frame)?;
+                let mut check = FrameCheck { known, record, connection: *connection, last: Position::ZERO };
+                check.frame(frame)?;
                 self.checks += 1;
-                if sent.last > self.shown.0 {
-                    self.shown = (sent.last, Moment::from(record));
+                if check.last > self.shown.0 {
+                    self.shown = (check.last, Moment::from(record));
                 }
                 Ok(())
             }
@@ -171,7 +171,7 @@ impl ShownIsDurable {
 }
 
 /// A frame of the bus, held against the log.
-struct Sent<'a> {
+struct FrameCheck<'a> {
     known: &'a Known,
     record: &'a Record,
     connection: u64,
@@ -179,7 +179,7 @@ struct Sent<'a> {
     last: Position,
 }
 
-impl Sent<'_> {
+impl FrameCheck<'_> {
     fn log(&self) -> &Log {
         self.known.log()
     }
@@ -301,17 +301,17 @@ impl Sent<'_> {
             );
             return PROMISE.broken(self.record, message, &[]);
         };
-        let told = completed.produced.iter().map(|one| one.position);
-        if told.clone().eq(done.produced.iter().copied()) {
+        let reported = completed.produced.iter().map(|one| one.position);
+        if reported.clone().eq(done.produced.iter().copied()) {
             return Ok(());
         }
-        let told: Vec<Position> = told.collect();
+        let reported: Vec<Position> = reported.collect();
         let message = format!(
             "{} told {} that completing position {} produced the positions {}, but the log says {} ({})",
             self.node(),
             who.instance,
             completed.position,
-            listed(&told),
+            listed(&reported),
             listed(&done.produced),
             done.durable
         );

@@ -31,7 +31,7 @@ pub const PROMISE: Promise = Promise {
 
 /// What was folded: a key's state, or a view.
 #[derive(Debug, Clone, Copy)]
-struct Folded {
+struct FoldProgress {
     /// The last event that went in.
     last: Position,
     when: Moment,
@@ -46,7 +46,7 @@ type Incarnation = (ServiceName, InstanceName, u64);
 #[derive(Debug, Clone, Default)]
 pub struct StatesAreOfTheLog {
     /// By key; the view has none.
-    lives: BTreeMap<Incarnation, Unordered<Option<Key>, Folded>>,
+    incarnations: BTreeMap<Incarnation, Unordered<Option<Key>, FoldProgress>>,
     replaced: u64,
     forgotten: u64,
     checks: u64,
@@ -64,19 +64,19 @@ impl Observer for StatesAreOfTheLog {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::Applied { service, instance, incarnation, key, position, after, .. } => {
-                let life = (service.clone(), instance.clone(), *incarnation);
+                let owner = (service.clone(), instance.clone(), *incarnation);
                 if after.0 == 0 {
-                    self.lives.entry(life.clone()).or_default().remove(&Some(key.clone()));
+                    self.incarnations.entry(owner.clone()).or_default().remove(&Some(key.clone()));
                 }
-                self.folds(known, record, life, Some(key), *position)
+                self.folds(known, record, owner, Some(key), *position)
             }
             What::Viewed { service, instance, incarnation, position, .. } => {
                 self.folds(known, record, (service.clone(), instance.clone(), *incarnation), None, *position)
             }
             What::Forgotten { service, instance, incarnation, key } => {
-                let life = (service.clone(), instance.clone(), *incarnation);
-                let Some(folded) = self.lives.get_mut(&life) else { return Ok(()) };
-                let gone = |folded: &Folded| folded.gone.is_some();
+                let owner = (service.clone(), instance.clone(), *incarnation);
+                let Some(folded) = self.incarnations.get_mut(&owner) else { return Ok(()) };
+                let gone = |folded: &FoldProgress| folded.gone.is_some();
                 if key.is_some() {
                     folded.remove(key);
                 } else {
@@ -88,8 +88,8 @@ impl Observer for StatesAreOfTheLog {
             What::LogReplaced { .. } => {
                 self.replaced += 1;
                 let end = known.log().end();
-                for life in self.lives.values_mut() {
-                    life.change_each(|_, folded| {
+                for folds in self.incarnations.values_mut() {
+                    folds.change_each(|_, folded| {
                         if folded.last > end {
                             folded.gone = Some((folded.last, folded.when));
                         }
@@ -101,8 +101,8 @@ impl Observer for StatesAreOfTheLog {
             What::Found { commit } => {
                 let Some(first) = commit.events.first() else { return Ok(()) };
                 let back = first.position..=known.logs.kept();
-                for life in self.lives.values_mut() {
-                    life.change_each(|_, folded| folded.gone = folded.gone.filter(|(last, _)| !back.contains(last)));
+                for folds in self.incarnations.values_mut() {
+                    folds.change_each(|_, folded| folded.gone = folded.gone.filter(|(last, _)| !back.contains(last)));
                 }
                 Ok(())
             }
@@ -130,17 +130,17 @@ impl StatesAreOfTheLog {
         &mut self,
         known: &Known,
         record: &Record,
-        life: Incarnation,
+        owner: Incarnation,
         key: Option<&Key>,
         position: Position,
     ) -> Verdict {
         self.checks += u64::from(self.replaced > 0);
         let now = Moment::from(record);
         let shared = known.shared_with(&record.node);
-        let folded = self.lives.entry(life.clone()).or_default();
+        let folded = self.incarnations.entry(owner.clone()).or_default();
         let before = folded.get(&key.cloned()).and_then(|folded| folded.gone);
         if let (Some((gone, when)), None) = (before, shared) {
-            let (service, instance, incarnation) = life;
+            let (service, instance, incarnation) = owner;
             let what = key.map_or_else(|| "its view".to_owned(), |key| format!("its state of {key}"));
             let message = format!(
                 "{instance} of {service} (incarnation {incarnation}) goes on with position {position} in {what}, which \
@@ -150,7 +150,7 @@ impl StatesAreOfTheLog {
         }
         let is_gone = shared.is_some_and(|shared| position > shared);
         let gone = if is_gone { Some((position, now)) } else { before };
-        folded.insert(key.cloned(), Folded { last: position, when: now, gone });
+        folded.insert(key.cloned(), FoldProgress { last: position, when: now, gone });
         Ok(())
     }
 }

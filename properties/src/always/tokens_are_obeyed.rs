@@ -101,7 +101,7 @@ impl Observer for TokensAreObeyed {
                 Ok(())
             }
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
-                self.heard(record, *connection, frame);
+                self.received(record, *connection, frame);
                 Ok(())
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => self.said(record, *connection, frame),
@@ -141,7 +141,7 @@ impl Observer for TokensAreObeyed {
 }
 
 impl TokensAreObeyed {
-    fn heard(&mut self, record: &Record, connection: u64, frame: &ToBus) {
+    fn received(&mut self, record: &Record, connection: u64, frame: &ToBus) {
         if self.shown.is_empty() {
             return;
         }
@@ -311,11 +311,11 @@ mod tests {
 
     #[test]
     fn whoever_speaks_without_a_token_is_told_so_before_he_is_let_go() {
-        let run = |told: bool| {
+        let run = |is_notified: bool| {
             let mut run = Run::new();
             run.node("bus", What::Showed { connection: 1, token: None, rights: Rights::default() });
             run.node("bus", publish("rumour-1"));
-            if told {
+            if is_notified {
                 let error = dacapo_core::access::Denied::NoToken.to_frame(None);
                 run.node("bus", What::FrameSent { connection: 1, frame: FromBus::from(error).into() });
             }

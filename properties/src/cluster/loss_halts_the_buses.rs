@@ -126,9 +126,9 @@ impl LossHaltsTheBuses {
         let is_lost = |number: &u64| self.unnoticed.iter().any(|lost| lost.contains(number));
         let is_gone = |event: &Arc<Event>| known.log().at(event.position).is_none_or(|entry| entry.event != *event);
         for process in self.processes.values_mut().filter(|process| process.witness.is_none()) {
-            let told = process.acknowledged.filter(|(number, _)| is_lost(number)).map(|(_, when)| when);
+            let acknowledged = process.acknowledged.filter(|(number, _)| is_lost(number)).map(|(_, when)| when);
             let shown = process.shown.as_ref().filter(|(event, _)| is_gone(event)).map(|(_, when)| *when);
-            process.witness = told.or(shown).map(|knew| (knew, now));
+            process.witness = acknowledged.or(shown).map(|knew| (knew, now));
         }
     }
 

@@ -20,7 +20,7 @@ const SERVICES: u64 = 3;
 /// Lives for so many steps.
 pub(super) fn check(mut store: Box<dyn Store>, seed: u64, steps: usize) {
     let mut reader = store.reader().expect("it has readers");
-    let mut run = RandomRun { chance: Chance(seed), model: Model::default() };
+    let mut run = RandomRun { chance: SeededRng(seed), model: Model::default() };
     for step in 0..steps {
         let what = run.chance.below(20);
         let context = format!("step {step}");
@@ -36,10 +36,10 @@ pub(super) fn check(mut store: Box<dyn Store>, seed: u64, steps: usize) {
     assert!(run.model.events.len() > steps / 4, "a life without events compares nothing");
 }
 
-/// The same numbers for the same seed, on every machine.
-struct Chance(u64);
+/// Draws the same numbers for the same seed, on every machine.
+struct SeededRng(u64);
 
-impl Chance {
+impl SeededRng {
     /// A number below `n`.
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
@@ -56,7 +56,7 @@ impl Chance {
 }
 
 struct RandomRun {
-    chance: Chance,
+    chance: SeededRng,
     model: Model,
 }
 

@@ -29,7 +29,7 @@ const UNKNOWN: u16 = 503;
 
 /// The last attempt at an operation.
 #[derive(Debug, Clone)]
-struct Asked {
+struct LastAttempt {
     customer: NodeName,
     service: ServiceName,
     request: String,
@@ -41,7 +41,7 @@ struct Asked {
 #[derive(Debug, Clone, Default)]
 pub struct EveryRequestIsAnswered {
     /// Operations without an answer.
-    unanswered: BTreeMap<u64, Asked>,
+    unanswered: BTreeMap<u64, LastAttempt>,
     healed: Option<Moment>,
     unknown: u64,
     checks: u64,
@@ -66,8 +66,10 @@ impl Observer for EveryRequestIsAnswered {
                 self.checks += 1;
                 let (customer, service) = (record.node.clone(), service.clone());
                 let request = [method, " ", path].concat();
-                self.unanswered
-                    .insert(*operation, Asked { customer, service, request, attempt: *attempt, sent: record.into() });
+                self.unanswered.insert(
+                    *operation,
+                    LastAttempt { customer, service, request, attempt: *attempt, sent: record.into() },
+                );
             }
             What::OperationAnswered { operation, status, .. } if *status != UNKNOWN => {
                 self.unanswered.remove(operation);
@@ -82,11 +84,11 @@ impl Observer for EveryRequestIsAnswered {
 
     fn finish(&mut self, _known: &Known) -> Verdict {
         let Some(healed) = self.healed else { return Ok(()) };
-        let Some((operation, asked)) = self.unanswered.first_key_value() else { return Ok(()) };
-        let Asked { customer, service, request, attempt, sent } = asked;
-        let asked = format!("{customer} asked {service} for {request} (operation {operation}, attempt {attempt})");
+        let Some((operation, last)) = self.unanswered.first_key_value() else { return Ok(()) };
+        let LastAttempt { customer, service, request, attempt, sent } = last;
+        let last = format!("{customer} asked {service} for {request} (operation {operation}, attempt {attempt})");
         let message = format!(
-            "{asked} at {sent} and had no answer at the end, although the faults had stopped at {healed}; {} operations \
+            "{last} at {sent} and had no answer at the end, although the faults had stopped at {healed}; {} operations \
              in all have none",
             self.unanswered.len()
         );

@@ -10,7 +10,7 @@ use super::{Broken, Judged, Mark, Model, must};
 
 /// A question or order that arrived in this life of the bus.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Asked {
+pub(super) struct AdminRequest {
     pub(super) conn: ConnId,
     pub(super) admin: Admin,
     /// The end of the log when it arrived.
@@ -20,7 +20,7 @@ pub(super) struct Asked {
 
 impl Model {
     pub(super) fn admin(&mut self, conn: ConnId, admin: &Admin) {
-        self.asked.push(Asked { conn, admin: admin.clone(), since: self.log.position(), answered: false });
+        self.asked.push(AdminRequest { conn, admin: admin.clone(), since: self.log.position(), answered: false });
         match admin {
             Admin::Retry { service, key } | Admin::Skip { service, key } | Admin::SkipCall { service, key, .. } => {
                 let log = &self.log;
@@ -91,11 +91,11 @@ impl Model {
 
     /// Whether an administrator asked to change what a service takes: its lanes start again then.
     pub(super) fn changes_types(&self, service: &ServiceName) -> bool {
-        let of_service = |asked: &Asked| matches!(&asked.admin, Admin::ChangeTypes { service: of, .. } | Admin::EditTypes { service: of, .. } if of == service);
+        let of_service = |asked: &AdminRequest| matches!(&asked.admin, Admin::ChangeTypes { service: of, .. } | Admin::EditTypes { service: of, .. } if of == service);
         self.asked.iter().any(of_service)
     }
 
-    fn is_audited(&self, asked: &Asked, service: &ServiceName, position: Position) -> Judged {
+    fn is_audited(&self, asked: &AdminRequest, service: &ServiceName, position: Position) -> Judged {
         let event = self.log.event(position);
         must!(
             position > asked.since && event.is_some_and(|event| event.key == service_key(service)),

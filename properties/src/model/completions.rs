@@ -305,10 +305,10 @@ impl Model {
             self.deliveries[delivery].holds = false;
             self.deliveries[delivery].failed |= stuck;
         }
-        let told = (conn, fenced.position, fenced.token);
+        let fence = (conn, fenced.position, fenced.token);
         let expired = self.under(conn, fenced.position, fenced.token).is_some_and(|index| self.is_expired(index));
         if let Some(index) = waiting
-            && (expired || self.spoken.contains(&told))
+            && (expired || self.spoken.contains(&fence))
         {
             self.completes[index].perhaps = true;
         } else if let Some(index) = waiting {

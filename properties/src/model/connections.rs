@@ -43,7 +43,7 @@ pub struct Connection {
     pub gone: bool,
     /// Its publishes are turned away.
     pub throttled: bool,
-    pub(super) heard: Timestamp,
+    pub(super) last_seen: Timestamp,
     /// The end of the log when it said hello.
     pub(super) since: Position,
     /// When it was closed or ended.
@@ -96,7 +96,7 @@ impl Connection {
 
 impl Model {
     pub(super) fn connected(&mut self, conn: ConnId) {
-        self.connections.insert(conn, Connection { heard: self.now, ..Connection::default() });
+        self.connections.insert(conn, Connection { last_seen: self.now, ..Connection::default() });
     }
 
     pub(super) fn disconnected(&mut self, conn: ConnId) {
@@ -107,10 +107,10 @@ impl Model {
         }
     }
 
-    pub(super) fn heard(&mut self, conn: ConnId) {
+    pub(super) fn received(&mut self, conn: ConnId) {
         let now = self.now;
         if let Some(connection) = self.connections.get_mut(&conn) {
-            connection.heard = now;
+            connection.last_seen = now;
         }
     }
 

@@ -68,9 +68,9 @@ impl Model {
 
     /// Whether a delivery is open beyond doubt.
     pub(super) fn surely_open(&self, index: usize) -> bool {
-        let heard = |connection: &Connection| self.now < connection.heard + self.limits.heartbeat_deadline;
+        let is_recent = |connection: &Connection| self.now < connection.last_seen + self.limits.heartbeat_deadline;
         let connection = self.connections.get(&self.deliveries[index].conn);
-        self.seems_open(index) && connection.is_some_and(heard) && self.surely_kept(index)
+        self.seems_open(index) && connection.is_some_and(is_recent) && self.surely_kept(index)
     }
 
     /// Whether nothing but its connection could have ended a delivery: neither its deadline nor a failure of it, or of

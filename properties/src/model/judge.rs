@@ -38,7 +38,7 @@ pub struct Allowed {
 
 /// An event as the log would hold it, without what the bus chooses.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Meant {
+pub(super) struct Provenance {
     correlation: CorrelationId,
     causation: Option<EventId>,
     source: Option<Source>,
@@ -48,9 +48,9 @@ impl Speaker {
     /// What an event would say of where it comes from. An event with a cause and no correlation belongs to the
     /// correlation of its cause; one without a cause belongs to the batch, whose correlation is named after its first
     /// event, unless the log has it already: it keeps its correlation in whatever batch it is sent again.
-    pub(super) fn meant(&self, log: &Log, batch: &[NewEvent], event: &NewEvent, through: Position) -> Meant {
+    pub(super) fn provenance(&self, log: &Log, batch: &[NewEvent], event: &NewEvent, through: Position) -> Provenance {
         match self {
-            Self::Completion(service, cause) => Meant {
+            Self::Completion(service, cause) => Provenance {
                 correlation: cause.correlation.clone(),
                 causation: Some(cause.id.clone()),
                 source: Some(service.clone().into()),
@@ -64,7 +64,7 @@ impl Speaker {
                     Self::Service(service) => Some(service.clone().into()),
                     _ => None,
                 };
-                Meant {
+                Provenance {
                     correlation: correlation.unwrap_or_else(|| CorrelationId::of(batch[0].id.as_str())),
                     causation: event.causation.clone(),
                     source: event.source.clone().or(own),
@@ -78,16 +78,16 @@ impl Speaker {
         self.same_as_of(Position(logged.position.0 - 1), log, batch, event, logged)
     }
 
-    /// The same of an event that is sent again when the log has come so far.
+    /// Whether the log's event is what this speaker's would be, if sent again when the log has come so far.
     fn same_as_of(&self, through: Position, log: &Log, batch: &[NewEvent], event: &NewEvent, logged: &Event) -> bool {
-        let meant = self.meant(log, batch, event, through);
+        let provenance = self.provenance(log, batch, event, through);
         logged.id == event.id
             && logged.event_type == event.event_type
             && logged.key == event.key
             && logged.data == event.data
-            && Some(&logged.source) == meant.source.as_ref()
-            && logged.correlation == meant.correlation
-            && logged.causation == meant.causation
+            && Some(&logged.source) == provenance.source.as_ref()
+            && logged.correlation == provenance.correlation
+            && logged.causation == provenance.causation
     }
 }
 
@@ -102,7 +102,7 @@ fn correlation_of(
     let cause = event.causation.as_ref()?;
     let own = batch.iter().position(|other| other.id == event.id)?;
     match batch[..own].iter().find(|earlier| earlier.id == *cause) {
-        Some(earlier) => Some(speaker.meant(log, batch, earlier, through).correlation),
+        Some(earlier) => Some(speaker.provenance(log, batch, earlier, through).correlation),
         None => log.find(cause, through).map(|cause| cause.correlation.clone()),
     }
 }
@@ -197,7 +197,7 @@ fn inconsistent(
     events: &[NewEvent],
     guards: &[Guard],
 ) -> Vec<(Key, Version, Option<EventId>)> {
-    let told = |key: &Key| {
+    let head_of = |key: &Key| {
         let (head, event) = log.head(key, through);
         (key.clone(), head, event.map(|event| event.id.clone()))
     };
@@ -208,7 +208,7 @@ fn inconsistent(
         read <= log.head(key, through).0 && !later.any(|event| counts(event))
     };
     let failing = Only::guards(guards).iter().filter(|guard| !holds(&guard.key, guard.version));
-    let failing: Vec<_> = failing.map(|guard| told(&guard.key)).collect();
+    let failing: Vec<_> = failing.map(|guard| head_of(&guard.key)).collect();
     if !failing.is_empty() {
         return failing;
     }
@@ -218,7 +218,7 @@ fn inconsistent(
         if let Expectation::Version(version) = event.expectation
             && !version.0.checked_sub(*earlier).is_some_and(|read| holds(&event.key, Version(read)))
         {
-            return vec![told(&event.key)];
+            return vec![head_of(&event.key)];
         }
         *earlier += 1;
     }

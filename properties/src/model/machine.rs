@@ -14,8 +14,8 @@ use dacapo_core::{
 };
 
 use super::{
-    Broken, Connection, Delivery, Judged, Log, Mark, Marks, Stream, admins::Asked, audit, completions::Completing,
-    must, publishes::Publishing, streams::Reading,
+    Broken, Connection, Delivery, Judged, Log, Mark, Marks, Stream, admins::AdminRequest, audit,
+    completions::Completing, must, publishes::Publishing, streams::Reading,
 };
 
 /// The reference model of a bus with its store.
@@ -45,7 +45,7 @@ pub struct Model {
     pub(super) nacked: BTreeMap<(ServiceName, Position), (u32, Timestamp)>,
     pub(super) reads: Vec<Reading>,
     pub(super) streams: Vec<Stream>,
-    pub(super) asked: Vec<Asked>,
+    pub(super) asked: Vec<AdminRequest>,
     pub(super) stopped: bool,
 }
 
@@ -179,7 +179,7 @@ impl Model {
             Input::Disconnected { conn } => self.disconnected(*conn),
             Input::Frame { conn, frame } => {
                 self.arrivals += 1;
-                self.heard(*conn);
+                self.received(*conn);
                 self.frame(*conn, frame);
             }
             Input::Admin { conn, admin, .. } => {
@@ -318,22 +318,22 @@ impl Model {
 
     /// What was asked on connections that live and has no answer.
     pub fn unanswered(&self) -> Vec<String> {
-        let lives = |conn: &ConnId| self.connections.get(conn).is_some_and(Connection::lives);
+        let is_open = |conn: &ConnId| self.connections.get(conn).is_some_and(Connection::lives);
         let mut all = vec![];
         let hellos = self.connections.iter().filter(|(_, connection)| connection.lives() && connection.waits());
         all.extend(hellos.map(|(conn, connection)| format!("{conn:?}: {:?}", connection.hello)));
-        let publishes = self.publishes.iter().filter(|publish| lives(&publish.conn) && !publish.answered);
+        let publishes = self.publishes.iter().filter(|publish| is_open(&publish.conn) && !publish.answered);
         all.extend(publishes.map(|publish| format!("{publish:?}")));
-        let completes = self.completes.iter().filter(|complete| lives(&complete.conn));
+        let completes = self.completes.iter().filter(|complete| is_open(&complete.conn));
         let completes = completes.filter(|complete| !complete.answered && !complete.perhaps);
         all.extend(completes.map(|complete| format!("{complete:?}")));
-        let reads = self.reads.iter().filter(|read| lives(&read.conn) && !read.answered);
+        let reads = self.reads.iter().filter(|read| is_open(&read.conn) && !read.answered);
         all.extend(reads.map(|read| format!("{read:?}")));
-        let asked = self.asked.iter().filter(|asked| lives(&asked.conn) && !asked.answered);
+        let asked = self.asked.iter().filter(|asked| is_open(&asked.conn) && !asked.answered);
         all.extend(asked.map(|asked| format!("{asked:?}")));
         let throttled = self.connections.iter().filter(|(_, connection)| connection.lives() && connection.throttled);
         all.extend(throttled.map(|(conn, _)| format!("{conn:?} waits for resume")));
-        let streams = self.streams.iter().filter(|stream| lives(&stream.conn) && stream.owes(&self.log));
+        let streams = self.streams.iter().filter(|stream| is_open(&stream.conn) && stream.owes(&self.log));
         all.extend(streams.map(|stream| format!("{stream:?}")));
         all
     }

@@ -64,7 +64,7 @@ impl Report {
 pub struct Folds {
     caches: BTreeMap<(NodeName, u64), Cache>,
     /// The first state that was seen, by code, latest forgetting, key and version.
-    states: BTreeMap<(Code, Position, Key, Version), Seen>,
+    states: BTreeMap<(Code, Position, Key, Version), ObservedFold>,
     /// The hosts that run a former release.
     former: BTreeSet<NodeName>,
     applied: u64,
@@ -90,7 +90,7 @@ struct Cache {
 }
 
 #[derive(Debug)]
-struct Seen {
+struct ObservedFold {
     host: NodeName,
     at: Timestamp,
     fold: Applied,
@@ -172,7 +172,7 @@ impl Folds {
             return Ok(());
         }
         let (service, place) = (code.service.clone(), (code, fold.forgetting, fold.key.clone(), fold.version));
-        let now = Seen { host: record.node.clone(), at: record.at, fold };
+        let now = ObservedFold { host: record.node.clone(), at: record.at, fold };
         let first = match self.states.entry(place) {
             Entry::Occupied(first) => &*first.into_mut(),
             Entry::Vacant(place) => {
@@ -185,7 +185,7 @@ impl Folds {
             return Ok(());
         }
         let [is, was] = where_they_differ([&now.fold.state, &first.fold.state]);
-        let told = |state: &str, Seen { host, at, fold }: &Seen| {
+        let describe = |state: &str, ObservedFold { host, at, fold }: &ObservedFold| {
             // Texts are cut, and may end before the difference.
             let digest = if is == was { format!(" with the digest {:016x}", fold.digest) } else { String::new() };
             // Within quotation marks, a state makes no other kind of failure.
@@ -197,8 +197,8 @@ impl Folds {
              event, and nothing else may change a state",
             now.fold.key,
             now.fold.version,
-            told(&is, &now),
-            told(&was, first)
+            describe(&is, &now),
+            describe(&was, first)
         );
         rebuild_equals_live::PROMISE.broken(record, message, &[])
     }

@@ -38,12 +38,12 @@ struct TicksSucceed {
     /// Failures before this time may come from a fault.
     excused_until: Option<Timestamp>,
     /// The timers of which the log tells, by service and name.
-    failed: BTreeMap<(Source, String), Failed>,
+    failed: BTreeMap<(Source, String), TickStatus>,
     checks: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Failed {
+enum TickStatus {
     Excused,
     Since(Moment, Cause),
     /// A tick has succeeded, before or after.
@@ -56,15 +56,15 @@ impl TicksSucceed {
             && let Ok(TickFailed { timer, cause: cause @ (Cause::Error | Cause::Refused), .. }) = event.data.to()
         {
             self.checks += 1;
-            let failed = self.failed.entry((event.source.clone(), timer)).or_insert(Failed::Excused);
-            if matches!(failed, Failed::Excused) && self.excused_until.is_none_or(|until| record.at >= until) {
-                *failed = Failed::Since(record.into(), cause);
+            let failed = self.failed.entry((event.source.clone(), timer)).or_insert(TickStatus::Excused);
+            if matches!(failed, TickStatus::Excused) && self.excused_until.is_none_or(|until| record.at >= until) {
+                *failed = TickStatus::Since(record.into(), cause);
             }
         } else if let Some(request) = Answered::of(event).and_then(|answered| answered.request)
             && let Some(timer) = request.route.strip_prefix("timer ")
         {
             self.checks += 1;
-            self.failed.insert((event.source.clone(), timer.to_owned()), Failed::NotAlways);
+            self.failed.insert((event.source.clone(), timer.to_owned()), TickStatus::NotAlways);
         }
     }
 }
@@ -100,7 +100,7 @@ impl Property for TicksSucceed {
 
     fn finish(&mut self) -> Verdict {
         for ((service, timer), failed) in &self.failed {
-            if let Failed::Since(report, cause) = failed {
+            if let TickStatus::Since(report, cause) = failed {
                 let message =
                     format!("a tick of the timer {timer} of {service} {}, and none has succeeded since", cause.words());
                 return PROMISE.broken_at_end(message, &[*report]);

@@ -19,7 +19,7 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Lineage, PLACE, PROMISE, Sight};
+use super::{Lineage, OutsideView, PLACE, PROMISE};
 use crate::property::{Moment, Verdict};
 
 /// A message quotes so many characters of a body.
@@ -32,7 +32,7 @@ type Intent = u64;
 pub(super) struct OwnKeys {
     is_restored: bool,
     /// The intent for which a call was first sent, or is about to be.
-    intents: BTreeMap<Sight, Intent>,
+    intents: BTreeMap<OutsideView, Intent>,
     /// The idempotency keys that each intent has asked for since the last restore.
     asked: BTreeSet<(Intent, String)>,
     /// What each outside has first got under an idempotency key.
@@ -40,7 +40,7 @@ pub(super) struct OwnKeys {
     /// The call with which an intent has first succeeded.
     successes: BTreeMap<Intent, Use>,
     /// The calls that outsides have got.
-    seen: BTreeSet<Sight>,
+    seen: BTreeSet<OutsideView>,
     pub(super) checks: u64,
 }
 
@@ -63,19 +63,19 @@ impl OwnKeys {
         let Some(request) = request_with_own_key(event) else { return };
         let without_key = |text: &str| text.replace(&request.idempotency_key, "");
         let intent = digest_of(kind, &(&request.method, without_key(&request.path), without_key(&request.body)));
-        let sight = Sight::of(&event.key, &request);
+        let view = OutsideView::of(&event.key, &request);
         // A call that a restore has lost unsent gives its key no meaning.
-        if !self.seen.contains(&sight) {
-            self.intents.insert(sight, intent);
+        if !self.seen.contains(&view) {
+            self.intents.insert(view, intent);
         }
         self.asked.insert((intent, request.idempotency_key));
     }
 
     pub(super) fn judge(&mut self, record: &Record, called: &Called) -> Verdict {
         let Called { outside, key, request, served, .. } = called;
-        let sight = Sight::of(key, request);
-        let Some(&intent) = self.intents.get(&sight) else { return Ok(()) };
-        let is_new = self.seen.insert(sight);
+        let view = OutsideView::of(key, request);
+        let Some(&intent) = self.intents.get(&view) else { return Ok(()) };
+        let is_new = self.seen.insert(view);
         let this = Use { key: key.clone(), request: request.clone(), when: record.into() };
         if matches!(served, Served::Answered(200..300, _)) {
             self.successes.entry(intent).or_insert_with(|| this.clone());

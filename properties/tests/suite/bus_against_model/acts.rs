@@ -44,7 +44,7 @@ impl World {
             T::Commit { say } => self.commit_applied(*say),
             T::LookUp { pick, late } => self.look_up_answered(*pick, *late),
             T::Read { pick, late } => self.read_answered(*pick, *late),
-            T::Term => self.term_told(),
+            T::Term => self.report_term(),
             T::Advance { ms, silent, late } => {
                 if !silent {
                     self.ping_all()?;

@@ -114,7 +114,7 @@ pub(crate) enum Transition {
         pick: u8,
         late: bool,
     },
-    /// The same for a read.
+    /// The store answers an open read, as `LookUp` answers a look-up.
     Read {
         pick: u8,
         late: bool,
@@ -407,10 +407,10 @@ fn transition(stormy: bool) -> Union<BoxedStrategy<Transition>> {
 /// Any transition. Built once for each thread: a case asks for it dozens of times.
 pub(crate) fn transitions(setup: Setup) -> BoxedStrategy<Transition> {
     thread_local! {
-        static CALM: OnceCell<BoxedStrategy<Transition>> = const { OnceCell::new() };
+        static QUIET: OnceCell<BoxedStrategy<Transition>> = const { OnceCell::new() };
         static STORMY: OnceCell<BoxedStrategy<Transition>> = const { OnceCell::new() };
     }
-    let built = if setup.stormy { &STORMY } else { &CALM };
+    let built = if setup.stormy { &STORMY } else { &QUIET };
     built.with(|built| built.get_or_init(|| transition(setup.stormy).boxed()).clone())
 }
 

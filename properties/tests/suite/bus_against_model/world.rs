@@ -130,7 +130,7 @@ impl World {
         world
     }
 
-    /// The same, with buses whose commits may wait for publishers.
+    /// Lets the commits of this world's buses wait for publishers.
     pub(crate) fn with_commit_wait(mut self) -> Self {
         (self.bus, self.has_commit_wait) = (self.bus.with_commit_wait(), true);
         self
@@ -430,7 +430,7 @@ impl World {
         }
     }
 
-    pub(crate) fn term_told(&mut self) -> Judged {
+    pub(crate) fn report_term(&mut self) -> Judged {
         if self.terms_asked == 0 {
             return Ok(());
         }
@@ -461,7 +461,7 @@ impl World {
             self.hang_up()?;
             self.look_up_answered(0, false)?;
             self.read_answered(0, false)?;
-            self.term_told()?;
+            self.report_term()?;
             self.commit_applied(true)?;
         }
         Err(Broken { rule: "liveness", what: "the bus asks its store for ever".to_owned() })

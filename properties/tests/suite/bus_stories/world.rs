@@ -86,7 +86,7 @@ impl World {
         world
     }
 
-    /// The same, with a bus whose commits may wait for publishers.
+    /// Lets the commits of this world's bus wait for publishers.
     pub(crate) fn with_commit_wait(mut self) -> Self {
         self.bus = self.bus.with_commit_wait();
         self
@@ -320,7 +320,7 @@ pub(crate) fn event(id: &str, key: &str) -> NewEvent {
         .with_source(Source::of("tester"))
 }
 
-/// The same with the demand that the head be `version`.
+/// An [`event`] with the demand that the head be `version`.
 pub(crate) fn expecting(id: &str, key: &str, version: u64) -> NewEvent {
     NewEvent { expectation: Expectation::Version(Version(version)), ..event(id, key) }
 }
