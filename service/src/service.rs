@@ -216,7 +216,7 @@ pub trait Service: Clone + Send + Sync + 'static {
         None
     }
 
-    /// The same with the event as it is stored, too, for a service that has both forms and a
+    /// Follows an event that is also given as it is stored, for a service that has both forms and a
     /// [`checkpoint`](Self::checkpoint): that must be of the stored event.
     fn follow_stored(&self, event: &Event, stored: &Event) -> Option<u64> {
         let _ = stored;

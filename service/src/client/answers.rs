@@ -111,7 +111,7 @@ pub struct Page {
     pub next: Option<Position>,
     /// Where the log ended when the page was read.
     pub position: Position,
-    /// The same, to [follow](super::Client::follow_after) what comes later.
+    /// The log's end as a place, to [follow](super::Client::follow_after) what comes later.
     #[serde(rename = "position_place")]
     pub place: Place,
 }

@@ -104,7 +104,7 @@ impl Follow {
         }
     }
 
-    /// The same as a [`Stream`].
+    /// Turns this into a [`Stream`] of what [`next`](Self::next) returns.
     pub fn into_stream(self) -> impl Stream<Item = Result<Followed, ClientError>> + Send {
         stream::unfold(self, async |mut follow| Some((follow.next().await?, follow)))
     }

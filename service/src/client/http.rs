@@ -27,13 +27,13 @@ use tokio::{
 
 use super::{
     ClientError,
-    pool::{Pool, Unanswered},
+    pool::{Pool, ResponseWait},
     status_line::{Beginning, Noting},
 };
 use crate::{
     driver::{
         CONNECT_DEADLINE, Connect as _, NO_HTTP,
-        buses::{Buses, Choice, Miss, Missed, SAME_SCHEME, pause_after, redirect_of},
+        buses::{Buses, Choice, Miss, NoBus, SAME_SCHEME, pause_after, redirect_of},
     },
     reach::Connector,
     service,
@@ -159,7 +159,7 @@ struct Connection {
     to: Arc<Connector>,
     sender: SendRequest<Full<Bytes>>,
     beginning: Beginning,
-    unanswered: Option<Arc<Unanswered>>,
+    unanswered: Option<Arc<ResponseWait>>,
     _task: JoinSet<()>,
 }
 
@@ -334,9 +334,9 @@ impl Http {
         let overtaken = || if may_repeat { Ok(()) } else { Err(Failure::new(TAKEN_OVER.to_owned(), true)) };
         match Box::pin(self.buses.reach(attempt, overtaken)).await {
             Ok(((response, connection), from)) => Ok(Streaming { response, connection, from: Arc::new(from) }),
-            Err(Missed::Failed(failure)) => Err(failure),
-            Err(Missed::Unsettled(why)) => Err(Failure::new(why, false)),
-            Err(Missed::Misdirected(why)) => {
+            Err(NoBus::Failed(failure)) => Err(failure),
+            Err(NoBus::Unsettled(why)) => Err(Failure::new(why, false)),
+            Err(NoBus::Misdirected(why)) => {
                 let why = format!("{why}; {SAME_SCHEME}");
                 Err(Failure { is_protocol_error: true, is_lasting: true, ..Failure::new(why, false) })
             }

@@ -271,7 +271,7 @@ impl Client {
         Follow::start(self.clone(), query, place).await
     }
 
-    /// The same, after a [`Place`] that was saved by an earlier run of the program. If the log was replaced since then,
+    /// Follows the events after a [`Place`] that an earlier run saved. If the log was replaced since then,
     /// this begins with [`Followed::LogReplaced`].
     pub async fn follow_after(&self, place: Place, query: Query) -> Result<Follow, ClientError> {
         Follow::start(self.clone(), Query { cursor: None, ..query }, Some(place)).await
@@ -285,17 +285,17 @@ impl Client {
         self.greet().await?;
         let sent = self.http.send(&ask, Duration::MAX).await;
         let mut streaming = sent.map_err(|failure| self.http.error(&ask, failure))?;
-        let (status, told) = (streaming.response.status(), streaming.response.headers().get(BACKUP_HEADER).cloned());
+        let (status, summary) = (streaming.response.status(), streaming.response.headers().get(BACKUP_HEADER).cloned());
         if status != StatusCode::OK {
             return Err(self.answered(status, &streaming.rest().await));
         }
-        let told = told.ok_or_else(|| self.not_a_bus(&"the response does not describe the backup"))?;
-        let told = serde_json::from_slice(told.as_bytes()).map_err(|error| self.not_a_bus(&error))?;
+        let summary = summary.ok_or_else(|| self.not_a_bus(&"the response does not describe the backup"))?;
+        let summary = serde_json::from_slice(summary.as_bytes()).map_err(|error| self.not_a_bus(&error))?;
         let broke_off = |why| ClientError::BrokeOff { server: self.http.server().to_owned(), why };
         while let Some(piece) = streaming.piece().await.map_err(broke_off)? {
             to.write_all(&piece).map_err(ClientError::Write)?;
         }
-        Ok(told)
+        Ok(summary)
     }
 
     /// Sends the request of a following backup, once, and returns the reply.

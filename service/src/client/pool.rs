@@ -22,7 +22,7 @@ const HELD_UP_AFTER: Duration = Duration::from_millis(500);
 pub(super) struct Pool<C> {
     is_of_outside: bool,
     idle: Arc<Mutex<Vec<Idle<C>>>>,
-    unanswered: Mutex<Vec<Weak<Unanswered>>>,
+    unanswered: Mutex<Vec<Weak<ResponseWait>>>,
 }
 
 struct Idle<C> {
@@ -31,7 +31,7 @@ struct Idle<C> {
 }
 
 /// A new connection holds this until its first response.
-pub(super) struct Unanswered {
+pub(super) struct ResponseWait {
     since: Instant,
 }
 
@@ -45,8 +45,8 @@ impl<C: Send + 'static> Pool<C> {
     }
 
     /// Notes that a connection is being opened.
-    pub(super) fn note_new(&self) -> Arc<Unanswered> {
-        let new = Arc::new(Unanswered { since: Instant::now() });
+    pub(super) fn note_new(&self) -> Arc<ResponseWait> {
+        let new = Arc::new(ResponseWait { since: Instant::now() });
         let mut unanswered = locked(&self.unanswered);
         unanswered.retain(|earlier| earlier.strong_count() > 0);
         unanswered.push(Arc::downgrade(&new));

@@ -36,7 +36,7 @@ pub(super) fn events(query: &Query) -> String {
     target.0
 }
 
-/// The same as a stream, whose ids are places.
+/// `GET /v1/events` as a stream, whose ids are places.
 pub(super) fn follow(query: &Query) -> String {
     let mut target = Target(events(query));
     target.put("follow", Some("true"));

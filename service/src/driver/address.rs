@@ -163,7 +163,7 @@ mod tests {
             ("http://a:b:1", "brackets"),
             ("https://bus.example/bus", "path"),
         ] {
-            assert!(parse(url).is_err_and(|told| told.contains(why)), "{url}");
+            assert!(parse(url).is_err_and(|error| error.contains(why)), "{url}");
         }
     }
 }

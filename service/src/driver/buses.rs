@@ -34,7 +34,7 @@ const NAMED_MAX: usize = 8;
 const PAUSE_STEP: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// What to do about [`Missed::Misdirected`].
+/// What to do about [`NoBus::Misdirected`].
 pub(crate) const SAME_SCHEME: &str = "use the same scheme for this client and in --advertise of every bus";
 
 /// The buses of one log, and which of them is in use.
@@ -77,7 +77,7 @@ pub(crate) enum Miss<E> {
 }
 
 /// Why no bus has answered.
-pub(crate) enum Missed<E> {
+pub(crate) enum NoBus<E> {
     /// As the last attempt says.
     Failed(E),
     /// The leader keeps changing, or is disputed. That may pass.
@@ -112,7 +112,7 @@ impl<C: Connect> Buses<C> {
         &self,
         attempt: impl Fn(Arc<C>) -> F,
         overtaken: impl Fn() -> Result<(), E>,
-    ) -> Result<(T, Choice<C>), Missed<E>> {
+    ) -> Result<(T, Choice<C>), NoBus<E>> {
         let (mut failures, mut redirects) = (0, 0);
         loop {
             let choice = self.choose();
@@ -130,17 +130,17 @@ impl<C: Connect> Buses<C> {
                 }
                 Some(Err(Miss::Away(error) | Miss::Final(error))) => {
                     self.leave(&choice);
-                    return Err(Missed::Failed(error));
+                    return Err(NoBus::Failed(error));
                 }
                 Some(Err(Miss::Redirect(to))) => {
-                    self.follow(&choice, &to).inspect_err(|_| self.leave(&choice)).map_err(Missed::Misdirected)?;
+                    self.follow(&choice, &to).inspect_err(|_| self.leave(&choice)).map_err(NoBus::Misdirected)?;
                 }
-                None => overtaken().map_err(Missed::Failed)?,
+                None => overtaken().map_err(NoBus::Failed)?,
             }
             redirects += 1;
             if redirects > REDIRECTS_MAX {
                 self.leave(&self.choose());
-                return Err(Missed::Unsettled(format!(
+                return Err(NoBus::Unsettled(format!(
                     "more than {REDIRECTS_MAX} redirects in a row; give each bus its own address with --advertise"
                 )));
             }

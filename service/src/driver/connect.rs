@@ -20,7 +20,7 @@ use tokio_tungstenite::{
 
 use super::{
     BusAddress, CONNECT_DEADLINE,
-    buses::{Buses, Choice, Miss, Missed, SAME_SCHEME, redirect_of},
+    buses::{Buses, Choice, Miss, NoBus, SAME_SCHEME, redirect_of},
     refusal::{Obstacle, Refusal},
 };
 
@@ -43,7 +43,7 @@ pub trait Connect: Send + Sync {
     /// What stands in the `Host` header: `name` or `name:port`.
     fn host(&self) -> &str;
 
-    /// The same for the bus that a standby names as its leader. By default, redirects are not followed.
+    /// Connects like this one, to the bus that a standby names as its leader. By default, redirects are not followed.
     fn redirected(&self, _to: &BusAddress) -> io::Result<Self>
     where
         Self: Sized,
@@ -104,10 +104,10 @@ pub(super) type Opened<C> = Result<(WebSocketStream<<C as Connect>::Io>, Choice<
 
 /// Opens a WebSocket to the bus that leads.
 pub(super) async fn open<C: Connect>(buses: &Buses<C>) -> Opened<C> {
-    buses.reach(open_at, || Ok(())).await.map_err(|missed| match missed {
-        Missed::Failed(obstacle) => obstacle,
-        Missed::Unsettled(why) => Obstacle::Away(why),
-        Missed::Misdirected(message) => {
+    buses.reach(open_at, || Ok(())).await.map_err(|error| match error {
+        NoBus::Failed(obstacle) => obstacle,
+        NoBus::Unsettled(why) => Obstacle::Away(why),
+        NoBus::Misdirected(message) => {
             Obstacle::NoBus(Refusal { code: wire::ErrorCode::Malformed, message, help: SAME_SCHEME.to_owned() })
         }
     })

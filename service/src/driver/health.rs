@@ -67,7 +67,7 @@ impl Health {
     }
 
     pub(super) fn answer(&self, probe: Probe) -> Response {
-        if let Some(why) = self.trouble() {
+        if let Some(why) = self.problem() {
             self.with_timers(503, json!({ "error": why }))
         } else if let Some(body) = self.lag(probe) {
             self.with_timers(503, body)
@@ -79,7 +79,7 @@ impl Health {
     }
 
     /// Why every probe fails.
-    fn trouble(&self) -> Option<String> {
+    fn problem(&self) -> Option<String> {
         let away = "the instance has no connection to the bus; it goes on trying";
         match (&self.obstacle, &self.unready) {
             _ if self.is_leaving => Some("the instance is shutting down".to_owned()),

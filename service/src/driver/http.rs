@@ -182,8 +182,8 @@ async fn respond(
     let id = http_state.last_id.fetch_add(1, Ordering::Relaxed) + 1;
     let mut waiting = Waiting { http_state, id, answered: false };
     let (answer, answered) = oneshot::channel();
-    let is_told = http_state.inbox.send(FromHttp::Request { id, request, trace, answer }).is_ok();
-    if is_told && let Ok(response) = answered.await {
+    let is_queued = http_state.inbox.send(FromHttp::Request { id, request, trace, answer }).is_ok();
+    if is_queued && let Ok(response) = answered.await {
         waiting.answered = true;
         return to_http(response);
     }

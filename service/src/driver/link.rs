@@ -13,7 +13,7 @@ use super::{
     buses::Buses,
     connect::open,
     refusal::{Obstacle, Obstacles, Refusal},
-    socket::{Heard, Socket},
+    socket::{Socket, SocketEvent},
 };
 
 /// Opens one session after the other.
@@ -82,9 +82,11 @@ impl<C: Connect> Session<C> {
             if let Some(frame) = self.unread.pop_front() {
                 return Ok(frame);
             }
-            match self.socket.hear().await {
-                Heard::Text(text) => self.unread = FromBus::decode(&text).map_err(|error| error.to_string())?.into(),
-                Heard::Ended(why) => return Err(why),
+            match self.socket.receive().await {
+                SocketEvent::Text(text) => {
+                    self.unread = FromBus::decode(&text).map_err(|error| error.to_string())?.into();
+                }
+                SocketEvent::Ended(why) => return Err(why),
             }
         }
     }

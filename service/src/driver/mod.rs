@@ -52,7 +52,7 @@ pub(crate) use self::{
     connect::NO_HTTP,
     http::Requests,
     roles::ANY_ROLE,
-    run::{Served, run_woken},
+    run::{HttpServer, run_woken},
 };
 
 /// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.

@@ -8,7 +8,7 @@ use crate::service::{Method, Response, Route};
 
 /// What a path leads to.
 #[derive(Debug, PartialEq, Eq)]
-enum Routed {
+enum RouteMatch {
     /// This route, with what stood in its `{…}`.
     To(Route, BTreeMap<String, String>),
     /// The path exists, in these routes.
@@ -64,10 +64,10 @@ pub fn find(
         Err(Unrouted { response: Response::error(status, sentence), allowed: Vec::new() })
     };
     let (route, mut parameters) = match route(routes, method, path) {
-        Routed::To(route, parameters) => (route, parameters),
-        Routed::OtherMethods(allowed) => return Err(Unrouted { response: not_allowed(&allowed), allowed }),
-        Routed::Malformed => return refuse(400, "the path is not UTF-8 with valid percent-escapes; encode it"),
-        Routed::Nowhere => {
+        RouteMatch::To(route, parameters) => (route, parameters),
+        RouteMatch::OtherMethods(allowed) => return Err(Unrouted { response: not_allowed(&allowed), allowed }),
+        RouteMatch::Malformed => return refuse(400, "the path is not UTF-8 with valid percent-escapes; encode it"),
+        RouteMatch::Nowhere => {
             let known: Vec<String> =
                 routes.iter().map(|route| format!("{} {}", route.method_name(), route.template())).collect();
             return refuse(404, &format!("there is no such route; there are: {}", known.join(", ")));
@@ -148,7 +148,7 @@ impl<'a> Segment<'a> {
         }
     }
 
-    /// The same without the text of a fixed one.
+    /// This segment without the text of a fixed one.
     pub(crate) fn kind(self) -> Self {
         if let Self::Fixed(_) = self { Self::Fixed("") } else { self }
     }
@@ -160,17 +160,17 @@ fn placeholder(part: &str) -> Option<&str> {
 }
 
 /// Finds the route; of two that match, the first wins.
-fn route(routes: &[Route], method: &str, path: &str) -> Routed {
-    let Some(segments) = segments_of(path) else { return Routed::Malformed };
+fn route(routes: &[Route], method: &str, path: &str) -> RouteMatch {
+    let Some(segments) = segments_of(path) else { return RouteMatch::Malformed };
     let mut methods = Vec::new();
     for route in routes {
         let Some(parameters) = matched(route.template(), path, &segments) else { continue };
         if route.method_name() == method {
-            return Routed::To(route.clone(), parameters);
+            return RouteMatch::To(route.clone(), parameters);
         }
         methods.push(route.clone());
     }
-    if methods.is_empty() { Routed::Nowhere } else { Routed::OtherMethods(methods) }
+    if methods.is_empty() { RouteMatch::Nowhere } else { RouteMatch::OtherMethods(methods) }
 }
 
 /// What stands in the `{…}` of a template, if the path fits it.
@@ -234,13 +234,13 @@ mod tests {
     fn paths_lead_to_routes_with_decoded_parameters() {
         let to = route(&routes(), "GET", "/accounts/acc%2F3%20%C3%A9/statement");
         let parameters = BTreeMap::from([("id".to_owned(), "acc/3 é".to_owned())]);
-        assert_eq!(to, Routed::To(routes()[2].clone(), parameters));
-        assert_eq!(route(&routes(), "GET", "/accounts//statement"), Routed::Nowhere);
-        assert_eq!(route(&routes(), "GET", "/nothing"), Routed::Nowhere);
-        assert_eq!(route(&routes(), "GET", "/accounts/%zz"), Routed::Malformed);
-        assert_eq!(route(&routes(), "GET", "/accounts/%ff"), Routed::Malformed);
-        assert_eq!(route(&routes(), "DELETE", "/accounts"), Routed::OtherMethods(routes()[..2].to_vec()));
-        assert_eq!(route(&routes(), "HEAD", "/accounts/x/statement"), Routed::OtherMethods(routes()[2..].to_vec()));
+        assert_eq!(to, RouteMatch::To(routes()[2].clone(), parameters));
+        assert_eq!(route(&routes(), "GET", "/accounts//statement"), RouteMatch::Nowhere);
+        assert_eq!(route(&routes(), "GET", "/nothing"), RouteMatch::Nowhere);
+        assert_eq!(route(&routes(), "GET", "/accounts/%zz"), RouteMatch::Malformed);
+        assert_eq!(route(&routes(), "GET", "/accounts/%ff"), RouteMatch::Malformed);
+        assert_eq!(route(&routes(), "DELETE", "/accounts"), RouteMatch::OtherMethods(routes()[..2].to_vec()));
+        assert_eq!(route(&routes(), "HEAD", "/accounts/x/statement"), RouteMatch::OtherMethods(routes()[2..].to_vec()));
     }
 
     #[test]

@@ -30,7 +30,7 @@ use super::{
     http::{FromHttp, HttpState, Requests},
     points::{identity_of_request, point_of},
     refusal::{Obstacle, Obstacles, Refusal},
-    socket::{Heard, Socket},
+    socket::{Socket, SocketEvent},
 };
 use crate::{
     instance::{Input, Machine, Output},
@@ -85,7 +85,7 @@ where
     run_among(machine, vec![connector], http, world, shutdown).await
 }
 
-/// The same for several buses of one log: the instance connects to the one that leads. Each must have a
+/// Runs an instance with several buses of one log: it connects to the one that leads. Each must have a
 /// [`host`](Connect::host) of its own.
 ///
 /// # Panics
@@ -103,15 +103,15 @@ where
     L::Addr: Debug,
 {
     let requests = Requests::default();
-    let served = http.map(|listener| Served::start(listener, &requests, &*machine, &world));
+    let server = http.map(|listener| HttpServer::start(listener, &requests, &*machine, &world));
     run_woken(machine, &Buses::new(buses), requests, world, shutdown, &Notify::new(), false).await?;
-    if let Some(served) = served {
-        served.finish().await;
+    if let Some(server) = server {
+        server.finish().await;
     }
     Ok(())
 }
 
-/// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
+/// Runs a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
 /// If it `gives_up`, it also ends when the bus refuses the instance for good, and returns why.
 pub(crate) async fn run_woken<C: Connect>(
     machine: Box<dyn Machine>,
@@ -137,7 +137,7 @@ pub(crate) async fn run_woken<C: Connect>(
         closing: None,
         connecting: None,
         connections: 0,
-        asked: BTreeMap::new(),
+        pending: BTreeMap::new(),
         exit: false,
         welcomed: false,
         frames_in_a_row: 0,
@@ -158,12 +158,12 @@ pub(crate) async fn run_woken<C: Connect>(
 }
 
 /// axum's accepting task. It ends when this is dropped.
-pub(crate) struct Served {
+pub(crate) struct HttpServer {
     task: JoinHandle<()>,
     stop: Arc<FairWatch<bool>>,
 }
 
-impl Served {
+impl HttpServer {
     pub(crate) fn start<L>(listener: L, requests: &Requests, machine: &dyn Machine, world: &World) -> Self
     where
         L: Listener,
@@ -184,7 +184,7 @@ impl Served {
     }
 }
 
-impl Drop for Served {
+impl Drop for HttpServer {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -203,7 +203,7 @@ async fn serve<L: Listener>(listener: L, router: Router, stop: Arc<FairWatch<boo
 }
 
 /// An open request of HTTP.
-struct Asked {
+struct OpenRequest {
     answer: oneshot::Sender<Response>,
     identity: Identity,
 }
@@ -228,7 +228,7 @@ struct Driver<'a, C: Connect> {
     closing: Option<Socket<C::Io>>,
     connecting: Awaited<'a, Opened<C>>,
     connections: u64,
-    asked: BTreeMap<u64, Asked>,
+    pending: BTreeMap<u64, OpenRequest>,
     exit: bool,
     welcomed: bool,
     frames_in_a_row: u32,
@@ -242,9 +242,9 @@ struct Driver<'a, C: Connect> {
 }
 
 /// What the loop waited for.
-enum Happened<C: Connect> {
+enum Wakeup<C: Connect> {
     Shutdown,
-    Heard(Heard),
+    Socket(SocketEvent),
     Opened(Opened<C>),
     Replaced,
     Http(FromHttp),
@@ -262,13 +262,13 @@ impl<C: Connect> Driver<'_, C> {
         if !self.world.hooks.recording() {
             self.machine.catch_panics();
         }
-        self.tell(Input::Started).await?;
-        let mut told = false;
+        self.feed(Input::Started).await?;
+        let mut is_ending = false;
         while !self.exit {
-            let happened = self.wait(shutdown, told).await;
+            let wakeup = self.wait(shutdown, is_ending).await;
             pause(&self.world).await;
-            told |= matches!(happened, Happened::Shutdown);
-            self.take(happened).await?;
+            is_ending |= matches!(wakeup, Wakeup::Shutdown);
+            self.take(wakeup).await?;
         }
         if let Some(mut socket) = self.closing.take().or_else(|| self.socket.take()) {
             let _ = timeout(FAREWELL_DEADLINE, socket.finish()).await;
@@ -279,53 +279,53 @@ impl<C: Connect> Driver<'_, C> {
 
     /// Waits for whatever comes first. The bus before HTTP before timers: what lies in the socket may show that a
     /// deadline was kept.
-    async fn wait(&mut self, shutdown: &mut watch::Receiver<bool>, told: bool) -> Happened<C> {
+    async fn wait(&mut self, shutdown: &mut watch::Receiver<bool>, is_ending: bool) -> Wakeup<C> {
         if self.frames_in_a_row >= FRAMES_IN_A_ROW_MAX {
             self.frames_in_a_row = 0;
             if self.time_left().is_some_and(|left| left.is_zero()) {
-                return Happened::Timeout;
+                return Wakeup::Timeout;
             }
             if let Ok(http) = self.inbox.try_recv() {
-                return Happened::Http(http);
+                return Wakeup::Http(http);
             }
         }
         let left = self.time_left();
         self.overtaking = if left == Some(Duration::ZERO) { self.overtaking + 1 } else { 0 };
         if self.overtaking > OVERTAKING_MAX {
             self.overtaking = 0;
-            return Happened::Timeout;
+            return Wakeup::Timeout;
         }
-        let happened = tokio::select! {
+        let wakeup = tokio::select! {
             biased;
-            () = asked_to_end(shutdown), if !told => Happened::Shutdown,
-            heard = hear(&mut self.socket) => Happened::Heard(heard),
-            opened = awaited(&mut self.connecting) => Happened::Opened(opened),
-            () = awaited(&mut self.replaced) => Happened::Replaced,
-            Some(http) = self.inbox.recv() => Happened::Http(http),
-            () = self.wake.notified() => Happened::Woken,
-            () = elapse(left) => Happened::Timeout,
+            () = asked_to_end(shutdown), if !is_ending => Wakeup::Shutdown,
+            event = receive(&mut self.socket) => Wakeup::Socket(event),
+            opened = awaited(&mut self.connecting) => Wakeup::Opened(opened),
+            () = awaited(&mut self.replaced) => Wakeup::Replaced,
+            Some(http) = self.inbox.recv() => Wakeup::Http(http),
+            () = self.wake.notified() => Wakeup::Woken,
+            () = elapse(left) => Wakeup::Timeout,
         };
-        match happened {
-            Happened::Heard(_) => self.frames_in_a_row += 1,
+        match wakeup {
+            Wakeup::Socket(_) => self.frames_in_a_row += 1,
             _ => self.frames_in_a_row = 0,
         }
-        happened
+        wakeup
     }
 
     fn time_left(&self) -> Option<Duration> {
         Some(self.machine.poll_timeout()?.since(self.world.clock.now().monotonic))
     }
 
-    async fn take(&mut self, happened: Happened<C>) -> Result<(), DriverError> {
-        match happened {
-            Happened::Shutdown => {
+    async fn take(&mut self, wakeup: Wakeup<C>) -> Result<(), DriverError> {
+        match wakeup {
+            Wakeup::Shutdown => {
                 self.http_state.health().is_leaving = true;
-                self.tell(Input::Shutdown).await
+                self.feed(Input::Shutdown).await
             }
-            Happened::Heard(Heard::Text(text)) => self.take_text(&text).await,
-            Happened::Heard(Heard::Ended(reason)) => self.disconnected(&reason).await,
-            Happened::Replaced => self.disconnected("another bus has taken over").await,
-            Happened::Opened(Ok((stream, choice))) => {
+            Wakeup::Socket(SocketEvent::Text(text)) => self.take_text(&text).await,
+            Wakeup::Socket(SocketEvent::Ended(reason)) => self.disconnected(&reason).await,
+            Wakeup::Replaced => self.disconnected("another bus has taken over").await,
+            Wakeup::Opened(Ok((stream, choice))) => {
                 let (buses, choice) = (self.buses, Arc::new(choice));
                 self.chosen = Some(Arc::clone(&choice));
                 self.replaced = Some(Box::pin(async move { buses.replaced(&choice).await }));
@@ -334,10 +334,10 @@ impl<C: Connect> Driver<'_, C> {
                 self.connections += 1;
                 self.socket = Some(Socket::new(stream, self.connections));
                 self.world.record(What::Connected { connection: self.connections });
-                self.tell(Input::Connected).await
+                self.feed(Input::Connected).await
             }
             // For the machine this is still one attempt: its back-off would outlast a takeover.
-            Happened::Opened(Err(obstacle @ Obstacle::Away(_))) if self.buses.are_several() => {
+            Wakeup::Opened(Err(obstacle @ Obstacle::Away(_))) if self.buses.are_several() => {
                 self.rounds = self.rounds.saturating_add(1);
                 let (buses, pause) = (self.buses, pause_after(self.rounds));
                 self.connecting = Some(Box::pin(async move {
@@ -346,25 +346,25 @@ impl<C: Connect> Driver<'_, C> {
                 }));
                 if self.rounds % ROUNDS_PER_NOTE == 1 { self.meet(obstacle).await } else { Ok(()) }
             }
-            Happened::Opened(Err(obstacle)) => {
+            Wakeup::Opened(Err(obstacle)) => {
                 self.connecting = None;
                 self.meet(obstacle).await?;
-                self.tell(Input::Disconnected).await
+                self.feed(Input::Disconnected).await
             }
-            Happened::Http(FromHttp::Request { id, request, trace, answer }) => {
+            Wakeup::Http(FromHttp::Request { id, request, trace, answer }) => {
                 self.machine.trace_request(id, trace);
-                self.asked.insert(id, Asked { answer, identity: identity_of_request(&request) });
-                self.tell(Input::Request { id, request }).await
+                self.pending.insert(id, OpenRequest { answer, identity: identity_of_request(&request) });
+                self.feed(Input::Request { id, request }).await
             }
-            Happened::Http(FromHttp::Gone { id }) => {
-                self.asked.remove(&id);
-                self.tell(Input::RequestGone { id }).await
+            Wakeup::Http(FromHttp::Gone { id }) => {
+                self.pending.remove(&id);
+                self.feed(Input::RequestGone { id }).await
             }
-            Happened::Woken => self.tell(Input::Timeout).await,
-            Happened::Timeout => {
+            Wakeup::Woken => self.feed(Input::Timeout).await,
+            Wakeup::Timeout => {
                 let now = self.world.clock.now().monotonic;
                 if self.machine.poll_timeout().is_some_and(|due| due <= now) {
-                    return self.tell(Input::Timeout).await;
+                    return self.feed(Input::Timeout).await;
                 }
                 Ok(())
             }
@@ -389,7 +389,7 @@ impl<C: Connect> Driver<'_, C> {
             if self.world.hooks.recording() {
                 self.world.record(What::FrameReceived { connection, frame: frame.clone().into() });
             }
-            self.tell(Input::Frame(frame)).await?;
+            self.feed(Input::Frame(frame)).await?;
             if self.machine.catching_up().is_some() && !self.world.hooks.recording() {
                 // The next page is always there already, and health checks share this thread.
                 for _ in 0..TURNS_OF_A_REQUEST {
@@ -441,13 +441,13 @@ impl<C: Connect> Driver<'_, C> {
         let Some(refusal) = refusal.filter(|_| self.gives_up) else { return Ok(()) };
         self.refused = Some(refusal);
         // Requests that wait get their answer.
-        self.tell(Input::Shutdown).await
+        self.feed(Input::Shutdown).await
     }
 
     async fn disconnected(&mut self, reason: &str) -> Result<(), DriverError> {
         tracing::info!(%reason, "the connection to the bus has ended");
         self.drop_socket();
-        self.tell(Input::Disconnected).await
+        self.feed(Input::Disconnected).await
     }
 
     /// Forgets the connection; returns it for a goodbye.
@@ -463,7 +463,7 @@ impl<C: Connect> Driver<'_, C> {
         Some(socket)
     }
 
-    async fn tell(&mut self, input: Input) -> Result<(), DriverError> {
+    async fn feed(&mut self, input: Input) -> Result<(), DriverError> {
         self.machine.handle_input(self.world.clock.now(), input);
         self.show_health();
         while let Some(output) = self.machine.poll_output() {
@@ -473,8 +473,8 @@ impl<C: Connect> Driver<'_, C> {
     }
 
     async fn carry_out(&mut self, output: Output) -> Result<(), DriverError> {
-        let asked = |id| self.asked.get(&id).map_or(Identity::None, |asked| asked.identity);
-        if let Some(point) = point_of(&output, asked) {
+        let identity = |id| self.pending.get(&id).map_or(Identity::None, |pending| pending.identity);
+        if let Some(point) = point_of(&output, identity) {
             match self.world.hooks.before(point) {
                 Verdict::Go | Verdict::Fail(_) => {}
                 Verdict::Twice => {
@@ -502,9 +502,9 @@ impl<C: Connect> Driver<'_, C> {
                 }
             }
             Output::Respond { id, response } => {
-                if let Some(asked) = self.asked.remove(&id) {
+                if let Some(pending) = self.pending.remove(&id) {
                     // A caller who went away needs no answer.
-                    let _ = asked.answer.send(response);
+                    let _ = pending.answer.send(response);
                 }
             }
             Output::Record(what) => self.world.record(what),
@@ -517,7 +517,7 @@ impl<C: Connect> Driver<'_, C> {
     /// one hears as of a refused one.
     fn lose(&mut self, output: &Output) {
         match output {
-            Output::Respond { id, .. } => drop(self.asked.remove(id)),
+            Output::Respond { id, .. } => drop(self.pending.remove(id)),
             Output::Connect => {
                 self.connecting = Some(Box::pin(async { Err(Obstacle::Away("the attempt was lost".to_owned())) }));
             }
@@ -548,12 +548,12 @@ async fn pause(world: &World) {
     }
 }
 
-async fn hear<Io>(socket: &mut Option<Socket<Io>>) -> Heard
+async fn receive<Io>(socket: &mut Option<Socket<Io>>) -> SocketEvent
 where
     Io: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
     match socket {
-        Some(socket) => socket.hear().await,
+        Some(socket) => socket.receive().await,
         None => pending().await,
     }
 }

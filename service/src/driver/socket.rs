@@ -15,9 +15,9 @@ use tokio_tungstenite::{
     tungstenite::{Message, Utf8Bytes},
 };
 
-/// What came.
+/// What a socket has received.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum SocketEvent {
     /// A text message.
     Text(Utf8Bytes),
     /// The connection has ended, for this reason.
@@ -58,12 +58,12 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
     pub(super) async fn finish(&mut self) {
         // An error is the end of the connection, which is what follows anyway.
         let _ = poll_fn(|context| self.poll_write(context)).await;
-        while self.said_bye && matches!(self.hear().await, Heard::Text(_)) {}
+        while self.said_bye && matches!(self.receive().await, SocketEvent::Text(_)) {}
     }
 
     /// The next thing that comes; writes meanwhile. May be dropped and called again at any time.
-    pub(super) async fn hear(&mut self) -> Heard {
-        poll_fn(|context| self.poll_hear(context)).await
+    pub(super) async fn receive(&mut self) -> SocketEvent {
+        poll_fn(|context| self.poll_receive(context)).await
     }
 
     async fn write_what_goes(&mut self) {
@@ -75,10 +75,10 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
         .await;
     }
 
-    fn poll_hear(&mut self, context: &mut Context<'_>) -> Poll<Heard> {
+    fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<SocketEvent> {
         loop {
             match Pin::new(&mut self.stream).poll_next(context) {
-                Poll::Ready(Some(Ok(Message::Text(text)))) => return Poll::Ready(Heard::Text(text)),
+                Poll::Ready(Some(Ok(Message::Text(text)))) => return Poll::Ready(SocketEvent::Text(text)),
                 Poll::Ready(Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)))) => {}
                 Poll::Ready(Some(Ok(Message::Binary(_)))) => return ended("the bus sent a binary message"),
                 Poll::Ready(Some(Ok(Message::Close(_))) | None) => return ended("the bus closed the connection"),
@@ -117,6 +117,6 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
     }
 }
 
-fn ended(reason: &(impl ToString + ?Sized)) -> Poll<Heard> {
-    Poll::Ready(Heard::Ended(reason.to_string()))
+fn ended(reason: &(impl ToString + ?Sized)) -> Poll<SocketEvent> {
+    Poll::Ready(SocketEvent::Ended(reason.to_string()))
 }

@@ -82,25 +82,25 @@ impl TlsRoots {
             Self::File(path) => path.as_path(),
             Self::System => trust::system_roots().ok_or(TlsError::NoRoots)?,
         };
-        let told = |why: String| TlsError::Roots { path: path.display().to_string(), why };
-        let bytes = fs::read(path).map_err(|error| told(error.to_string()))?;
+        let to_error = |why: String| TlsError::Roots { path: path.display().to_string(), why };
+        let bytes = fs::read(path).map_err(|error| to_error(error.to_string()))?;
         // What Windows calls a .cer is often one certificate without any text around it.
         if bytes.starts_with(DER) {
             return Ok(vec![CertificateDer::from(bytes)]);
         }
-        let text = text_file::decode(&bytes).map_err(|error| told(error.to_string()))?;
+        let text = text_file::decode(&bytes).map_err(|error| to_error(error.to_string()))?;
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
         let certificates = certificates.map_err(|error| match error {
             // The library shows a list of bytes.
-            pem::Error::MissingSectionEnd { .. } => told("a section has no end; give -----END a line".to_owned()),
-            other => told(other.to_string()),
+            pem::Error::MissingSectionEnd { .. } => to_error("a section has no end; give -----END a line".to_owned()),
+            other => to_error(other.to_string()),
         })?;
-        if certificates.is_empty() { Err(told("it holds no certificate".to_owned())) } else { Ok(certificates) }
+        if certificates.is_empty() { Err(to_error("it holds no certificate".to_owned())) } else { Ok(certificates) }
     }
 
     fn verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
         let certificates = self.read()?;
-        let told = |error: rustls::Error| match self {
+        let to_error = |error: rustls::Error| match self {
             Self::File(path) => TlsError::Roots { path: path.display().to_string(), why: error.to_string() },
             Self::System => error.into(),
         };
@@ -108,7 +108,7 @@ impl TlsRoots {
             Self::File(_) => trust::named(certificates),
             Self::System => trust::by_system(certificates),
         }
-        .map_err(told)
+        .map_err(to_error)
     }
 }
 

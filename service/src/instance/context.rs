@@ -33,7 +33,7 @@ use crate::{form::Unreadable, outside::Call, service::Interrupt};
 
 /// An event that a run wants in the log.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Emitted {
+pub(super) struct EmittedEvent {
     pub(super) event_type: EventType,
     pub(super) key: Key,
     pub(super) data: Data,
@@ -43,7 +43,7 @@ pub(super) struct Emitted {
     pub(super) as_said: Option<(Expectation, Option<CorrelationId>)>,
 }
 
-impl Hash for Emitted {
+impl Hash for EmittedEvent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.event_type, &self.key, &self.data, self.first).hash(state);
         // Ids are derived from it: what came later must not change those of batches without it.
@@ -59,7 +59,7 @@ impl Hash for Emitted {
 pub(super) struct HandlerRun {
     /// The keys whose states were read, and as of which version.
     pub(super) reads: BTreeMap<Key, Version>,
-    pub(super) emitted: Vec<Emitted>,
+    pub(super) emitted: Vec<EmittedEvent>,
     /// A state that was asked for and not at hand. The run is void, even if the handler went on.
     pub(super) missing: Option<Key>,
     /// The states that [`Context::states`] has lacked.
@@ -160,7 +160,7 @@ impl<'a> AnyContext<'a> {
         }
     }
 
-    /// The same context for the service, which knows the type of its states.
+    /// This context for the service, which knows the type of its states.
     pub(super) fn typed<State: 'static>(&mut self) -> Context<'_, State> {
         self.with_type(erased::typed)
     }
@@ -246,7 +246,7 @@ impl<'a, State: Default> Context<'a, State> {
     #[track_caller]
     pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
         invocations::note_emit(&event_type, &key);
-        self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: false, as_said: None });
+        self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: false, as_said: None });
     }
 
     /// Emits the first event of a key: the key must have none.
@@ -254,7 +254,7 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn emit_first<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
         self.keep_whole(&key);
         invocations::note_emit(&event_type, &key);
-        self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: true, as_said: None });
+        self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: true, as_said: None });
     }
 
     /// Asks for an HTTP call, which is made when this decision is in the log. Its [`Outcome`](crate::outside::Outcome)
@@ -294,7 +294,7 @@ impl<'a, State: Default> Context<'a, State> {
         correlation: Option<CorrelationId>,
     ) {
         let as_said = Some((expectation, correlation));
-        self.ran.emitted.push(Emitted { event_type, key, data, first: false, as_said });
+        self.ran.emitted.push(EmittedEvent { event_type, key, data, first: false, as_said });
     }
 
     /// Makes no expectations and guards of what this run reads: [`emit_as`](Self::emit_as) names them. The answer of a

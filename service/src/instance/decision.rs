@@ -9,7 +9,7 @@ use dacapo_core::{
 };
 
 use super::{
-    context::{Emitted, HandlerRun},
+    context::{EmittedEvent, HandlerRun},
     queues::{Claim, Claims},
 };
 
@@ -82,7 +82,7 @@ impl Batch {
         Ok(self)
     }
 
-    /// The same with these demands limited to types, if its frame has room for that.
+    /// The batch with these demands limited to types, if its frame has room for that.
     pub(super) fn limited(self, only: &Only) -> Self {
         let names = only.keys.iter().map(Key::as_str).chain(only.types.iter().map(dacapo_core::EventType::as_str));
         // Each has quotes and a comma, and each of its bytes may need an escape.
@@ -121,7 +121,7 @@ pub(super) fn only_guarded(ran: &HandlerRun) -> Vec<Key> {
     implicit.map(|emitted| &emitted.key).filter(|key| ran.guarded.contains(*key)).cloned().collect()
 }
 
-fn expected(emitted: &Emitted, reads: &BTreeMap<Key, Version>, is_guarded: bool) -> Option<Version> {
+fn expected(emitted: &EmittedEvent, reads: &BTreeMap<Key, Version>, is_guarded: bool) -> Option<Version> {
     match emitted.as_said {
         Some((Expectation::Version(version), _)) => Some(version),
         // A key with an event gets no guard, so that event stands in for it.
@@ -137,8 +137,8 @@ mod tests {
 
     use super::*;
 
-    fn emitted(key: &str, first: bool) -> Emitted {
-        Emitted { event_type: EventType::of("T"), key: Key::of(key), data: Data::null(), first, as_said: None }
+    fn emitted(key: &str, first: bool) -> EmittedEvent {
+        EmittedEvent { event_type: EventType::of("T"), key: Key::of(key), data: Data::null(), first, as_said: None }
     }
 
     fn ids() -> impl Iterator<Item = EventId> {
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_guard_holds_beside_an_event_that_expects_nothing_of_its_key() {
-        let implicit = |key| Emitted { as_said: Some((Expectation::Any, None)), ..emitted(key, false) };
+        let implicit = |key| EmittedEvent { as_said: Some((Expectation::Any, None)), ..emitted(key, false) };
         let ran = HandlerRun {
             reads: [(Key::of("guarded"), Version(4)), (Key::of("read"), Version(7))].into(),
             emitted: vec![implicit("guarded"), implicit("read")],
@@ -191,7 +191,7 @@ mod tests {
             check(&HandlerRun { reads, ..HandlerRun::default() })
                 .is_err_and(|sentence| sentence.contains("read fewer"))
         );
-        let large = Emitted { data: Data::of(&"x".repeat(limits::FRAME_BYTES_MAX)), ..emitted("k", false) };
+        let large = EmittedEvent { data: Data::of(&"x".repeat(limits::FRAME_BYTES_MAX)), ..emitted("k", false) };
         assert!(
             check(&HandlerRun { emitted: vec![large], ..HandlerRun::default() })
                 .is_err_and(|s| s.contains("emit less"))

@@ -18,7 +18,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Dropped {
+pub(super) struct DroppedTypeCheck {
     pub(super) known: KnownTypes,
     taken: TakenTypes,
     is_read: bool,
@@ -27,7 +27,7 @@ pub(super) struct Dropped {
     warned_of: BTreeSet<EventType>,
 }
 
-impl Dropped {
+impl DroppedTypeCheck {
     pub(super) fn new(known: KnownTypes) -> Self {
         Self { known, ..Self::default() }
     }
@@ -45,7 +45,7 @@ impl Dropped {
 impl AnyInstance {
     /// Learns what the service has taken, if that is needed, and then goes on with the session.
     pub(super) fn read_taken_types(&mut self) {
-        let Dropped { known, is_read, .. } = &self.dropped;
+        let DroppedTypeCheck { known, is_read, .. } = &self.dropped;
         if *is_read || !known.is_strict || !known.folds() || self.is_of_0_6 {
             return self.identify();
         }
@@ -54,7 +54,7 @@ impl AnyInstance {
     }
 
     pub(super) fn taken_types_read(&mut self, page: &Events) {
-        let Dropped { known, taken, is_read, lacking, .. } = &mut self.dropped;
+        let DroppedTypeCheck { known, taken, is_read, lacking, .. } = &mut self.dropped;
         for change in &page.events {
             taken.add(change);
         }
@@ -65,7 +65,7 @@ impl AnyInstance {
 
     /// Whether an event was read only for its type, and neither is folded nor stops it.
     pub(super) fn is_passed_over(&self, event: &Event) -> bool {
-        let Dropped { known, lacking, .. } = &self.dropped;
+        let DroppedTypeCheck { known, lacking, .. } = &self.dropped;
         if lacking.is_empty() || self.types.binary_search(&event.event_type).is_ok() {
             return false;
         }
@@ -74,7 +74,7 @@ impl AnyInstance {
 
     /// Refuses an event that is about to be folded, or warns of it, if its entity has dropped its type.
     pub(super) fn check_not_dropped(&mut self, event: &Event) -> Result<(), Unreadable> {
-        let Dropped { known, warned_of, .. } = &mut self.dropped;
+        let DroppedTypeCheck { known, warned_of, .. } = &mut self.dropped;
         let Event { event_type, key, position, .. } = event;
         if !known.has_enums || !known.has_dropped(event_type, key.as_str()) {
             return Ok(());

@@ -27,9 +27,9 @@ pub(super) trait AnyState: Any + Send + Sync {
 }
 
 /// Wraps a state, so that its box is not taken for a state too.
-struct Typed<State>(State);
+struct ErasedState<State>(State);
 
-impl<State: Clone + Hash + Serialize + Send + Sync + 'static> AnyState for Typed<State> {
+impl<State: Clone + Hash + Serialize + Send + Sync + 'static> AnyState for ErasedState<State> {
     fn boxed_clone(&self) -> Box<dyn AnyState> {
         Box::new(Self(self.0.clone()))
     }
@@ -47,7 +47,7 @@ const OF_ITS_SERVICE: &str = "an instance has only states of its own service";
 
 /// A state with its type.
 pub(super) fn typed<State: 'static>(state: &dyn AnyState) -> &State {
-    &(state as &dyn Any).downcast_ref::<Typed<State>>().expect(OF_ITS_SERVICE).0
+    &(state as &dyn Any).downcast_ref::<ErasedState<State>>().expect(OF_ITS_SERVICE).0
 }
 
 impl Clone for Box<dyn AnyState> {
@@ -73,7 +73,7 @@ impl Serialize for dyn AnyState {
 pub(super) type NewState = fn() -> Box<dyn AnyState>;
 
 /// Wraps a service, so that it does not have each method twice.
-pub(super) struct Erased<S>(pub(super) S);
+pub(super) struct ErasedService<S>(pub(super) S);
 
 /// Declares the trait. Each of these methods calls the method of [`Service`] that has its name.
 macro_rules! any_service {
@@ -91,11 +91,11 @@ macro_rules! any_service {
             fn boxed_clone(&self) -> Box<dyn AnyService>;
         }
 
-        impl<S: Service> AnyService for Erased<S> {
+        impl<S: Service> AnyService for ErasedService<S> {
             $(fn $method(&self, $($name: $type),*) $(-> $result)? { self.0.$method($($name),*) })+
 
             fn apply(&self, key: &Key, state: &mut dyn AnyState, event: &Event) {
-                let Typed(state) = (state as &mut dyn Any).downcast_mut().expect(OF_ITS_SERVICE);
+                let ErasedState(state) = (state as &mut dyn Any).downcast_mut().expect(OF_ITS_SERVICE);
                 self.0.apply(key, state, event);
             }
 
@@ -116,7 +116,7 @@ macro_rules! any_service {
             }
 
             fn new_state(&self) -> NewState {
-                || Box::new(Typed(S::State::default()))
+                || Box::new(ErasedState(S::State::default()))
             }
 
             fn type_name(&self) -> &'static str {
@@ -174,10 +174,10 @@ impl Clone for Box<dyn AnyService> {
 impl dyn AnyService {
     /// The service with its type.
     pub(super) fn typed<S: Service>(&self) -> &S {
-        &(self as &dyn Any).downcast_ref::<Erased<S>>().expect("it was made of this type").0
+        &(self as &dyn Any).downcast_ref::<ErasedService<S>>().expect("it was made of this type").0
     }
 
     pub(super) fn typed_mut<S: Service>(&mut self) -> &mut S {
-        &mut (self as &mut dyn Any).downcast_mut::<Erased<S>>().expect("it was made of this type").0
+        &mut (self as &mut dyn Any).downcast_mut::<ErasedService<S>>().expect("it was made of this type").0
     }
 }

@@ -27,7 +27,7 @@ const REMEMBERED_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Forms {
-    remembered: Unordered<u64, Remembered>,
+    cached: Unordered<u64, CachedForm>,
     /// What administrators have skipped, as far as it was read.
     skipped: BTreeSet<Position>,
     /// How far the service's key was read.
@@ -38,7 +38,7 @@ pub(super) struct Forms {
 }
 
 #[derive(Debug, Clone)]
-struct Remembered {
+struct CachedForm {
     position: Position,
     /// It changes when a person is forgotten.
     stored: Data,
@@ -47,7 +47,7 @@ struct Remembered {
 
 impl Forms {
     pub(super) fn forget_data(&mut self) {
-        self.remembered.clear();
+        self.cached.clear();
     }
 
     pub(super) fn is_skipped(&self, position: Position) -> bool {
@@ -84,15 +84,14 @@ impl AnyInstance {
         }
         let (position, stored) = (event.position, event.data.as_str());
         let place = position.0 % REMEMBERED_MAX;
-        let known =
-            self.forms.remembered.get(&place).filter(|it| it.position == position && it.stored.as_str() == stored);
+        let known = self.forms.cached.get(&place).filter(|it| it.position == position && it.stored.as_str() == stored);
         let formed = if let Some(known) = known {
             known.formed.clone()
         } else {
             let formed = self.panics.around(|| self.service.form(event)).unwrap_or_else(Err);
             if stored.len() <= REMEMBERED_BYTES_MAX {
-                let remembered = Remembered { position, stored: event.data.clone(), formed: formed.clone() };
-                self.forms.remembered.insert(place, remembered);
+                let cached = CachedForm { position, stored: event.data.clone(), formed: formed.clone() };
+                self.forms.cached.insert(place, cached);
             }
             formed
         };

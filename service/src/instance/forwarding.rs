@@ -9,7 +9,7 @@ macro_rules! forward_to {
     (@asks $field:ident.$method:ident($($name:ident: $type:ty),*) $(-> $result:ty)?) => {
         fn $method(&self, $($name: $type),*) $(-> $result)? { self.$field.$method($($name),*) }
     };
-    (@tells $field:ident.$method:ident($($name:ident: $type:ty),*)) => {
+    (@mutates $field:ident.$method:ident($($name:ident: $type:ty),*)) => {
         fn $method(&mut self, $($name: $type),*) { self.$field.$method($($name),*); }
     };
 
@@ -36,9 +36,9 @@ macro_rules! forward_to {
     (@check_invariants $f:ident) => { $crate::forward_to!(@asks $f.check_invariants()); };
     (@digest $f:ident) => { $crate::forward_to!(@asks $f.digest() -> u64); };
     (@keep_data_in $f:ident) => {
-        $crate::forward_to!(@tells $f.keep_data_in(directory: &$crate::read_model::DataDirectory));
+        $crate::forward_to!(@mutates $f.keep_data_in(directory: &$crate::read_model::DataDirectory));
     };
-    (@trace_request $f:ident) => { $crate::forward_to!(@tells $f.trace_request(id: u64, trace: dacapo_core::Attributes)); };
+    (@trace_request $f:ident) => { $crate::forward_to!(@mutates $f.trace_request(id: u64, trace: dacapo_core::Attributes)); };
     // All others switch something on.
-    (@$method:ident $f:ident) => { $crate::forward_to!(@tells $f.$method()); };
+    (@$method:ident $f:ident) => { $crate::forward_to!(@mutates $f.$method()); };
 }

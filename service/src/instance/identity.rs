@@ -52,8 +52,8 @@ impl Witness {
         match self {
             Self::Seen(event) if found.attributes.get(FORGOTTEN).is_none() => **event == *found,
             Self::Seen(event) | Self::Sent(event) => {
-                let told = |event: &Event| (event.position, event.version, event.time);
-                event.id == found.id && event.key == found.key && told(event) == told(found)
+                let place = |event: &Event| (event.position, event.version, event.time);
+                event.id == found.id && event.key == found.key && place(event) == place(found)
             }
             Self::Kept(checkpoint) => *checkpoint == Checkpoint::of(found),
         }

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, hash::Hash};
 
 use dacapo_core::{CorrelationId, Data, EventId, Key, ServiceName, digest::digest_of};
 
-use super::context::Emitted;
+use super::context::EmittedEvent;
 use crate::service::{Request, Response};
 
 /// Two independent digests.
@@ -83,14 +83,14 @@ impl RequestIdentity {
     pub(super) fn batch(
         &self,
         service: &ServiceName,
-        emitted: &[Emitted],
+        emitted: &[EmittedEvent],
         response: &Response,
         count: usize,
     ) -> Vec<EventId> {
         self.batch_of(service, &(emitted, response), count)
     }
 
-    /// The same, derived from anything else that no other batch of the request has.
+    /// The ids of a batch, derived from anything else that no other batch of the request has.
     pub(super) fn batch_of(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
         let content = wide(own);
         (0..count).map(|ordinal| EventId::of(derived(service, wide(&("batch", self.wide, content, ordinal))))).collect()
@@ -98,9 +98,9 @@ impl RequestIdentity {
 
     /// The ids of a tick's batch. They depend neither on data nor on what else is due, so after a restore each event has its
     /// former id.
-    pub(super) fn batch_of_tick(&self, service: &ServiceName, emitted: &[Emitted]) -> Vec<EventId> {
+    pub(super) fn batch_of_tick(&self, service: &ServiceName, emitted: &[EmittedEvent]) -> Vec<EventId> {
         let (mut places, mut ids) = (BTreeMap::new(), Vec::new());
-        for Emitted { event_type, key, .. } in emitted {
+        for EmittedEvent { event_type, key, .. } in emitted {
             let place: &mut usize = places.entry((event_type, key)).or_default();
             ids.push(EventId::of(derived(service, wide(&("tick", &self.correlation, event_type, key, *place)))));
             *place += 1;

@@ -163,7 +163,7 @@ pub(crate) struct AnyInstance {
     states: States,
     fetches: Fetches,
     forms: Forms,
-    dropped: dropped::Dropped,
+    dropped: dropped::DroppedTypeCheck,
     queries: Queries,
     deliveries: Deliveries,
     requests: Requests,
@@ -175,7 +175,7 @@ pub(crate) struct AnyInstance {
     queues: Queues,
     rebuild: Rebuild,
     reconcile: Reconcile,
-    sizes_told: SizesTold<4>,
+    size_notes: SizesTold<4>,
 }
 
 impl AnyInstance {
@@ -198,7 +198,7 @@ impl AnyInstance {
             timers: Timers::of(service.timers()),
             outsides: service.outsides(),
             read_models: ReadModels::of(service.read_models()),
-            dropped: dropped::Dropped::new(service.known_types()),
+            dropped: dropped::DroppedTypeCheck::new(service.known_types()),
             states: States::new(service.new_state()),
             service,
             records_times: !config.record,
@@ -226,7 +226,7 @@ impl AnyInstance {
             queues: Queues::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
-            sizes_told: SizesTold::default(),
+            size_notes: SizesTold::default(),
         }
     }
 
@@ -430,7 +430,7 @@ impl AnyInstance {
         ];
         let mut sizes = Vec::new();
         for (place, (name, size, limit)) in all.into_iter().enumerate() {
-            if self.sizes_told.is_news(place, size as u64, limit) {
+            if self.size_notes.is_news(place, size as u64, limit) {
                 sizes.push((name.to_owned(), size as u64, limit));
             }
         }
@@ -616,7 +616,7 @@ impl Machine for AnyInstance {
     }
 
     fn stale_read_model(&self) -> Option<String> {
-        self.read_models.trouble()
+        self.read_models.problem()
     }
 
     fn has_failing_read_model(&self) -> bool {

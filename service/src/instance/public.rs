@@ -7,7 +7,7 @@ use std::{
 
 use dacapo_core::Now;
 
-use super::{AnyInstance, Input, InstanceConfig, Machine, Output, erased::Erased};
+use super::{AnyInstance, Input, InstanceConfig, Machine, Output, erased::ErasedService};
 use crate::{Service, forward_to};
 
 /// One process of the service `S`.
@@ -27,13 +27,13 @@ impl<S: Service> Instance<S> {
     /// # Panics
     /// When the configuration cannot work: without credit, or without room for a state.
     pub fn new(service: S, config: InstanceConfig) -> Self {
-        Self { inner: AnyInstance::new(Box::new(Erased(service)), config), service: PhantomData }
+        Self { inner: AnyInstance::new(Box::new(ErasedService(service)), config), service: PhantomData }
     }
 
-    /// The same as a machine, of which the caller's crate compiles nothing but the calls of its service.
+    /// A new instance as a machine, of which the caller's crate compiles nothing but the calls of its service.
     #[doc(hidden)]
     pub fn boxed(service: S, config: InstanceConfig) -> Box<dyn Machine> {
-        AnyInstance::boxed(Box::new(Erased(service)), config)
+        AnyInstance::boxed(Box::new(ErasedService(service)), config)
     }
 
     pub(crate) fn service(&self) -> &S {

@@ -20,7 +20,7 @@ pub(super) struct Reconcile {
     walk_at: Option<Timestamp>,
     /// Keys in memory that were behind on the former walk, with the head that it saw.
     suspects: BTreeMap<Key, Version>,
-    /// The same of the walk that is under way.
+    /// Keys in memory that are behind on the walk that is under way.
     found: BTreeMap<Key, Version>,
 }
 

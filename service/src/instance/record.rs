@@ -31,7 +31,7 @@ const SECRET_PARTS: [&str; 13] = [
     "sessionid",
 ];
 
-/// The same for a whole word of its name: `card_pin`, but not `shipping`.
+/// A field is secret if a whole word of its name is one of these: `card_pin`, but not `shipping`.
 const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"];
 
 /// What stands in the place of a secret.

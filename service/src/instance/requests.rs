@@ -81,7 +81,7 @@ impl Phase {
 
 /// While a request waits for its turn, a copy of it may take effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Waited {
+enum WaitState {
     No,
     SinceLookUp,
     AndLookedUpAgain,
@@ -97,7 +97,7 @@ struct Open {
     came: Moment,
     deadline: Timestamp,
     phase: Phase,
-    waited: Waited,
+    waited: WaitState,
     /// The events that were inconsistent, if the service hears of them, and what the route has answered.
     refused: Option<(Vec<NewEvent>, Response)>,
     /// The keys whose events expect a version only because of a guard. Their service counts on no refusal, so the route runs again.
@@ -189,7 +189,7 @@ impl Requests {
         if let Waiter::Request(id) = waiter
             && let Some(open) = self.open.get_mut(&id)
         {
-            open.waited = open.waited.max(Waited::SinceLookUp);
+            open.waited = open.waited.max(WaitState::SinceLookUp);
         }
     }
 
@@ -260,7 +260,7 @@ impl AnyInstance {
                 came,
                 deadline,
                 phase,
-                waited: Waited::No,
+                waited: WaitState::No,
                 refused: None,
                 only_guarded: Vec::new(),
                 predates_forgetting: false,
@@ -419,9 +419,9 @@ impl AnyInstance {
         // The bus does not judge an answer that is not kept, and this one may come of what a copy did meanwhile.
         if self.may_have_an_effect(id)
             && let Some(open) = self.requests.open.get_mut(&id)
-            && open.waited == Waited::SinceLookUp
+            && open.waited == WaitState::SinceLookUp
         {
-            open.waited = Waited::AndLookedUpAgain;
+            open.waited = WaitState::AndLookedUpAgain;
             return self.set_phase(id, Phase::LookUp { asked: false });
         }
         self.respond_if_current(id, came, ran, Response { position: None, ..response });

@@ -45,7 +45,7 @@ pub(super) enum Link {
 #[derive(Debug, Clone)]
 pub(super) struct Session {
     pub(super) welcome: Welcome,
-    heard_at: Timestamp,
+    received_at: Timestamp,
     said_at: Timestamp,
     /// When it is asked next whether both sides have said enough lately.
     ping_at: Timestamp,
@@ -70,7 +70,7 @@ impl Session {
     /// went both ways meanwhile are as good as a ping and its answer; then it is asked again when they are that old.
     fn needs_ping(&mut self, now: Timestamp) -> bool {
         let third = self.heartbeat_deadline() / 3;
-        let quiet_at = self.said_at.min(self.heard_at) + third;
+        let quiet_at = self.said_at.min(self.received_at) + third;
         let needed = quiet_at <= now;
         self.ping_at = if needed { now + third } else { quiet_at };
         needed
@@ -123,7 +123,7 @@ impl Connection {
             Link::Idle | Link::Connecting | Link::Ended => None,
             Link::Down { until } | Link::Greeting { until } => Some(*until),
             Link::Up(session) => {
-                let silent_at = session.heard_at + session.heartbeat_deadline();
+                let silent_at = session.received_at + session.heartbeat_deadline();
                 let overdue_at = asked_at.map(|asked_at| asked_at + session.delivery_deadline());
                 Some(session.ping_at.min(silent_at).min(overdue_at.unwrap_or(silent_at)))
             }
@@ -204,7 +204,7 @@ impl AnyInstance {
     pub(super) fn frame_of_session(&mut self, frame: FromBus) -> Option<FromBus> {
         match (&mut self.connection.link, frame) {
             (Link::Up(session), frame) => {
-                session.heard_at = self.now.monotonic;
+                session.received_at = self.now.monotonic;
                 Some(frame)
             }
             (Link::Greeting { .. }, FromBus::Welcome(welcome)) => {
@@ -226,7 +226,7 @@ impl AnyInstance {
     fn welcomed(&mut self, welcome: Welcome) {
         let now = self.now.monotonic;
         let (resumed, ready, may_pause) = (false, false, false);
-        let mut session = Session { welcome, heard_at: now, said_at: now, ping_at: now, resumed, ready, may_pause };
+        let mut session = Session { welcome, received_at: now, said_at: now, ping_at: now, resumed, ready, may_pause };
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;
@@ -292,7 +292,7 @@ impl AnyInstance {
             Link::Down { until } if *until <= now => self.connect(),
             Link::Greeting { until } if *until <= now => self.hang_up(false),
             Link::Up(session) => {
-                if session.heard_at + session.heartbeat_deadline() <= now
+                if session.received_at + session.heartbeat_deadline() <= now
                     || self.questions.oldest().is_some_and(|asked_at| overdue(session, asked_at))
                 {
                     self.hang_up(false);

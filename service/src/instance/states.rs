@@ -35,10 +35,10 @@ pub(super) struct Entry {
     panicked: Vec<Unreadable>,
     /// When the question was asked whose answer last showed the key's head; none if none ever did.
     pub(super) compared: Option<Moment>,
-    /// Where the log ended when the head was last told: what is known of it beyond the folded events rests on that.
-    told_at: Position,
-    /// The head that was told then.
-    told: Version,
+    /// Where the log ended when the head was last reported: what is known of it beyond the folded events rests on that.
+    reported_at: Position,
+    /// The head that was reported then.
+    reported: Version,
     /// What the handler of its open delivery has asked for.
     pub(super) page: Option<Box<KeyPage>>,
     used: u64,
@@ -53,8 +53,8 @@ impl Entry {
             unreadable: Vec::new(),
             panicked: Vec::new(),
             compared: None,
-            told_at: Position::ZERO,
-            told: Version::ZERO,
+            reported_at: Position::ZERO,
+            reported: Version::ZERO,
             page: None,
             used,
         }
@@ -96,13 +96,15 @@ impl States {
     }
 
     /// Where the log ended when the bus told the version that this state has; none if it came another way.
-    pub(super) fn head_told_at(&self, key: &Key) -> Option<Position> {
-        self.get(key).filter(|entry| entry.compared.is_some() && entry.told == entry.version).map(|entry| entry.told_at)
+    pub(super) fn head_reported_at(&self, key: &Key) -> Option<Position> {
+        self.get(key)
+            .filter(|entry| entry.compared.is_some() && entry.reported == entry.version)
+            .map(|entry| entry.reported_at)
     }
 
     /// Whether the bus has told the versions of all these states when the log ended at the same position.
     pub(super) fn are_of_one_position<'a>(&self, keys: impl Iterator<Item = &'a Key>) -> bool {
-        let positions: BTreeSet<Option<Position>> = keys.map(|key| self.head_told_at(key)).collect();
+        let positions: BTreeSet<Option<Position>> = keys.map(|key| self.head_reported_at(key)).collect();
         positions.len() == 1 && !positions.contains(&None)
     }
 
@@ -182,13 +184,13 @@ impl States {
     pub(super) fn compared(&mut self, key: &Key, head: Version, position: Position, moment: Moment) {
         self.advance(key, head);
         let entry = self.ensure(key);
-        (entry.compared, entry.told_at, entry.told) = (Some(moment), position, head);
+        (entry.compared, entry.reported_at, entry.reported) = (Some(moment), position, head);
     }
 
     /// Forgets which heads were told when the log went beyond `position`. What was folded stays.
     pub(super) fn take_back(&mut self, position: Position) {
-        for entry in self.entries.values_mut().filter(|entry| entry.told_at > position) {
-            (entry.version, entry.compared, entry.told_at) = (entry.folded, None, Position::ZERO);
+        for entry in self.entries.values_mut().filter(|entry| entry.reported_at > position) {
+            (entry.version, entry.compared, entry.reported_at) = (entry.folded, None, Position::ZERO);
         }
     }
 

@@ -30,7 +30,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 const OWN_FROM: u64 = 1 << 62;
 
 #[derive(Debug, Clone)]
-struct Running {
+struct RunningTimer {
     timer: Timer,
     /// The interval that was asked for last.
     interval: Option<u64>,
@@ -44,7 +44,7 @@ struct Running {
 
 #[derive(Debug, Clone)]
 pub(super) struct Timers {
-    all: Vec<Running>,
+    all: Vec<RunningTimer>,
     requests: u64,
     /// It was logged that a fork holds them.
     were_held: bool,
@@ -56,7 +56,7 @@ impl Timers {
             let is_new = timers[..place].iter().all(|other| other.route != timer.route);
             assert!(is_new, "two timers have the name {}; rename one of them", timer.name());
         }
-        let running = |timer| Running {
+        let running = |timer| RunningTimer {
             timer,
             interval: None,
             asked: None,
@@ -75,7 +75,7 @@ impl Timers {
 
     /// What a request stands for, if it is a timer's.
     pub(super) fn tick<'a>(&self, id: u64, request: &'a Request) -> Option<Tick<'a>> {
-        let Running { timer, interval, .. } = self.all.iter().find(|it| it.asked == Some(id))?;
+        let RunningTimer { timer, interval, .. } = self.all.iter().find(|it| it.asked == Some(id))?;
         Some(Tick { timer: timer.name(), time: WallTime((*interval)? * timer.every_us), request })
     }
 
@@ -86,8 +86,9 @@ impl Timers {
 
     /// The names of those that fail, with the reasons. An error's own text is only logged: it may hold personal values.
     pub(super) fn failing(&self) -> Vec<(&'static str, String)> {
-        let failing =
-            |running: &Running| Some((running.timer.name(), format!("its tick {}", running.health.failure?.words())));
+        let failing = |running: &RunningTimer| {
+            Some((running.timer.name(), format!("its tick {}", running.health.failure?.words())))
+        };
         self.all.iter().filter_map(failing).collect()
     }
 
@@ -115,7 +116,7 @@ impl Timers {
         self.all[timer].health.is_unreported &= was_busy;
     }
 
-    fn asking(&mut self, id: u64) -> Option<&mut Running> {
+    fn asking(&mut self, id: u64) -> Option<&mut RunningTimer> {
         self.all.iter_mut().find(|running| running.asked == Some(id))
     }
 
@@ -126,9 +127,9 @@ impl Timers {
 
     /// The request of a timer whose time has come.
     fn next(&mut self, now: Now) -> Option<(u64, Request)> {
-        let interval = |it: &Running| now.wall.0 / it.timer.every_us;
+        let interval = |it: &RunningTimer| now.wall.0 / it.timer.every_us;
         let is_due =
-            |it: &Running| it.interval != Some(interval(it)) || it.again_at.is_some_and(|at| at <= now.monotonic);
+            |it: &RunningTimer| it.interval != Some(interval(it)) || it.again_at.is_some_and(|at| at <= now.monotonic);
         let running = self.all.iter_mut().find(|it| it.asked.is_none() && is_due(it))?;
         let interval = interval(running);
         self.requests += 1;
@@ -162,7 +163,7 @@ impl AnyInstance {
 
     fn report_failed_ticks(&mut self) {
         for place in 0..self.timers.all.len() {
-            let Running { timer, health, .. } = &mut self.timers.all[place];
+            let RunningTimer { timer, health, .. } = &mut self.timers.all[place];
             let Some(cause) = health.take_report(self.now.monotonic) else { continue };
             let request = self.questions.ask(Purpose::TickReport(place), self.now.monotonic);
             let id = ids::reported(&self.name, &(&self.config.name, self.config.incarnation, self.now.wall, request));

@@ -67,13 +67,14 @@ impl LastReads {
 mod tests {
     use super::*;
     use crate::{
-        instance::erased::{AnyService as _, Erased},
+        instance::erased::{AnyService as _, ErasedService},
         typed::Typed,
     };
 
     #[test]
     fn a_failure_on_a_key_that_keeps_changing_counts_after_a_few_rounds() {
-        let (mut failed_on, states) = (LastReads::default(), States::new(Erased(Typed::<()>::new("shop")).new_state()));
+        let (mut failed_on, states) =
+            (LastReads::default(), States::new(ErasedService(Typed::<()>::new("shop")).new_state()));
         let doubted = (1..10).map(|round| {
             let versions = [(Key::of("calm"), Version(1)), (Key::of("busy"), Version(round))];
             failed_on.unconfirmed(versions.into(), round, &states).len()

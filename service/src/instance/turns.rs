@@ -122,13 +122,13 @@ mod of_scripts {
             self.viewing();
             let (known, _) = self.version(key)?;
             // An event of a type that the view does not take is passed without being followed.
-            if known > followed && self.states.head_told_at(key).is_none_or(|told| told > self.view.position) {
+            if known > followed && self.states.head_reported_at(key).is_none_or(|at| at > self.view.position) {
                 return Err(Interrupt::Behind);
             }
             Ok(known.max(followed))
         }
 
-        /// The same for a run that writes the key: it counts only when it is its turn.
+        /// The version of a key for a run that writes it: the run counts only when it is its turn.
         pub(crate) fn in_turn(&mut self, key: &Key, followed: Version) -> Result<Version, Interrupt> {
             self.state(key)?;
             let version = self.followed(key, followed);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     Objection, Observed, Reading, Rule, Steps,
-    names::{Named, Names},
+    names::{NamedType, Names},
     observed::line_of_caller,
     state::Live,
 };
@@ -189,8 +189,8 @@ impl Heading {
         }));
     }
 
-    pub(super) fn names(&self, named: Vec<Named>) -> Arc<Names> {
-        let of_rules = self.rules.iter().flat_map(Rule::named).filter_map(Named::prefix);
+    pub(super) fn names(&self, named: Vec<NamedType>) -> Arc<Names> {
+        let of_rules = self.rules.iter().flat_map(Rule::named).filter_map(NamedType::prefix);
         Arc::new(Names::new(named, self.by_enum.iter().map(|(prefix, _)| *prefix).chain(of_rules)))
     }
 

@@ -107,7 +107,7 @@ pub struct Notice {
     pub objection: Option<Objection>,
     /// `by` has a mistake, so some unknown id misses this event.
     pub is_lost: bool,
-    /// The same for any reason, such as a forgotten value.
+    /// Some unknown id misses this event for any reason, such as a forgotten value.
     pub is_missed: bool,
 }
 
@@ -259,8 +259,8 @@ impl Evaluator {
             if let Some(history) = self.history.as_mut().filter(|_| !declaration.rules.is_empty()) {
                 note_states(history, memory, own, event.position);
             }
-            for ruling in &mut rulings {
-                ruling.id = own.first().map_or(&ruling.id, |notice| &notice.id).clone();
+            for outcome in &mut rulings {
+                outcome.id = own.first().map_or(&outcome.id, |notice| &notice.id).clone();
             }
             self.rulings.append(&mut rulings);
         }
@@ -353,18 +353,19 @@ impl Turn<'_, '_> {
         failure_of_form: Option<&Objection>,
         time: Option<WallTime>,
     ) -> Ruling {
-        let without_run = |verdict| runner.ruling(rule, self.event.key.to_string(), verdict);
+        let without_run = |verdict| runner.outcome(rule, self.event.key.to_string(), verdict);
         if self.is_spared {
             return without_run(RuleVerdict::Skipped(Skip::Forgotten));
         }
         if let Some(mistake) = failure_of_form {
             return without_run(RuleVerdict::Broken(mistake.clone()));
         }
-        let ruling = runner.judge_event(memory, rule, self.event, time);
-        let result = if let RuleVerdict::Broken(objection) = &ruling.verdict { Err(objection.clone()) } else { Ok(()) };
+        let outcome = runner.judge_event(memory, rule, self.event, time);
+        let result =
+            if let RuleVerdict::Broken(objection) = &outcome.verdict { Err(objection.clone()) } else { Ok(()) };
         match self.unless_forgotten(memory, result) {
-            Err(Failure::Forgotten(_)) => ruling.skipped(Skip::Forgotten),
-            _ => ruling,
+            Err(Failure::Forgotten(_)) => outcome.skipped(Skip::Forgotten),
+            _ => outcome,
         }
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     Declarations, Objection, Observed,
     declaration::{Fold, Heading, Logic},
-    names::{Named, Names},
+    names::{NamedType, Names},
     state::Live,
 };
 
@@ -27,7 +27,7 @@ type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
 pub struct Invariant<S> {
     pub(super) heading: Heading,
     start: Value,
-    pub(super) on: Vec<(Named, Step<S>)>,
+    pub(super) on: Vec<(NamedType, Step<S>)>,
     /// It is filled when the invariant is declared.
     names: Arc<Names>,
     at_rest: Option<AtRest<S>>,
@@ -86,7 +86,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         event_type: &str,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
-        let named = Named::of(event_type);
+        let named = NamedType::of(event_type);
         let is_first = !self.on.iter().any(|(other, _)| other.is_same(&named));
         assert!(is_first, "{} has two closures for {event_type}; combine them", self.heading.name);
         self.on.push((named, Arc::new(step)));

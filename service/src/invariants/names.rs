@@ -14,7 +14,7 @@ use crate::typed::{Events, naming, origin::Origin};
 
 /// A type, as a declaration has named it.
 #[derive(Debug, Clone)]
-pub(super) struct Named {
+pub(super) struct NamedType {
     pub(super) name: EventType,
     /// Only a variant has one.
     prefix: Option<&'static str>,
@@ -22,7 +22,7 @@ pub(super) struct Named {
     types: Vec<EventType>,
 }
 
-impl Named {
+impl NamedType {
     #[track_caller]
     pub(super) fn of(text: &str) -> Self {
         let name = EventType::of(text.to_owned());
@@ -69,13 +69,13 @@ impl Named {
 /// All that a declaration has named. That of a script is empty.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Names {
-    named: Vec<Named>,
+    named: Vec<NamedType>,
     prefixes: BTreeSet<&'static str>,
 }
 
 impl Names {
     /// `prefixes` are those of the further enums that the declaration knows.
-    pub(super) fn new(named: Vec<Named>, prefixes: impl Iterator<Item = &'static str>) -> Self {
+    pub(super) fn new(named: Vec<NamedType>, prefixes: impl Iterator<Item = &'static str>) -> Self {
         Self { prefixes: named.iter().filter_map(|named| named.prefix).chain(prefixes).collect(), named }
     }
 
@@ -92,11 +92,11 @@ impl Names {
     }
 
     /// What an event counts as.
-    pub(super) fn find(&self, event: &Event) -> Option<&Named> {
+    pub(super) fn find(&self, event: &Event) -> Option<&NamedType> {
         self.named.iter().find(|named| self.covers(named, event))
     }
 
-    pub(super) fn covers(&self, named: &Named, event: &Event) -> bool {
+    pub(super) fn covers(&self, named: &NamedType, event: &Event) -> bool {
         if !named.types.contains(&event.event_type) {
             return false;
         }
@@ -111,8 +111,8 @@ impl Names {
     }
 
     /// Its name as a step of a workflow, such as `Cancelled`, or `Cancelled (order-)` beside a namesake.
-    pub(super) fn step(&self, named: &Named) -> EventType {
-        let is_namesake = |other: &Named| other.name == named.name && other.prefix != named.prefix;
+    pub(super) fn step(&self, named: &NamedType) -> EventType {
+        let is_namesake = |other: &NamedType| other.name == named.name && other.prefix != named.prefix;
         match named.prefix {
             Some(prefix) if !self.has_as_text(&named.name) && self.named.iter().any(is_namesake) => {
                 EventType::new(format!("{} ({prefix})", named.name)).unwrap_or_else(|_| named.name.clone())

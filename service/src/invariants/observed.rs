@@ -126,7 +126,7 @@ impl<'a> Observed<'a> {
         self.parse.get()
     }
 
-    /// The same event with the data that a form makes of it.
+    /// This event with the data that a form makes of it.
     ///
     /// If the form has read a forgotten value, only the fields that it has left alone are known. If it has failed on one,
     /// nothing is known, and the stored data serves only to name the ids.

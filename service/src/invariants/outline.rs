@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     Declaration, Declarations, Objection, Observed, RoutePattern, Rule, Steps,
     declaration::{By, Fold, Logic},
-    names::Named,
+    names::NamedType,
     state::Live,
 };
 
@@ -49,7 +49,7 @@ impl From<RuleOutline> for Rule {
         if let Some(route) = route {
             return Self::of_route(route, line, Arc::new(|_, _| Err(absent())));
         }
-        let named = types.iter().map(|event_type| Named::of(event_type.as_str())).collect();
+        let named = types.iter().map(|event_type| NamedType::of(event_type.as_str())).collect();
         Self::of_events(name, line, named, Arc::new(|_, _| Err(absent())))
     }
 }
@@ -65,7 +65,7 @@ impl From<&Declaration> for Outline {
 
 impl From<Outline> for Declarations {
     fn from(Outline { name, line, types, within, steps, has_by, demands_rest, rules }: Outline) -> Self {
-        let logic = steps.map_or_else(|| Logic::Fold(Arc::new(Absent { demands_rest })), Logic::Steps);
+        let logic = steps.map_or_else(|| Logic::Fold(Arc::new(FoldStub { demands_rest })), Logic::Steps);
         let by = has_by.then(|| -> By { Arc::new(|_| Err(absent())) });
         let rules = rules.into_iter().map(Rule::from).collect();
         Declaration { within, rules, by, ..Declaration::new(name, line, types, logic) }.into()
@@ -73,11 +73,11 @@ impl From<Outline> for Declarations {
 }
 
 /// Stands for the functions of a fold.
-struct Absent {
+struct FoldStub {
     demands_rest: bool,
 }
 
-impl Fold for Absent {
+impl Fold for FoldStub {
     fn start(&self) -> Value {
         Value::Null
     }

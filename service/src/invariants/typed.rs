@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Invariant, Objection, Observed, Workflow, declaration::Heading, invariant::Step, names::Named};
+use super::{Invariant, Objection, Observed, Workflow, declaration::Heading, invariant::Step, names::NamedType};
 use crate::typed::{Entities, Events, Folded, Id};
 
 impl Observed<'_> {
@@ -43,7 +43,7 @@ impl<E: Entities> Invariant<E> {
         E::default().each(&mut |place, entity| {
             let step: Step<Folded<E>> =
                 Arc::new(move |folded, event, _| folded.try_fold(place, event).map_err(|why| event.unreadable(&why)));
-            let variants = Named::variants(entity.prefix(), entity.variants());
+            let variants = NamedType::variants(entity.prefix(), entity.variants());
             invariant.on.extend(variants.map(|named| (named, Arc::clone(&step))));
         });
         invariant
@@ -80,13 +80,13 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     ) -> Self {
         let step: Step<S> =
             Arc::new(move |state, observed, _| observed.read()?.map_or(Ok(()), |(id, event)| step(state, id, event)));
-        self.on.extend(Named::variants_of::<V>().map(|named| (named, Arc::clone(&step))));
+        self.on.extend(NamedType::variants_of::<V>().map(|named| (named, Arc::clone(&step))));
         self
     }
 
     /// Leaves out types that [`on_events`](Self::on_events) has added. Otherwise a campaign warns of those that get no id.
     pub fn except<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
-        for left_out in types.into_iter().map(Named::of) {
+        for left_out in types.into_iter().map(NamedType::of) {
             self.on.retain_mut(|(named, _)| named.leave_out(&left_out));
         }
         self

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Declarations, Entry, Objection, Observed,
     declaration::{Heading, Logic},
-    names::{Named, Names},
+    names::{NamedType, Names},
 };
 
 /// A check indexes all open cases of an id anew in each batch.
@@ -38,10 +38,10 @@ const OPEN_CASES_MAX: usize = 10_000;
 #[must_use = "nothing is judged before it is declared"]
 pub struct Workflow {
     pub(super) heading: Heading,
-    begins: Vec<Named>,
-    ends: Vec<Named>,
-    waits_after: Vec<Named>,
-    next: Vec<(Named, Vec<Named>)>,
+    begins: Vec<NamedType>,
+    ends: Vec<NamedType>,
+    waits_after: Vec<NamedType>,
+    next: Vec<(NamedType, Vec<NamedType>)>,
     repeats: bool,
 }
 
@@ -81,7 +81,7 @@ impl Workflow {
 
     /// Lists all steps that may follow this one.
     pub fn next<'a>(mut self, step: &str, followers: impl IntoIterator<Item = &'a str>) -> Self {
-        self.next.push((Named::of(step), named(followers)));
+        self.next.push((NamedType::of(step), named(followers)));
         self
     }
 
@@ -102,7 +102,7 @@ impl From<Workflow> for Declarations {
     fn from(Workflow { heading, begins, ends, waits_after, next, repeats }: Workflow) -> Self {
         let in_next = next.iter().flat_map(|(step, followers)| followers.iter().chain([step]));
         let names = heading.names(begins.iter().chain(&ends).chain(&waits_after).chain(in_next).cloned().collect());
-        let steps_of = |list: &[Named]| list.iter().map(|named| names.step(named)).collect::<BTreeSet<_>>();
+        let steps_of = |list: &[NamedType]| list.iter().map(|named| names.step(named)).collect::<BTreeSet<_>>();
         let (begins, ends, waits_after) = (steps_of(&begins), steps_of(&ends), steps_of(&waits_after));
         let mut steps = Steps { begins, ends, waits_after, next: BTreeMap::new(), repeats, names: Arc::clone(&names) };
         for (step, followers) in &next {
@@ -112,8 +112,8 @@ impl From<Workflow> for Declarations {
     }
 }
 
-fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<Named> {
-    names.into_iter().map(Named::of).collect()
+fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<NamedType> {
+    names.into_iter().map(NamedType::of).collect()
 }
 
 /// The steps of a workflow, and their order.

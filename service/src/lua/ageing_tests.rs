@@ -201,9 +201,9 @@ fn reading_the_log_after_a_forgetting_is_a_repeat() {
     let changes = [(4, declared), (5, Change::Forgotten(vec![Key::of("k")]))];
     let events = changes.map(|(position, change)| {
         let said = change.event(None);
-        let mut told = event(said.event_type.as_str(), said.key.as_str(), position, position - 3);
-        told.data = said.data;
-        Arc::new(told)
+        let mut logged = event(said.event_type.as_str(), said.key.as_str(), position, position - 3);
+        logged.data = said.data;
+        Arc::new(logged)
     });
     let notice =
         Events { request: NOTICE, events: events.to_vec(), heads: Vec::new(), position: Position(5), more: false };
@@ -231,7 +231,7 @@ fn a_value_that_grows_is_held_a_few_times_and_can_be_taken_back() {
         |last: u64, but: u64| Some(Arc::new((1..=last).filter(|n| *n != but).flat_map(|n| [n; 4]).collect::<Value>()));
     assert_eq!(service.own_without(&state, Version(280)), list(300, 280));
     assert_eq!(service.gathered().found_by(Position(100))["k"], list(99, 0));
-    assert!(!service.warned.lock().unwrap().is_news("large shop.lua:2"), "it was warned of");
+    assert!(!service.warnings.lock().unwrap().is_news("large shop.lua:2"), "it was warned of");
 }
 
 #[test]

@@ -10,7 +10,7 @@ const EXAMPLE: &str = r#"write after_event = { type = "Approved", key = "order-7
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct AfterEventTable {
     r#type: EventType,
     key: Option<String>,
     #[serde(default)]
@@ -19,12 +19,12 @@ struct Written {
     delay: f64,
 }
 
-pub(super) fn read(written: &Value) -> Result<AwaitedEvent, String> {
-    if !written.is_object() {
+pub(super) fn read(table: &Value) -> Result<AwaitedEvent, String> {
+    if !table.is_object() {
         return Err(format!("after_event is no table of names and values; {EXAMPLE}"));
     }
-    let Written { r#type, key, data, delay } =
-        Written::deserialize(written).map_err(|error| format!("after_event: {error}; {EXAMPLE}"))?;
+    let AfterEventTable { r#type, key, data, delay } =
+        AfterEventTable::deserialize(table).map_err(|error| format!("after_event: {error}; {EXAMPLE}"))?;
     let delay = Duration::try_from_secs_f64(delay).map_err(|_| format!("delay = {delay} is no number of seconds"))?;
     let mut event = AwaitedEvent::of(r#type.as_str()).delay(delay);
     event.key = key;

@@ -14,14 +14,14 @@ use serde_json::Value;
 
 use super::{
     LuaService, LuaState,
-    numbers::Counted,
+    numbers::CounterChange,
     old::HINT,
     registered::Handler,
-    run::{Demand, Doing, Run, Sent},
-    stack::Borrowed,
+    run::{Demand, Doing, Run, SentEvent},
+    stack::ValueRef,
     value,
     visible_state::VisibleState,
-    vm::{CallError, Called, Look, is_old},
+    vm::{CallError, CallOutcome, Look, is_old},
 };
 use crate::salt;
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
@@ -30,9 +30,9 @@ use crate::timer::TIMER;
 /// What a call wants of the bus.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Left {
-    pub(super) sends: Vec<Sent>,
+    pub(super) sends: Vec<SentEvent>,
     pub(super) guards: BTreeSet<Key>,
-    pub(super) numbers: Vec<Counted>,
+    pub(super) numbers: Vec<CounterChange>,
 }
 
 impl Left {
@@ -74,7 +74,7 @@ impl LuaService {
         handler: &Handler,
         look: &mut Look<'_>,
         status: Option<&'static str>,
-    ) -> Called<MultiValue> {
+    ) -> CallOutcome<MultiValue> {
         let mut run = Run::new(doing, digest_of(salt::present(), event.id.as_str()), event.time);
         run.correlation = Some(event.correlation.clone());
         invocation::note(|open| match (doing, open.kind) {
@@ -98,7 +98,7 @@ impl LuaService {
         self.listen_after(Run::idle(), event, visible, context)
     }
 
-    /// The same on top of what another call wrote.
+    /// Calls what listens to an event, on top of what another call wrote.
     pub(super) fn listen_after(
         &self,
         former: Run,
@@ -128,9 +128,9 @@ impl LuaService {
                 }
                 look(asked)
             };
-            let called = self.call_about(event, Doing::Listening, handler, &mut look, status);
-            called.result.map_err(interrupt_of)?;
-            gathered.extend(called.run);
+            let outcome = self.call_about(event, Doing::Listening, handler, &mut look, status);
+            outcome.result.map_err(interrupt_of)?;
+            gathered.extend(outcome.run);
         }
         Ok(gathered)
     }
@@ -163,12 +163,12 @@ impl LuaService {
             let span: u64 = request.idempotency_key.as_deref().and_then(|key| key.parse().ok()).unwrap_or_default();
             let time = WallTime(span.saturating_mul(every.as_micros() as u64));
             let run = Run::new(Doing::Answering, digest_of(salt::present(), &(timer, span)), time);
-            let called = self.vm.invoke(run, look, &handler.function, |lua| timer.into_lua_multi(lua));
-            called.result.map_err(|ended| match interrupt_of(ended) {
+            let outcome = self.vm.invoke(run, look, &handler.function, |lua| timer.into_lua_multi(lua));
+            outcome.result.map_err(|ended| match interrupt_of(ended) {
                 Interrupt::Failed(sentence) => Interrupt::Failed(format!("{sentence} (in the timer {timer})")),
                 other => other,
             })?;
-            return Ok((Response { status: 200, body: String::new(), position: None }, called.run));
+            return Ok((Response { status: 200, body: String::new(), position: None }, outcome.run));
         }
         let matches = |route: &Route| route.method == request.method && route.path == request.route;
         let Some((_, handler)) = registered.routes.iter().find(|(route, _)| matches(route)) else {
@@ -192,7 +192,7 @@ impl LuaService {
         };
         let mut run = Run::new(Doing::Answering, seed, now);
         run.idempotency_key.clone_from(&request.idempotency_key);
-        let called = self.vm.invoke(run, look, &handler.function, |lua| {
+        let outcome = self.vm.invoke(run, look, &handler.function, |lua| {
             let arguments = lua.create_table()?;
             for (name, text) in &request.parameters {
                 arguments.raw_set(name.as_str(), text.as_str())?;
@@ -207,7 +207,7 @@ impl LuaService {
                 if self.is_old { path_of(request.route, &request.parameters) } else { request.route.to_owned() };
             (method, route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
-        let mut returned = called.result.map_err(interrupt_of)?;
+        let mut returned = outcome.result.map_err(interrupt_of)?;
         let status = returned.pop_front().unwrap_or(LuaValue::Nil);
         let body = returned.pop_front().unwrap_or(LuaValue::Nil);
         let wrong = |what: &str| Interrupt::Failed(format!("{}: the route returned {what}", handler.line));
@@ -227,11 +227,11 @@ impl LuaService {
                 .map_err(|error| wrong(&format!("a body that cannot be sent: {}", super::vm::sentence(&error))))?
                 .to_string(),
         };
-        Ok((Response { status, body, position: None }, called.run))
+        Ok((Response { status, body, position: None }, outcome.run))
     }
 
     /// Calls the receipt listeners for events of a request that were inconsistent.
-    pub(super) fn hear(
+    pub(super) fn call_receipts(
         &self,
         inconsistent: &Inconsistent<'_>,
         context: &mut Context<'_, LuaState>,
@@ -242,16 +242,16 @@ impl LuaService {
             let mut run = Run::new(Doing::Answering, digest_of(salt::present(), event.id.as_str()), context.now().wall);
             run.idempotency_key.clone_from(&inconsistent.request.idempotency_key);
             run.writes.clone_from(&all.writes);
-            let called =
+            let outcome =
                 self.vm.invoke(run, &mut |asked| self.look_at(context, None, asked), &handler.function, |lua| {
                     let data: Value = event.data.to().map_err(mlua::Error::external)?;
                     let correlation = event.correlation.as_ref().map(CorrelationId::as_str);
                     let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
                     ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
                 });
-            called.result.map_err(interrupt_of)?;
-            self.warn_if_sent_blindly(event, &called.run);
-            all.extend(called.run);
+            outcome.result.map_err(interrupt_of)?;
+            self.warn_if_sent_blindly(event, &outcome.run);
+            all.extend(outcome.run);
         }
         all.take_numbers();
         Ok(Left::of(&all))
@@ -261,8 +261,8 @@ impl LuaService {
     fn warn_if_sent_blindly(&self, refused: &NewEvent, run: &Run) {
         let NewEvent { event_type, key, .. } = refused;
         let again = run.sends.iter().find(|sent| sent.event_type == *event_type && sent.key == *key);
-        let Some(Sent { line, .. }) = again.filter(|_| run.reads.is_empty()) else { return };
-        if self.warned.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("{line} {event_type}")) {
+        let Some(SentEvent { line, .. }) = again.filter(|_| run.reads.is_empty()) else { return };
+        if self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("{line} {event_type}")) {
             tracing::warn!(
                 target: "lua",
                 "{line}: the receipt listener sends a refused {event_type} again without looking at {key}, so what the \
@@ -273,25 +273,25 @@ impl LuaService {
 }
 
 /// An event as scripts see one that they have asked for.
-pub(super) fn told(event: &Event) -> Value {
+pub(super) fn event_json(event: &Event) -> Value {
     let data = event.data.to().unwrap_or(Value::Null);
-    Borrowed::Object(&fields_of(event, &data, event.time)).into()
+    ValueRef::Object(&fields_of(event, &data, event.time)).into()
 }
 
 /// The fields of an event's table, with its data parsed.
-pub(super) fn fields_of<'a>(event: &'a Event, data: &'a Value, time: WallTime) -> [(&'static str, Borrowed<'a>); 10] {
+pub(super) fn fields_of<'a>(event: &'a Event, data: &'a Value, time: WallTime) -> [(&'static str, ValueRef<'a>); 10] {
     let causation = event.causation.as_ref();
     [
-        ("causation", causation.map_or(Borrowed::Json(&Value::Null), |id| Borrowed::Text(id.as_str()))),
-        ("correlation", Borrowed::Text(event.correlation.as_str())),
-        ("data", Borrowed::Json(data)),
-        ("id", Borrowed::Text(event.id.as_str())),
-        ("key", Borrowed::Text(event.key.as_str())),
-        ("position", Borrowed::Integer(event.position.0 as i64)),
-        ("source", Borrowed::Text(event.source.as_str())),
-        ("timestamp", Borrowed::Integer((time.0 / 1_000) as i64)),
-        ("type", Borrowed::Text(event.event_type.as_str())),
-        ("version", Borrowed::Integer(event.version.0 as i64)),
+        ("causation", causation.map_or(ValueRef::Json(&Value::Null), |id| ValueRef::Text(id.as_str()))),
+        ("correlation", ValueRef::Text(event.correlation.as_str())),
+        ("data", ValueRef::Json(data)),
+        ("id", ValueRef::Text(event.id.as_str())),
+        ("key", ValueRef::Text(event.key.as_str())),
+        ("position", ValueRef::Integer(event.position.0 as i64)),
+        ("source", ValueRef::Text(event.source.as_str())),
+        ("timestamp", ValueRef::Integer((time.0 / 1_000) as i64)),
+        ("type", ValueRef::Text(event.event_type.as_str())),
+        ("version", ValueRef::Integer(event.version.0 as i64)),
     ]
 }
 

@@ -18,24 +18,24 @@ use serde_json::Value;
 use super::{
     LuaService,
     calls::{Left, interrupt_of},
-    run::{Run, Sent, Written},
+    run::{Run, SentEvent, ValueWrite},
     state::LuaState,
     visible_state::VisibleState,
     vm::CallError,
 };
 use crate::service::{Context, Interrupt, Response};
 
-type Writes = BTreeMap<String, Written>;
+type Writes = BTreeMap<String, ValueWrite>;
 
 /// Which calls are looked into in production, and what was warned of already: once for each type is enough.
 #[derive(Debug, Default)]
-pub(super) struct Warned {
+pub(super) struct Warnings {
     /// Calls by type.
     calls: BTreeMap<String, u64>,
-    told: BTreeSet<String>,
+    reported: BTreeSet<String>,
 }
 
-impl Warned {
+impl Warnings {
     /// Whether this call is looked into: the first ones of a type, and now and then one.
     pub(super) fn is_due(&mut self, what: &str) -> bool {
         const FIRST: u64 = 32;
@@ -49,7 +49,7 @@ impl Warned {
     }
 
     pub(super) fn is_news(&mut self, what: &str) -> bool {
-        self.told.insert(what.to_owned())
+        self.reported.insert(what.to_owned())
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) fn against_rebuild(
     run.writes.keys().find(|key| !run.has_taken(key))?;
     let base = |key: &str| service.visible_value(visible, key);
     let Some(called) = service.rebuild(event, &mut |asked| Ok(base(asked))) else {
-        let (first, Written { value, line }) =
+        let (first, ValueWrite { value, line }) =
             run.writes.iter().find(|(key, _)| !run.has_taken(key) && !service.is_sent_on(key, event, run))?;
         return Some(format!(
             "{line}: the listener for {} writes {first} = {}, but no rebuild handler does for this event, so this write is \
@@ -117,7 +117,7 @@ pub(super) fn against_rebuild(
     };
     let keys: BTreeSet<&String> = run.writes.keys().chain(rebuilt.keys()).collect();
     let key = keys.into_iter().find(|key| !run.has_taken(key) && after(&run.writes, key) != after(&rebuilt, key))?;
-    let told = |who: &str, writes: &Writes| match writes.get(key) {
+    let describe = |who: &str, writes: &Writes| match writes.get(key) {
         Some(written) => format!("{who} changes it to {} ({})", shown(written.value.as_ref()), written.line),
         None => format!("{who} does not change it"),
     };
@@ -126,8 +126,8 @@ pub(super) fn against_rebuild(
         shown(base(key).as_ref()),
         event.event_type,
         event.id,
-        told("the listener", &run.writes),
-        told("the rebuild handler", &rebuilt),
+        describe("the listener", &run.writes),
+        describe("the rebuild handler", &rebuilt),
     ))
 }
 
@@ -149,7 +149,7 @@ pub(super) fn against_again(first: &Run, again: &Result<Run, Interrupt>) -> Opti
     (!words.is_empty()).then(|| words + OUTLIVES)
 }
 
-/// The same of a route.
+/// What a second call of a route does otherwise than the first; none if it does the same.
 pub(super) fn answer_again(
     route: &str,
     first: &(Response, Left),
@@ -171,7 +171,7 @@ pub(super) fn answer_again(
 /// What is wrong with a script whose second call does something else.
 const OUTLIVES: &str = ": a variable of the script keeps its value between calls; keep state in redis instead";
 
-fn sends_again(first: &[Sent], again: &[Sent]) -> Option<String> {
+fn sends_again(first: &[SentEvent], again: &[SentEvent]) -> Option<String> {
     for (one, other) in first.iter().zip(again) {
         if one != other {
             return Some(format!(

@@ -16,8 +16,8 @@ use serde_json::Value;
 
 use super::{
     former::{Former, is_large},
-    run::Written,
-    store::{Change, Live, Saved, Snapshot},
+    run::ValueWrite,
+    store::{Change, Live, SavedRows, Snapshot},
     tables::Tables,
 };
 
@@ -77,7 +77,7 @@ struct Recent {
 
 /// What gathers over keys.
 #[derive(Default)]
-pub(super) struct Gathered {
+pub(super) struct GatheredView {
     pub(super) tables: Tables,
     position: Position,
     recent: VecDeque<Recent>,
@@ -93,7 +93,7 @@ pub(super) struct Gathered {
     lacks_marks: bool,
 }
 
-impl Gathered {
+impl GatheredView {
     pub(super) fn of(snapshot: Snapshot) -> Self {
         let Snapshot { position, values, foreign, versions, live } = snapshot;
         let tables = Tables::of(values, foreign, versions);
@@ -108,7 +108,7 @@ impl Gathered {
     }
 
     /// Lets the store hold what memory has no room for. If `is_partial`, the snapshot has left that out.
-    pub(super) fn back_by(&mut self, saved: Saved, is_partial: bool) {
+    pub(super) fn back_by(&mut self, saved: SavedRows, is_partial: bool) {
         self.tables.back_by(saved, is_partial);
         self.found = self.tables.names(&hidden("found", ""));
         self.check_marks();
@@ -119,7 +119,7 @@ impl Gathered {
         Self { live: snapshot.live, again_until: snapshot.position, ..Self::default() }
     }
 
-    /// The same for what is gathered now.
+    /// Keeps of what is gathered now only what the log cannot make again.
     pub(super) fn follow_again(&mut self) {
         let Self { live, position, again_until, tables, .. } = std::mem::take(self);
         self.tables = tables.emptied();
@@ -184,7 +184,7 @@ impl Gathered {
     }
 
     /// Takes in what an event makes. The former values are kept if somebody may ask for them.
-    pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, Written>, is_asked_for: bool) -> Change {
+    pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, ValueWrite>, is_asked_for: bool) -> Change {
         self.put(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect(), is_asked_for)
     }
 

@@ -195,7 +195,7 @@ impl LuaService {
     }
 
     fn warn_of_late_listener(&self, Event { event_type, key, .. }: &Event) {
-        if self.warned.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("late {event_type}")) {
+        if self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("late {event_type}")) {
             tracing::warn!(
                 target: "lua",
                 "the listener for {event_type} uses the state of {key}, and is more than {FOLDS_TO_WARN} events late; each of \

@@ -26,10 +26,10 @@ pub(super) struct After(pub(super) Found);
 
 /// The latest calls.
 #[derive(Debug, Default)]
-pub(super) struct Memo(VecDeque<Made>);
+pub(super) struct Memo(VecDeque<MemoEntry>);
 
 #[derive(Debug)]
-struct Made {
+struct MemoEntry {
     position: Position,
     before: Found,
     after: Found,
@@ -39,13 +39,13 @@ struct Made {
 impl Memo {
     /// What an event's handler made of its key's value, if it was asked about this value. It is told once.
     pub(super) fn take(&mut self, position: Position, before: Option<&Arc<Value>>) -> Option<After> {
-        let is_same = |made: &Made| match (&made.before, before) {
+        let is_same = |entry: &MemoEntry| match (&entry.before, before) {
             (Some(former), Some(before)) => Arc::ptr_eq(former, before) || former == before,
             (None, None) => true,
             _ => false,
         };
-        let place = self.0.iter().rposition(|made| made.position == position && is_same(made))?;
-        self.0.remove(place).map(|made| After(made.after))
+        let place = self.0.iter().rposition(|entry| entry.position == position && is_same(entry))?;
+        self.0.remove(place).map(|entry| After(entry.after))
     }
 
     /// The log is another one: its positions hold other events.
@@ -59,12 +59,12 @@ impl Memo {
         }
         let is_large = before.iter().chain(&after).any(|value| is_large(value));
         if is_large {
-            let mut large = self.0.iter().enumerate().filter(|(_, made)| made.is_large);
+            let mut large = self.0.iter().enumerate().filter(|(_, entry)| entry.is_large);
             if let Some((oldest, _)) = large.nth_back(LARGE_MAX - 1) {
                 self.0.remove(oldest);
             }
         }
-        self.0.push_back(Made { position, before, after, is_large });
+        self.0.push_back(MemoEntry { position, before, after, is_large });
     }
 }
 

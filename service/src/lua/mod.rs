@@ -34,10 +34,10 @@
 mod ageing_tests;
 mod api;
 mod awaited;
+mod bytecode;
 mod caller;
 mod calls;
 mod checks;
-mod compiled;
 mod date;
 mod decimal;
 mod declared;

@@ -29,7 +29,7 @@ use crate::{
 
 /// What a `ScriptCounted` event says.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Counted {
+pub(super) struct CounterChange {
     counter: String,
     from: i64,
     to: Value,
@@ -42,7 +42,7 @@ impl Run {
     fn note(&mut self, counter: &str, taken: bool) {
         let (Some(from), Some(written)) = (self.counted.get(counter), self.writes.get(counter)) else { return };
         let to = written.value.as_deref().cloned().unwrap_or_default();
-        self.numbers.insert(counter.to_owned(), Counted { counter: counter.to_owned(), from: *from, to, taken });
+        self.numbers.insert(counter.to_owned(), CounterChange { counter: counter.to_owned(), from: *from, to, taken });
     }
 
     /// A route or timer takes every number that it has counted.
@@ -171,7 +171,11 @@ impl LuaService {
     }
 
     /// Puts a number into the batch.
-    pub(super) fn emit_number(&self, number: &Counted, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+    pub(super) fn emit_number(
+        &self,
+        number: &CounterChange,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<(), Interrupt> {
         let key = self.key_of_counter(&number.counter);
         let version = context.in_turn(&key, self.gathered().version(&key))?;
         context.emit_as(EventType::of(SCRIPT_COUNTED), key, Data::of(number), Expectation::Version(version), None);
@@ -182,7 +186,7 @@ impl LuaService {
     pub(super) fn gather_number(&self, event: &Event) -> Change {
         let mut gathered = self.gathered();
         let mut writes = Writes::new();
-        if let Ok(Counted { counter, from, to, taken: true }) = event.data.to()
+        if let Ok(CounterChange { counter, from, to, taken: true }) = event.data.to()
             && event.key == self.key_of_counter(&counter)
         {
             let folded = gathered.value(&counter).and_then(|value| value.as_i64());

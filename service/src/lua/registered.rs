@@ -51,7 +51,7 @@ impl DeclaredActions {
 
 /// What a script registered.
 #[derive(Debug, Default)]
-pub(super) struct Registered {
+pub(super) struct Registrations {
     pub(super) name: Option<ServiceName>,
     pub(super) start: Start,
     /// Where `bus:register` was called.
@@ -82,7 +82,7 @@ pub(super) struct Registered {
     /// Of a workload: its invariants without a function, by name.
     pub(super) type_rules: BTreeMap<String, TypeRule>,
     /// Of a workload: its workflows, and its invariants with a table.
-    pub(super) declared: Vec<super::declared::Declared>,
+    pub(super) declared: Vec<super::declared::LuaDeclaration>,
     /// Of a workload: what goes wrong at which time.
     pub(super) faults: Vec<serde_json::Value>,
     /// Of a workload: events in the words of the domain.
@@ -105,7 +105,7 @@ pub(super) struct Registered {
     pub(super) inspect: Option<Handler>,
 }
 
-impl Registered {
+impl Registrations {
     /// Whether it can do anything at all.
     pub(super) fn is_idle(&self) -> bool {
         self.listeners.is_empty()

@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
 use serde_json::Value;
 
-use super::{caller::Caller, gathered::Writes, numbers::Counted};
+use super::{caller::Caller, gathered::Writes, numbers::CounterChange};
 use crate::service::Interrupt;
 
 /// What is being called.
@@ -51,7 +51,7 @@ pub(super) enum Stop {
 
 /// A value that was written, or none if it was deleted, and the line that did so.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Written {
+pub(super) struct ValueWrite {
     pub(super) value: Option<Arc<Value>>,
     pub(super) line: String,
 }
@@ -69,7 +69,7 @@ pub(super) enum Demand {
 
 /// An event that was sent.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Sent {
+pub(super) struct SentEvent {
     pub(super) event_type: EventType,
     pub(super) key: Key,
     pub(super) demand: Demand,
@@ -85,14 +85,14 @@ pub(super) struct Run {
     pub(super) doing: Doing,
     /// The handled event's correlation, in a listener.
     pub(super) correlation: Option<CorrelationId>,
-    pub(super) writes: BTreeMap<String, Written>,
+    pub(super) writes: BTreeMap<String, ValueWrite>,
     /// What it read before it wrote it, if at all.
     pub(super) reads: BTreeSet<String>,
     /// The counters that it raised, and from which number.
     pub(super) counted: BTreeMap<String, i64>,
     /// Those of them that go into its commit.
-    pub(super) numbers: BTreeMap<String, Counted>,
-    pub(super) sends: Vec<Sent>,
+    pub(super) numbers: BTreeMap<String, CounterChange>,
+    pub(super) sends: Vec<SentEvent>,
     /// Keys that must still be as they were read.
     pub(super) guards: BTreeSet<Key>,
     /// Of the request that is answered.

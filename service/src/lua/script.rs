@@ -10,7 +10,7 @@ use std::{
 use dacapo_core::{digest::digest_of, finding::Source, invocation::Stack, text_file};
 use mlua::{Function, Lua};
 
-use super::{LuaLimits, Meaning, compiled::Compiled};
+use super::{LuaLimits, Meaning, bytecode::BytecodeCache};
 
 /// Files that a script's folder may hold: a service is a handful of them.
 const MODULES_MAX: usize = 256;
@@ -65,16 +65,16 @@ pub struct Script {
     modules: Arc<BTreeMap<String, String>>,
     /// Once it is given or found out. Clones share it, since finding out takes many calls.
     meaning: Arc<OnceLock<Meaning>>,
-    derived: Arc<Derived>,
+    cache: Arc<ScriptCache>,
 }
 
 /// What follows from the texts alone, and is asked for at each load or each fold.
 #[derive(Debug, Default)]
-struct Derived {
+struct ScriptCache {
     code: OnceLock<u32>,
     may_count: OnceLock<bool>,
-    main: Compiled,
-    modules: Compiled,
+    main: BytecodeCache,
+    modules: BytecodeCache,
 }
 
 impl Script {
@@ -86,19 +86,19 @@ impl Script {
             text: text.into(),
             modules: Arc::default(),
             meaning: Arc::default(),
-            derived: Arc::default(),
+            cache: Arc::default(),
         }
     }
 
-    /// The same with a module.
+    /// Adds a module.
     #[must_use]
     pub fn with_module(mut self, name: &str, text: &str) -> Self {
         Arc::make_mut(&mut self.modules).insert(name.to_owned(), text.to_owned());
-        (self.meaning, self.derived) = Default::default();
+        (self.meaning, self.cache) = Default::default();
         self
     }
 
-    /// The same with this meaning, whatever it says and does. Add its modules before.
+    /// Gives the script this meaning, whatever it says and does. Add its modules before.
     #[must_use]
     pub fn with_meaning(self, meaning: Meaning) -> Self {
         Self { meaning: Arc::new(meaning.into()), ..self }
@@ -112,19 +112,19 @@ impl Script {
     pub(super) fn may_count(&self) -> bool {
         let counts = |text: &str| text.split(|letter: char| !letter.is_alphanumeric()).any(|word| word == "incr");
         let in_modules = || self.text.contains("require") && self.modules.values().any(|text| counts(text));
-        *self.derived.may_count.get_or_init(|| counts(&self.text) || in_modules())
+        *self.cache.may_count.get_or_init(|| counts(&self.text) || in_modules())
     }
 
     pub(super) fn load_main(&self, lua: &Lua) -> mlua::Result<Function> {
         // As in a file that Lua itself runs, the first line may name the interpreter.
         let comment = if self.text.starts_with('#') { "--" } else { "" };
-        self.derived.main.load(lua, &format!("@{}", self.file), &[&[comment, &self.text].concat()])
+        self.cache.main.load(lua, &format!("@{}", self.file), &[&[comment, &self.text].concat()])
     }
 
     /// None if there is no such module. A module may be a single expression.
     pub(super) fn load_module(&self, lua: &Lua, name: &str) -> Option<mlua::Result<Function>> {
         let (text, chunk) = (self.module(name)?, format!("@{}.lua", name.replace('.', "/")));
-        Some(self.derived.modules.load(lua, &chunk, &[&format!("return {text}"), text]))
+        Some(self.cache.modules.load(lua, &chunk, &[&format!("return {text}"), text]))
     }
 
     /// Reads the file, and every other `.lua` in its folder and below: those are its modules.
@@ -144,7 +144,7 @@ impl Script {
             text: text.into(),
             modules: Arc::new(modules),
             meaning: Arc::default(),
-            derived: Arc::default(),
+            cache: Arc::default(),
         })
     }
 
@@ -183,7 +183,7 @@ impl Script {
 
     /// The version of its code: states folded by different texts are not compared.
     pub fn code(&self) -> u32 {
-        *self.derived.code.get_or_init(|| {
+        *self.cache.code.get_or_init(|| {
             let digest = digest_of(0, &(&*self.text, &*self.modules));
             (digest ^ (digest >> 32)) as u32
         })

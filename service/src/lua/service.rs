@@ -26,8 +26,8 @@ use dacapo_core::{
 use super::{
     api::LATER,
     calls::Left,
-    checks::{self, Warned},
-    gathered::{Gathered, is_hidden},
+    checks::{self, Warnings},
+    gathered::{GatheredView, is_hidden},
     limits::LuaLimits,
     memo::{After, Memo},
     old::{self, Journal, Meaning},
@@ -66,8 +66,8 @@ pub struct LuaService {
     pub(super) is_old: bool,
     may_count: bool,
     journal: Mutex<Journal>,
-    pub(super) warned: Mutex<Warned>,
-    pub(super) gathered: Mutex<Gathered>,
+    pub(super) warnings: Mutex<Warnings>,
+    pub(super) gathered: Mutex<GatheredView>,
     pub(super) memo: Mutex<Memo>,
     pub(super) refolding: Mutex<Refolding>,
     /// The types whose late listeners have needed the state without their event.
@@ -84,7 +84,7 @@ pub struct LuaService {
 const PENDING_MAX: usize = 1_024;
 
 /// Keys that a warning names.
-const NAMES_TOLD: usize = 10;
+const NAMES_SHOWN: usize = 10;
 
 impl LuaService {
     /// Loads a script.
@@ -111,7 +111,7 @@ impl LuaService {
             is_old,
             may_count: script.may_count(),
             journal: Mutex::default(),
-            warned: Mutex::default(),
+            warnings: Mutex::default(),
             gathered: Mutex::default(),
             memo: Mutex::default(),
             refolding: Mutex::default(),
@@ -123,13 +123,13 @@ impl LuaService {
         })
     }
 
-    /// The same, going on from what a store has kept, and keeping what changes there. What was kept without a
+    /// Goes on from what a store has kept, and keeps what changes there. What was kept without a
     /// checkpoint, as former versions did, may be of any log: it is made again.
     #[must_use]
     pub fn kept_in(mut self, snapshot: Snapshot, store: Arc<dyn StateStore>) -> Self {
         let checkpoint = store.checkpoint().filter(|checkpoint| checkpoint.position == snapshot.position);
         let gathered = if checkpoint.is_some() || snapshot.position == Position::ZERO {
-            Gathered::of(snapshot)
+            GatheredView::of(snapshot)
         } else {
             tracing::info!(
                 target: "lua",
@@ -138,7 +138,7 @@ impl LuaService {
                  the log now; values that only listeners write are kept"
             );
             store.clear();
-            Gathered::again(snapshot)
+            GatheredView::again(snapshot)
         };
         self.gathered = Mutex::new(gathered);
         self.checkpoint = checkpoint;
@@ -202,10 +202,10 @@ impl LuaService {
     fn compare(&self, event: &Event, visible: &VisibleState, first: &Run, context: &mut Context<'_, LuaState>) {
         if !self.settings.compares {
             let event_type = event.event_type.as_str();
-            let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
-            if warned.is_due(event_type)
+            let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+            if warnings.is_due(event_type)
                 && let Some(words) = checks::against_rebuild(self, event, visible, first)
-                && warned.is_news(event_type)
+                && warnings.is_news(event_type)
             {
                 tracing::warn!(target: "lua", script = self.script.file(), "{words}; {}", old::HINT);
             }
@@ -223,12 +223,12 @@ impl LuaService {
 
     /// The state that an event's listeners see. There is none if a rebuild handler has failed on its key, which is an
     /// error of the script.
-    fn visible_state_or_tell(
+    fn visible_state_or_report(
         &self,
         event: &Event,
         context: &mut Context<'_, LuaState>,
     ) -> Result<VisibleState, Interrupt> {
-        repeating(|| self.visible_state(event, context)).inspect_err(|error| self.tell(error, Some(event), context))
+        repeating(|| self.visible_state(event, context)).inspect_err(|error| self.report(error, Some(event), context))
     }
 
     /// What the events of a request have in common, where the lines that send them are noted.
@@ -237,8 +237,8 @@ impl LuaService {
         identity.map(|identity| identity.correlation.to_string()).unwrap_or_default()
     }
 
-    /// Tells of a call that failed by itself, and of the event that it was about.
-    pub(super) fn tell(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
+    /// Reports a call that failed by itself, and the event that it was about.
+    pub(super) fn report(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
         let Interrupt::Failed(sentence) = error else { return };
         if sentence.starts_with(LATER) {
             return;
@@ -351,7 +351,7 @@ impl Service for LuaService {
             if self.settings.compares && registered.rebuilds.contains_key(&event.event_type) {
                 context.unguarded();
                 context.must_have_seen(event.position);
-                let visible = self.visible_state_or_tell(event, context)?;
+                let visible = self.visible_state_or_report(event, context)?;
                 checks::record(
                     self,
                     context,
@@ -367,15 +367,16 @@ impl Service for LuaService {
             context.must_have_seen(event.position);
         }
         if !self.settings.compares
-            && let Some(run) =
-                self.listen_without_state(event, context).inspect_err(|error| self.tell(error, Some(event), context))?
+            && let Some(run) = self
+                .listen_without_state(event, context)
+                .inspect_err(|error| self.report(error, Some(event), context))?
         {
             return self.send(Left::of(&run), event.id.as_str(), context);
         }
-        let mut visible = self.visible_state_or_tell(event, context)?;
+        let mut visible = self.visible_state_or_report(event, context)?;
         let run = self
             .listen_and_count(event, &mut visible, context)
-            .inspect_err(|error| self.tell(error, Some(event), context))?;
+            .inspect_err(|error| self.report(error, Some(event), context))?;
         if self.settings.compares || !run.writes.is_empty() {
             repeating(|| self.compare(event, &visible, &run, context));
         }
@@ -455,8 +456,8 @@ impl Service for LuaService {
             store.clear();
         }
         if !kept.is_empty() {
-            let names = kept.iter().take(NAMES_TOLD).map(String::as_str).collect::<Vec<_>>().join(", ");
-            let more = kept.len().saturating_sub(NAMES_TOLD);
+            let names = kept.iter().take(NAMES_SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");
+            let more = kept.len().saturating_sub(NAMES_SHOWN);
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             tracing::warn!(
                 target: "lua",
@@ -500,10 +501,10 @@ impl Service for LuaService {
     fn request(&self, request: &Request, context: &mut Context<'_, LuaState>) -> Result<Response, Interrupt> {
         if self.is_old {
             context.unguarded();
-            return self.request_old(request, context).inspect_err(|error| self.tell(error, None, context));
+            return self.request_old(request, context).inspect_err(|error| self.report(error, None, context));
         }
         self.begin_decision(context);
-        let answered = self.answer(request, context).inspect_err(|error| self.tell(error, None, context))?;
+        let answered = self.answer(request, context).inspect_err(|error| self.report(error, None, context))?;
         if self.settings.compares {
             let again = repeating(|| self.answer(request, context));
             let again = checks::answer_again(request.route, &answered, &again);
@@ -576,7 +577,7 @@ impl Service for LuaService {
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
         self.begin_decision(context);
-        let left = self.hear(inconsistent, context).inspect_err(|error| self.tell(error, None, context))?;
+        let left = self.call_receipts(inconsistent, context).inspect_err(|error| self.report(error, None, context))?;
         self.send(left, &self.cause_of(inconsistent.request), context)
     }
 }

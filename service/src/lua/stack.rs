@@ -32,7 +32,7 @@ pub(super) struct Table<'a> {
     state: *mut ffi::lua_State,
     /// From the bottom.
     place: c_int,
-    life: PhantomData<&'a ()>,
+    borrow: PhantomData<&'a ()>,
 }
 
 /// The stack cannot grow within the script's limit of memory.
@@ -64,7 +64,7 @@ unsafe fn item<'a>(state: *mut ffi::lua_State, place: c_int) -> Item<'a> {
                 let bytes = ffi::lua_tolstring(state, place, &raw mut length);
                 Item::Text(slice::from_raw_parts(bytes.cast(), length))
             }
-            ffi::LUA_TTABLE => Item::Table(Table { state, place, life: PhantomData }),
+            ffi::LUA_TTABLE => Item::Table(Table { state, place, borrow: PhantomData }),
             other => Item::Other(CStr::from_ptr(ffi::lua_typename(state, other)).to_str().unwrap_or_default()),
         }
     }
@@ -127,19 +127,19 @@ impl Table<'_> {
 
 /// What [`make`] takes. It borrows, so that a table needs no JSON of its own.
 #[derive(Clone, Copy)]
-pub(super) enum Borrowed<'a> {
+pub(super) enum ValueRef<'a> {
     Json(&'a serde_json::Value),
     List(&'a [serde_json::Value]),
     Integer(i64),
     Text(&'a str),
-    Object(&'a [(&'a str, Borrowed<'a>)]),
+    Object(&'a [(&'a str, ValueRef<'a>)]),
 }
 
 /// Makes a value of Lua. A list gets `mark` as its metatable; one with nulls gets what `beside` returns for its length and
 /// the number of its other items.
 pub(super) fn make(
     lua: &Lua,
-    value: Borrowed<'_>,
+    value: ValueRef<'_>,
     mark: &mlua::Table,
     beside: &mlua::Function,
 ) -> mlua::Result<mlua::Value> {
@@ -155,15 +155,15 @@ pub(super) fn make(
 
 /// # Safety
 /// As for [`push`].
-unsafe fn push_borrowed(state: *mut ffi::lua_State, value: Borrowed<'_>) {
+unsafe fn push_borrowed(state: *mut ffi::lua_State, value: ValueRef<'_>) {
     // SAFETY: a table makes room for what is put above it. An error of Lua jumps over these frames, which own nothing.
     unsafe {
         match value {
-            Borrowed::Json(json) => push(state, json),
-            Borrowed::List(items) => push_list(state, items),
-            Borrowed::Integer(integer) => ffi::lua_pushinteger(state, integer),
-            Borrowed::Text(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
-            Borrowed::Object(fields) => {
+            ValueRef::Json(json) => push(state, json),
+            ValueRef::List(items) => push_list(state, items),
+            ValueRef::Integer(integer) => ffi::lua_pushinteger(state, integer),
+            ValueRef::Text(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
+            ValueRef::Object(fields) => {
                 ffi::luaL_checkstack(state, 3, std::ptr::null());
                 ffi::lua_createtable(state, 0, fields.len() as c_int);
                 for (name, field) in fields {

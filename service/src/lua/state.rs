@@ -48,7 +48,7 @@ pub struct LuaState {
     pub(super) counted_at: Position,
     /// Of an old script.
     #[serde(skip)]
-    pub(super) unhandled: super::old::Unhandled,
+    pub(super) unhandled: super::old::UnhandledEvents,
 }
 
 impl LuaState {

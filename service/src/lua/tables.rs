@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{Key, Version};
 use serde_json::Value;
 
-use super::store::{ROWS_IN_MEMORY_MAX, Saved};
+use super::store::{ROWS_IN_MEMORY_MAX, SavedRows};
 
 #[derive(Default)]
 pub(super) struct Tables {
@@ -22,7 +22,7 @@ pub(super) struct Tables {
     foreign: BTreeSet<String>,
     has_foreign: bool,
     versions: BTreeMap<Key, Version>,
-    saved: Option<Saved>,
+    saved: Option<SavedRows>,
     /// Whether the store has rows that memory lacks.
     is_partial: bool,
     /// The rows that stayed when the store last failed to keep up.
@@ -39,7 +39,7 @@ impl Tables {
         Self { values, has_foreign: !foreign.is_empty(), foreign, versions, ..Self::default() }
     }
 
-    pub(super) fn back_by(&mut self, saved: Saved, is_partial: bool) {
+    pub(super) fn back_by(&mut self, saved: SavedRows, is_partial: bool) {
         self.has_foreign |= is_partial && saved.has_foreign();
         (self.saved, self.is_partial) = (Some(saved), is_partial);
     }
@@ -123,7 +123,7 @@ impl Tables {
         self.overdue = self.rows_in_memory();
     }
 
-    fn rest(&self) -> Option<&Saved> {
+    fn rest(&self) -> Option<&SavedRows> {
         self.saved.as_ref().filter(|_| self.is_partial)
     }
 }

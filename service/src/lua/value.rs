@@ -11,7 +11,7 @@ use mlua::{AppDataRef, Error, Function, LightUserData, Lua, Table, Value as LuaV
 use serde_json::{Map, Number, Value};
 
 use super::{
-    stack::{self, Borrowed, Item, NoRoom},
+    stack::{self, Item, NoRoom, ValueRef},
     vm::is_old,
 };
 
@@ -78,22 +78,22 @@ fn with_14_digits(float: f64) -> Value {
 
 /// As Lua sees it; JSON's null is nil.
 pub(super) fn to_lua(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
-    borrowed_to_lua(lua, Borrowed::Json(value))
+    borrowed_to_lua(lua, ValueRef::Json(value))
 }
 
-pub(super) fn borrowed_to_lua(lua: &Lua, value: Borrowed<'_>) -> mlua::Result<LuaValue> {
+pub(super) fn borrowed_to_lua(lua: &Lua, value: ValueRef<'_>) -> mlua::Result<LuaValue> {
     let lists = lists(lua);
     stack::make(lua, value, &lists.mark, &lists.beside)
 }
 
-impl From<Borrowed<'_>> for Value {
-    fn from(value: Borrowed<'_>) -> Self {
+impl From<ValueRef<'_>> for Value {
+    fn from(value: ValueRef<'_>) -> Self {
         match value {
-            Borrowed::Json(json) => json.clone(),
-            Borrowed::List(items) => items.into(),
-            Borrowed::Integer(integer) => integer.into(),
-            Borrowed::Text(text) => text.into(),
-            Borrowed::Object(fields) => fields.iter().copied().collect(),
+            ValueRef::Json(json) => json.clone(),
+            ValueRef::List(items) => items.into(),
+            ValueRef::Integer(integer) => integer.into(),
+            ValueRef::Text(text) => text.into(),
+            ValueRef::Object(fields) => fields.iter().copied().collect(),
         }
     }
 }
@@ -117,13 +117,13 @@ pub(super) fn of_lua(lua: &Lua, value: &LuaValue) -> mlua::Result<Value> {
 }
 
 /// Why a value cannot be said in JSON, and where in it.
-struct Unfit {
+struct JsonError {
     /// The names that lead there, the last one first.
     path: Vec<String>,
     why: String,
 }
 
-impl Unfit {
+impl JsonError {
     fn here(why: impl Into<String>) -> Self {
         Self { path: Vec::new(), why: why.into() }
     }
@@ -143,7 +143,7 @@ impl Unfit {
     }
 }
 
-impl From<NoRoom> for Unfit {
+impl From<NoRoom> for JsonError {
     fn from(_: NoRoom) -> Self {
         Self::here("cannot be read: the script needs more memory than allowed")
     }
@@ -151,7 +151,7 @@ impl From<NoRoom> for Unfit {
 
 /// What its metatable says of a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Marked {
+enum TableMark {
     Not,
     Partial,
     List,
@@ -173,33 +173,33 @@ struct Reading {
 }
 
 impl Reading {
-    fn value(&self, item: Item<'_>, depth: usize) -> Result<Value, Unfit> {
+    fn value(&self, item: Item<'_>, depth: usize) -> Result<Value, JsonError> {
         match item {
             Item::Nil => Ok(Value::Null),
             Item::Boolean(truth) => Ok(truth.into()),
             Item::Integer(integer) => Ok(integer.into()),
             Item::Float(float) if float.is_finite() && self.is_old => Ok(with_14_digits(float)),
-            Item::Float(float) => Number::from_f64(float)
-                .map(Value::Number)
-                .ok_or_else(|| Unfit::here(format!("is {float}, which JSON does not support; check the calculation"))),
+            Item::Float(float) => Number::from_f64(float).map(Value::Number).ok_or_else(|| {
+                JsonError::here(format!("is {float}, which JSON does not support; check the calculation"))
+            }),
             Item::Text(text) => str::from_utf8(text)
                 .map(Value::from)
-                .map_err(|_| Unfit::here("is a text that is not valid UTF-8; encode it")),
-            Item::Table(_) if depth >= DEPTH_MAX => {
-                Err(Unfit::here(format!("is nested more than {DEPTH_MAX} deep, or contains itself; save plain data")))
-            }
+                .map_err(|_| JsonError::here("is a text that is not valid UTF-8; encode it")),
+            Item::Table(_) if depth >= DEPTH_MAX => Err(JsonError::here(format!(
+                "is nested more than {DEPTH_MAX} deep, or contains itself; save plain data"
+            ))),
             Item::Table(table) => self.table(table, depth),
-            Item::Other(kind) => Err(Unfit::here(format!(
+            Item::Other(kind) => Err(JsonError::here(format!(
                 "is a {kind}, which cannot be saved or sent; use numbers, texts, booleans and tables"
             ))),
         }
     }
 
-    fn marked_by(&self, meta: stack::Table<'_>) -> Result<Marked, NoRoom> {
+    fn marked_by(&self, meta: stack::Table<'_>) -> Result<TableMark, NoRoom> {
         if meta.address() == self.mark {
-            return Ok(Marked::List);
+            return Ok(TableMark::List);
         } else if meta.address() == self.partial {
-            return Ok(Marked::Partial);
+            return Ok(TableMark::Partial);
         }
         let (mut length, mut values) = (None, None);
         if meta.meta(|its| its.address() == self.mark)? == Some(true) {
@@ -212,19 +212,19 @@ impl Reading {
                 Ok(())
             })?;
         }
-        let told = length.filter(|length| *length <= LENGTH_MAX).zip(values);
-        Ok(told.map_or(Marked::Not, |(length, values)| Marked::WithNulls { length, values }))
+        let counts = length.filter(|length| *length <= LENGTH_MAX).zip(values);
+        Ok(counts.map_or(TableMark::Not, |(length, values)| TableMark::WithNulls { length, values }))
     }
 
-    fn table(&self, table: stack::Table<'_>, depth: usize) -> Result<Value, Unfit> {
-        let marked = table.meta(|meta| self.marked_by(meta))?.unwrap_or(Ok(Marked::Not))?;
-        let length = match (table.length(), marked) {
-            (_, Marked::Partial) => {
+    fn table(&self, table: stack::Table<'_>, depth: usize) -> Result<Value, JsonError> {
+        let mark = table.meta(|meta| self.marked_by(meta))?.unwrap_or(Ok(TableMark::Not))?;
+        let length = match (table.length(), mark) {
+            (_, TableMark::Partial) => {
                 self.incomplete.borrow_mut().push(table.address());
                 return Ok(Value::Null);
             }
-            (own, _) if own > LENGTH_MAX && entries(table)? < own => return Err(Unfit::here(HOLES)),
-            (own, Marked::WithNulls { length, .. }) => own.max(length),
+            (own, _) if own > LENGTH_MAX && entries(table)? < own => return Err(JsonError::here(HOLES)),
+            (own, TableMark::WithNulls { length, .. }) => own.max(length),
             (own, _) => own,
         };
         let (mut items, mut fields) = (vec![Value::Null; length], Map::new());
@@ -238,7 +238,7 @@ impl Reading {
                     last = last.max(index as usize);
                 }
                 Item::Text(name) => {
-                    let name = str::from_utf8(name).map_err(|_| Unfit::here("has a name that is not UTF-8"))?;
+                    let name = str::from_utf8(name).map_err(|_| JsonError::here("has a name that is not UTF-8"))?;
                     fields.insert(name.to_owned(), self.value(value, depth + 1).map_err(|unfit| unfit.below(name))?);
                 }
                 other => return Err(unfit_key(other)),
@@ -247,22 +247,22 @@ impl Reading {
         })?;
         match (filled, fields.is_empty()) {
             // Once a script took something out, it is a list of the script's own, and ends where that ends.
-            (_, true) if matches!(marked, Marked::WithNulls { values, .. } if filled >= values) => {
+            (_, true) if matches!(mark, TableMark::WithNulls { values, .. } if filled >= values) => {
                 Ok(Value::Array(items))
             }
-            (0, true) if self.is_old || marked != Marked::Not => Ok(Value::Array(Vec::new())),
+            (0, true) if self.is_old || mark != TableMark::Not => Ok(Value::Array(Vec::new())),
             (0, _) => Ok(Value::Object(fields)),
             (_, true) if filled == last => {
                 items.truncate(last);
                 Ok(Value::Array(items))
             }
-            (_, true) => Err(Unfit::here(HOLES)),
-            (_, false) => Err(Unfit::here("mixes a list and an object; use two tables")),
+            (_, true) => Err(JsonError::here(HOLES)),
+            (_, false) => Err(JsonError::here("mixes a list and an object; use two tables")),
         }
     }
 }
 
-fn unfit_key(key: Item<'_>) -> Unfit {
+fn unfit_key(key: Item<'_>) -> JsonError {
     let key = match key {
         Item::Nil => "null".to_owned(),
         Item::Boolean(truth) => truth.to_string(),
@@ -272,7 +272,7 @@ fn unfit_key(key: Item<'_>) -> Unfit {
         Item::Table(_) => "table".to_owned(),
         Item::Other(kind) => kind.to_owned(),
     };
-    Unfit::here(format!(
+    JsonError::here(format!(
         "has the key {key}: a table that is saved or sent has either the keys 1 to n, or texts; use \
          tostring({key}) as key"
     ))

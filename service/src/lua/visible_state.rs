@@ -13,15 +13,15 @@ use serde_json::{Value, json};
 use super::{
     LuaService, LuaState,
     api::{EVENTS_OF, KEYS_OF},
-    calls::{Left, told},
+    calls::{Left, event_json},
     former::has_more_entries,
     forms::ANY_VALUE,
-    gathered::{Gathered, Writes},
+    gathered::{GatheredView, Writes},
     memo::After,
-    run::{Demand, Doing, Run, Sent, Written},
+    run::{Demand, Doing, Run, SentEvent, ValueWrite},
     sent_from,
     store::Change,
-    vm::{CallError, Called, Look},
+    vm::{CallError, CallOutcome, Look},
 };
 use crate::{
     bookkeeping::SCRIPT_COUNTED,
@@ -60,18 +60,18 @@ impl LuaService {
     }
 
     /// What the rebuild handler makes of an event, where it finds these values.
-    pub(super) fn rebuild(&self, event: &Event, look: &mut Look<'_>) -> Option<Called<MultiValue>> {
+    pub(super) fn rebuild(&self, event: &Event, look: &mut Look<'_>) -> Option<CallOutcome<MultiValue>> {
         let handler = self.vm.registered.rebuilds.get(&event.event_type)?;
-        let called = self.call_about(event, Doing::Rebuilding, handler, look, None);
-        self.warn_of_large_values(&called.run);
-        Some(called)
+        let outcome = self.call_about(event, Doing::Rebuilding, handler, look, None);
+        self.warn_of_large_values(&outcome.run);
+        Some(outcome)
     }
 
     /// Scripts get and set copies, so nothing but another layout can make such a value cheap.
     fn warn_of_large_values(&self, run: &Run) {
-        for (name, Written { value, line }) in &run.writes {
+        for (name, ValueWrite { value, line }) in &run.writes {
             if value.as_ref().is_some_and(|value| has_more_entries(value, ENTRIES_TO_WARN))
-                && self.warned.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("large {line}"))
+                && self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("large {line}"))
             {
                 tracing::warn!(
                     target: "lua",
@@ -83,17 +83,21 @@ impl LuaService {
         }
     }
 
-    /// The same for a key's own state: what other events make is not there.
-    pub(super) fn rebuild_own(&self, value: Option<&Arc<Value>>, event: &Event) -> Option<(Called<MultiValue>, bool)> {
+    /// What the rebuild handler makes of an event with a key's own state: what other events make is not there.
+    pub(super) fn rebuild_own(
+        &self,
+        value: Option<&Arc<Value>>,
+        event: &Event,
+    ) -> Option<(CallOutcome<MultiValue>, bool)> {
         let mut looked_elsewhere = false;
-        let called = self.rebuild(event, &mut |asked| {
+        let outcome = self.rebuild(event, &mut |asked| {
             if asked == event.key.as_str() {
                 return Ok(value.cloned());
             }
             looked_elsewhere = true;
             Ok(None)
         })?;
-        Some((called, looked_elsewhere))
+        Some((outcome, looked_elsewhere))
     }
 
     /// Whether the listener of an event has sent another on this key, whose rebuild handler writes it. Then that makes
@@ -101,11 +105,11 @@ impl LuaService {
     pub(super) fn is_sent_on(&self, key: &str, handled: &Event, run: &Run) -> bool {
         let value = run.writes.get(key).and_then(|written| written.value.clone());
         run.sends.iter().filter(|sent| sent.key.as_str() == key).any(|sent| {
-            let Sent { event_type, key: own, data, .. } = sent.clone();
+            let SentEvent { event_type, key: own, data, .. } = sent.clone();
             let event = Event { event_type, key: own, data, ..handled.clone() };
             // A handler may write only where there is a value, or only where there is none.
             [value.as_ref(), None].into_iter().any(|before| {
-                self.rebuild_own(before, &event).is_some_and(|(called, _)| called.run.writes.contains_key(key))
+                self.rebuild_own(before, &event).is_some_and(|(outcome, _)| outcome.run.writes.contains_key(key))
             })
         })
     }
@@ -121,8 +125,8 @@ impl LuaService {
 
     /// Applies an event to a value of its key.
     pub(super) fn fold_own(&self, value: &mut Option<Arc<Value>>, event: &Event) {
-        if let Some((called, _)) = self.rebuild_own(value.as_ref(), event)
-            && let Some(written) = called.run.writes.get(event.key.as_str())
+        if let Some((outcome, _)) = self.rebuild_own(value.as_ref(), event)
+            && let Some(written) = outcome.run.writes.get(event.key.as_str())
         {
             value.clone_from(&written.value);
         }
@@ -153,8 +157,8 @@ impl LuaService {
         let Some((before, later)) = self.gathered().before(event.position) else { return Ok(visible) };
         visible.overlay = before;
         for event in later {
-            let called = self.rebuild(&event, &mut |asked| Ok(self.gathered_value(&visible, asked)));
-            let writes = called.map(|called| called.run.writes).unwrap_or_default();
+            let outcome = self.rebuild(&event, &mut |asked| Ok(self.gathered_value(&visible, asked)));
+            let writes = outcome.map(|outcome| outcome.run.writes).unwrap_or_default();
             for (key, written) in writes {
                 if let Some(value) = visible.overlay.get_mut(&key) {
                     *value = written.value;
@@ -176,26 +180,26 @@ impl LuaService {
         }
         let (own, is_asked_for) = (self.gathered().value(event.key.as_str()), self.is_handled(&event.event_type));
         if let Some(After(value)) = self.remembered(event, own.as_ref()) {
-            let written = Written { value, line: String::new() };
+            let written = ValueWrite { value, line: String::new() };
             return self.gathered().take(event, [(event.key.as_str().to_owned(), written)].into(), is_asked_for);
         }
         let mut linked = Vec::new();
-        let called = self.rebuild(event, &mut |asked| {
+        let outcome = self.rebuild(event, &mut |asked| {
             linked.extend((asked != event.key.as_str()).then(|| asked.to_owned()));
             Ok(self.gathered().value(asked))
         });
         let looked_elsewhere = !linked.is_empty();
-        if looked_elsewhere || called.as_ref().is_some_and(|it| it.result.is_err() || it.run.writes_beside(&event.key))
+        if looked_elsewhere || outcome.as_ref().is_some_and(|it| it.result.is_err() || it.run.writes_beside(&event.key))
         {
             linked.push(event.key.to_string());
         }
-        if let Some(called) = &called {
-            self.remember(event, own.as_ref(), called, looked_elsewhere);
+        if let Some(outcome) = &outcome {
+            self.remember(event, own.as_ref(), outcome, looked_elsewhere);
         }
-        let run = match called {
-            Some(Called { result: Ok(_), run }) => run,
+        let run = match outcome {
+            Some(CallOutcome { result: Ok(_), run }) => run,
             // What it would have made is missing from then on, at every instance alike.
-            Some(Called { result: Err(CallError::Failed(sentence)), .. }) => {
+            Some(CallOutcome { result: Err(CallError::Failed(sentence)), .. }) => {
                 tracing::error!(target: "lua", key = %event.key, "{sentence}");
                 self.gathered().note_failure(event.position);
                 Run::idle()
@@ -235,15 +239,15 @@ impl LuaService {
         &self,
         event: &Event,
         before: Option<&Arc<Value>>,
-        called: &Called<MultiValue>,
+        outcome: &CallOutcome<MultiValue>,
         looked_elsewhere: bool,
     ) {
-        let writes = &called.run.writes;
+        let writes = &outcome.run.writes;
         if self.settings.compares
             || looked_elsewhere
-            || called.result.is_err()
+            || outcome.result.is_err()
             || writes.len() != 1
-            || !called.run.counted.is_empty()
+            || !outcome.run.counted.is_empty()
         {
             return;
         }
@@ -253,7 +257,7 @@ impl LuaService {
         }
     }
 
-    pub(super) fn gathered(&self) -> MutexGuard<'_, Gathered> {
+    pub(super) fn gathered(&self) -> MutexGuard<'_, GatheredView> {
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -273,7 +277,7 @@ impl LuaService {
     ) -> Result<Option<Arc<Value>>, Interrupt> {
         if let Some(key) = asked.strip_prefix(EVENTS_OF) {
             let Ok(key) = Key::new(key.to_owned()) else { return Ok(None) };
-            let events: Vec<Value> = context.events(&key)?.iter().map(|event| told(event)).collect();
+            let events: Vec<Value> = context.events(&key)?.iter().map(|event| event_json(event)).collect();
             return Ok(Some(Arc::new(Value::Array(events))));
         }
         context.viewing();
@@ -329,7 +333,7 @@ impl LuaService {
                 versions.insert(sent.key.clone(), self.version(&sent.key, context)?);
             }
         }
-        for Sent { event_type, key, correlation, data, line, caller, .. } in sends {
+        for SentEvent { event_type, key, correlation, data, line, caller, .. } in sends {
             if self.settings.compares {
                 sent_from::note(&event_type, &key, &data, cause, &line);
             }

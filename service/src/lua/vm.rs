@@ -16,9 +16,9 @@ use serde_json::Value;
 
 use super::{
     api,
-    compiled::Compiled,
+    bytecode::BytecodeCache,
     limits::{INSTRUCTIONS_STEP, LuaLimits},
-    registered::Registered,
+    registered::Registrations,
     run::{Doing, Run, Stop},
     script::{Script, ScriptError},
     value,
@@ -49,7 +49,7 @@ pub(super) enum CallError {
 }
 
 /// What a call left behind.
-pub(super) struct Called<R> {
+pub(super) struct CallOutcome<R> {
     pub(super) result: Result<R, CallError>,
     pub(super) run: Run,
 }
@@ -65,7 +65,7 @@ pub(super) struct Vm {
     finds_nothing: Function,
     /// That function is in place.
     is_without_states: AtomicBool,
-    pub(super) registered: Registered,
+    pub(super) registered: Registrations,
     pub(super) limits: LuaLimits,
     /// What an old script wrote and sent while it was loaded.
     pub(super) initial: Run,
@@ -105,7 +105,7 @@ impl Vm {
         Self::load_as(script, limits, false)
     }
 
-    /// The same with one of the two meanings.
+    /// Loads the script with one of the two meanings.
     pub(super) fn load_as(script: &Script, limits: &LuaLimits, is_old: bool) -> Result<Self, ScriptError> {
         let lua = new_lua()?;
         if is_old {
@@ -127,7 +127,7 @@ impl Vm {
         let shared = Shared(Arc::new(Mutex::new(Run::idle())));
         let look = lua.create_table().map_err(broken)?;
         let finds_nothing = lua.create_function(|_, ()| Ok(true)).map_err(broken)?;
-        let registered = Arc::new(Mutex::new(Registered::default()));
+        let registered = Arc::new(Mutex::new(Registrations::default()));
         api::install(
             &lua,
             &api::Host {
@@ -147,14 +147,14 @@ impl Vm {
             look,
             finds_nothing,
             is_without_states: AtomicBool::new(false),
-            registered: Registered::default(),
+            registered: Registrations::default(),
             limits: limits.clone(),
             initial: Run::idle(),
         };
         let main = script.load_main(&vm.lua).map_err(broken)?;
         let loading = Run::new(Doing::Loading, 0, dacapo_core::WallTime(0));
-        let called = vm.call::<()>(loading, &mut |_| Ok(None), |_| main.call(()));
-        if let Err(ended) = called.result {
+        let outcome = vm.call::<()>(loading, &mut |_| Ok(None), |_| main.call(()));
+        if let Err(ended) = outcome.result {
             return Err(ScriptError::Broken(match ended {
                 CallError::Failed(sentence) => sentence,
                 CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", script.file()),
@@ -162,7 +162,7 @@ impl Vm {
         }
         let registered = std::mem::take(&mut *registered.lock().unwrap_or_else(PoisonError::into_inner));
         registered.check_declared().map_err(ScriptError::Broken)?;
-        Ok(Self { registered, initial: called.run, ..vm })
+        Ok(Self { registered, initial: outcome.run, ..vm })
     }
 
     /// Makes one call: `body` makes the arguments and calls a function.
@@ -171,7 +171,7 @@ impl Vm {
         run: Run,
         look: &mut Look<'_>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
-    ) -> Called<R> {
+    ) -> CallOutcome<R> {
         self.call_with(run, Some(look), body)
     }
 
@@ -180,7 +180,7 @@ impl Vm {
         mut run: Run,
         look: Option<&mut Look<'_>>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
-    ) -> Called<R> {
+    ) -> CallOutcome<R> {
         if let Some((clock, most)) = &self.limits.time {
             run.until_us = Some((clock.now().monotonic + *most).0);
         }
@@ -212,7 +212,7 @@ impl Vm {
             (None, Ok(returned)) => Ok(returned),
             (None, Err(error)) => Err(CallError::Failed(sentence_with_line(&error))),
         };
-        Called { result, run }
+        CallOutcome { result, run }
     }
 
     /// Calls a function of the script.
@@ -222,11 +222,11 @@ impl Vm {
         look: &mut Look<'_>,
         function: &Function,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
-    ) -> Called<MultiValue> {
+    ) -> CallOutcome<MultiValue> {
         self.invoke_noting(run, Some(look), function, arguments, |_| {})
     }
 
-    /// The same; `note` sees an error while it still has its stack.
+    /// Calls a function of the script; `note` sees an error while it still has its stack.
     pub(super) fn invoke_noting(
         &self,
         run: Run,
@@ -234,7 +234,7 @@ impl Vm {
         function: &Function,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
         note: impl FnOnce(&Error),
-    ) -> Called<MultiValue> {
+    ) -> CallOutcome<MultiValue> {
         self.call_with(run, look, |lua| {
             function.call(arguments(lua)?).inspect_err(note).map_err(|error| {
                 let sentence = sentence_with_line(&error);
@@ -365,7 +365,7 @@ fn is_prelude(place: &str) -> bool {
 
 /// Loads a chunk of the host's own.
 pub(super) fn prelude(lua: &Lua, host: Table) -> mlua::Result<()> {
-    static PRELUDE: Compiled = Compiled::new();
+    static PRELUDE: BytecodeCache = BytecodeCache::new();
     value::install(lua)?;
     PRELUDE.load(lua, "=prelude", &[include_str!("prelude.lua")])?.call::<()>(host)
 }

@@ -25,7 +25,7 @@ use serde_json::Value;
 
 use super::{
     LuaSettings, Script, ScriptError, awaited,
-    calls::told,
+    calls::event_json,
     judging::{Objection, ask, call, fields_read},
     registered::{DeclaredActions, Handler, TypeRule},
     run::{Doing, Run},
@@ -43,8 +43,8 @@ const PUBLISHER: &str = include_str!("publisher.lua");
 
 /// An event that a workload publishes.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Published {
+#[serde(deny_unknown_fields, expecting = "struct Published")]
+struct PublishTable {
     r#type: EventType,
     key: Key,
     #[serde(default)]
@@ -86,7 +86,7 @@ pub struct LuaWorkload {
     pub(super) settings: LuaSettings,
     pub(super) vm: Vm,
     /// Clones share it.
-    pub(super) survey: Arc<OnceLock<Arc<super::declared::Survey>>>,
+    pub(super) facts: Arc<OnceLock<Arc<super::declared::ScriptFacts>>>,
     position: Position,
 }
 
@@ -96,7 +96,7 @@ impl LuaWorkload {
         Self::read(script, settings)?.with_requests()?.without_service()?.without_programs_as_mocks()
     }
 
-    /// The same where the requests come from elsewhere, so that it need not have any.
+    /// Loads a workload of services whose requests come from elsewhere, so that it need not have any.
     pub fn without_requests(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         Self::read(script, settings)?.without_service()?.without_programs_as_mocks()
     }
@@ -140,7 +140,7 @@ impl LuaWorkload {
         Self::beside_clients(script, settings)?.with_requests()
     }
 
-    /// The same where clients bring the operations, so that it may have only faults and invariants.
+    /// Loads a workload of programs whose clients bring the operations, so that it may have only faults and invariants.
     #[doc(hidden)]
     pub fn beside_clients(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let workload = Self::read(script, settings)?;
@@ -167,7 +167,7 @@ impl LuaWorkload {
             script: script.clone(),
             settings: settings.clone(),
             vm,
-            survey: Arc::default(),
+            facts: Arc::default(),
             position: Position::ZERO,
         })
     }
@@ -176,10 +176,10 @@ impl LuaWorkload {
     #[doc(hidden)]
     #[must_use]
     pub fn for_one_run(&self) -> Self {
-        let Self { script, settings, survey, .. } = self;
+        let Self { script, settings, facts, .. } = self;
         let vm = Vm::load_as_judge(script, &settings.limits).expect("a workload that was loaded once loads again");
-        let (script, settings, survey) = (script.clone(), settings.clone(), Arc::clone(survey));
-        Self { script, settings, vm, survey, position: Position::ZERO }
+        let (script, settings, facts) = (script.clone(), settings.clone(), Arc::clone(facts));
+        Self { script, settings, vm, facts, position: Position::ZERO }
     }
 
     fn with_requests(self) -> Result<Self, ScriptError> {
@@ -292,7 +292,7 @@ impl LuaWorkload {
 
     /// Why this attempt at handling an event fails, if it does.
     pub fn fails(&self, event: &Event, attempt: u32) -> Option<String> {
-        self.text(self.vm.registered.failing.as_ref()?, &[told(event), attempt.into()])
+        self.text(self.vm.registered.failing.as_ref()?, &[event_json(event), attempt.into()])
     }
 
     /// Whether something that was seen is what must happen in some run.
@@ -307,7 +307,7 @@ impl LuaWorkload {
         Ok(self.ask_at_the_end(name, lists, time)?)
     }
 
-    /// The same; it tells a mistake in the function from a violation.
+    /// Asks like [`judge_end`](Self::judge_end), and tells a mistake in the function from a violation.
     #[doc(hidden)]
     pub fn ask_at_the_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), Objection> {
         let Some(handler) = self.vm.registered.endings.get(name) else { return Ok(()) };
@@ -338,7 +338,7 @@ impl LuaWorkload {
         let Some(event) = request.as_object_mut().and_then(|request| request.remove("event")) else {
             return Ok(request);
         };
-        let Published { r#type, key, data } = serde_json::from_value(event).map_err(|error| error.to_string())?;
+        let PublishTable { r#type, key, data } = serde_json::from_value(event).map_err(|error| error.to_string())?;
         let is_meant = |name: &&ServiceName| request.get("service").is_none_or(|service| service == name.as_str());
         let publisher = self.vm.registered.publishers.iter().find(is_meant);
         request["service"] =
@@ -350,7 +350,7 @@ impl LuaWorkload {
 
     /// An event as the functions of a workload see it; none if the bus or the host wrote it for themselves.
     pub fn shown(event: &Event) -> Option<Value> {
-        (!crate::bookkeeping::is_bookkeeping(&event.event_type)).then(|| told(event))
+        (!crate::bookkeeping::is_bookkeeping(&event.event_type)).then(|| event_json(event))
     }
 
     /// What customers do, drawn from this number.
@@ -399,7 +399,7 @@ impl LuaWorkload {
         Ok(self.inspect_after(asked)?.into_iter().map(|(request, _)| request).collect())
     }
 
-    /// The same, each with the `id`s of those items of `asked` that stand in its `after`.
+    /// The final reads, each with the `id`s of those items of `asked` that stand in its `after`.
     #[doc(hidden)]
     pub fn inspect_after(&self, asked: &Value) -> Result<Vec<(Asked, Vec<u64>)>, String> {
         let Some(handler) = &self.vm.registered.inspect else { return Ok(Vec::new()) };
@@ -584,7 +584,7 @@ fn empty_table_as_list(value: &mut Value) {
 impl Clone for LuaWorkload {
     fn clone(&self) -> Self {
         let loaded = Self::read(&self.script, &self.settings).expect("a workload that was loaded once loads again");
-        Self { survey: Arc::clone(&self.survey), ..loaded }
+        Self { facts: Arc::clone(&self.facts), ..loaded }
     }
 }
 

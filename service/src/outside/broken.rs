@@ -17,10 +17,10 @@ const CALLS_MAX: usize = 1_024;
 const BROKEN_BODIES_MAX: u32 = 3;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct BrokenResponses(BTreeMap<Position, Broken>);
+pub(super) struct BrokenResponses(BTreeMap<Position, BrokenResponse>);
 
 #[derive(Debug, Clone)]
-struct Broken {
+struct BrokenResponse {
     call: EventId,
     first: Outcome,
     count: u32,
@@ -33,7 +33,7 @@ impl BrokenResponses {
             if self.0.len() >= CALLS_MAX {
                 self.0.pop_first();
             }
-            self.0.insert(call.position, Broken { call: call.id.clone(), first: outcome, count: 0 });
+            self.0.insert(call.position, BrokenResponse { call: call.id.clone(), first: outcome, count: 0 });
         }
         let broken = self.0.get_mut(&call.position).expect("it is there, or was put in above");
         broken.count += 1;

@@ -15,7 +15,7 @@ const QUESTIONS_MAX: usize = 1_024;
 #[derive(Debug, Clone, Default)]
 pub(super) struct BusClock {
     /// The time of the last delivery by the bus, and by the monotonic clock.
-    told: Option<Now>,
+    latest: Option<Now>,
     /// By how many microseconds the own wall clock is known to be ahead.
     lead_us: i64,
     /// The calls that were given back, each with the lead that seemed to be there.
@@ -23,19 +23,19 @@ pub(super) struct BusClock {
 }
 
 impl BusClock {
-    pub(super) fn hear(&mut self, own: Now, call: &Event) {
-        self.told = delivered_at(call).map(|wall| Now { wall, ..own });
+    pub(super) fn receive(&mut self, own: Now, call: &Event) {
+        self.latest = delivered_at(call).map(|wall| Now { wall, ..own });
         if let Some(&lead_us) = self.questions.get(&call.position) {
             self.lead_us = lead_us;
             self.questions.clear();
         }
-        self.lead_us = if self.told.is_some() { self.lead_us.min(self.apparent_lead_us(own)) } else { 0 };
+        self.lead_us = if self.latest.is_some() { self.lead_us.min(self.apparent_lead_us(own)) } else { 0 };
     }
 
     /// The own monotonic time with the bus's wall time.
     pub(super) fn now(&self, own: Now) -> Now {
-        let Some(told) = self.told else { return own };
-        Now { wall: WallTime(told.wall.0.saturating_add(own.monotonic.0.saturating_sub(told.monotonic.0))), ..own }
+        let Some(latest) = self.latest else { return own };
+        Now { wall: WallTime(latest.wall.0.saturating_add(own.monotonic.0.saturating_sub(latest.monotonic.0))), ..own }
     }
 
     /// The bus's time if the last delivery is stale.

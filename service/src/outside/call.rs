@@ -43,12 +43,13 @@ pub struct Call {
 
 /// The data of the event that asks for a call.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Requested {
+#[serde(expecting = "struct Requested")]
+pub(crate) struct RequestedCall {
     pub(super) call: Call,
     pub(super) answer: EventType,
 }
 
-impl Requested {
+impl RequestedCall {
     /// The name of the outside, and what is sent to it.
     pub(crate) fn into_request(self) -> (String, CallRequest) {
         (self.call.to, self.call.request)
@@ -225,7 +226,7 @@ impl Call {
             return Err(format!("the type {answer} is reserved for the bus; choose another one for the answer"));
         }
         self.check().map_err(|why| format!("the call to {to} cannot be made: {why}"))?;
-        Ok((type_of(service, outside), Data::of(&Requested { call: self, answer })))
+        Ok((type_of(service, outside), Data::of(&RequestedCall { call: self, answer })))
     }
 
     /// Whether it can be sent as it is, and stays below the address of its outside.

@@ -34,7 +34,7 @@ use super::{
     Body, HeaderNames, Heard, Reply, Transport,
     broken::BrokenResponses,
     bus_clock::BusClock,
-    call::{Outcome, Requested, type_of},
+    call::{Outcome, RequestedCall, type_of},
     doubt::Doubts,
     earlier_calls::Histories,
     open::{Next, Open, Progress, Retry},
@@ -80,7 +80,7 @@ pub fn courier_name(service: &ServiceName, outside: &ServiceName) -> Result<Serv
 
 /// How far the request of an attempt has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sent {
+enum SendStatus {
     Perhaps,
     No,
     LacksHeaders,
@@ -171,7 +171,7 @@ impl<T: Transport> Courier<T> {
         self
     }
 
-    /// The same, keeping its deliveries between attempts whatever the bus takes. Older plans of the simulator run so.
+    /// Keeps its deliveries between attempts, whatever the bus takes. Older plans of the simulator run so.
     #[doc(hidden)]
     #[must_use]
     pub fn without_pauses(mut self) -> Self {
@@ -224,19 +224,19 @@ impl<T: Transport> Courier<T> {
         }
     }
 
-    fn hear(&mut self, now: Now) {
+    fn poll_transport(&mut self, now: Now) {
         while let Some(heard) = self.transport.poll(now) {
             match heard {
                 Heard::Record(what) => self.records.insert(0, what),
                 Heard::Ended(attempt, Ok(Reply { status, body, retry_after })) => {
                     self.answered(attempt, (status, retry_after));
-                    self.ended(now, attempt, Body::Text(body), Sent::Perhaps);
+                    self.ended(now, attempt, Body::Text(body), SendStatus::Perhaps);
                 }
-                Heard::Ended(attempt, Err(why)) => self.ended(now, attempt, Body::Missing(why), Sent::Perhaps),
-                Heard::Unsent(attempt, why) => self.ended(now, attempt, Body::Missing(why), Sent::No),
+                Heard::Ended(attempt, Err(why)) => self.ended(now, attempt, Body::Missing(why), SendStatus::Perhaps),
+                Heard::Unsent(attempt, why) => self.ended(now, attempt, Body::Missing(why), SendStatus::No),
                 Heard::NoHeaders(attempt) => {
                     let why = "the function for its headers failed".to_owned();
-                    self.ended(now, attempt, Body::Missing(why), Sent::LacksHeaders);
+                    self.ended(now, attempt, Body::Missing(why), SendStatus::LacksHeaders);
                 }
                 Heard::Headers(attempt, headers) => {
                     if let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) {
@@ -244,7 +244,7 @@ impl<T: Transport> Courier<T> {
                     }
                 }
                 Heard::Status(attempt, status, retry_after) => self.answered(attempt, (status, retry_after)),
-                Heard::Body(attempt, body) => self.ended(now, attempt, body, Sent::Perhaps),
+                Heard::Body(attempt, body) => self.ended(now, attempt, body, SendStatus::Perhaps),
             }
         }
         let late = self.open.values().filter(|open| open.due <= now.monotonic);
@@ -254,7 +254,7 @@ impl<T: Transport> Courier<T> {
         };
         let late: Vec<(u64, Body)> = late.filter_map(|open| Some((open.attempt?, body(open)))).collect();
         for (attempt, body) in late {
-            self.ended(now, attempt, body, Sent::Perhaps);
+            self.ended(now, attempt, body, SendStatus::Perhaps);
         }
     }
 
@@ -274,7 +274,7 @@ impl<T: Transport> Courier<T> {
         self.instance.service_mut().broken.note(&open.event, open.outcome(Some(status), body.clone()))
     }
 
-    fn ended(&mut self, now: Now, attempt: u64, body: Body, sent: Sent) {
+    fn ended(&mut self, now: Now, attempt: u64, body: Body, sent: SendStatus) {
         let asks_again = self.asks_again_for_body(attempt, &body);
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
         let body = open.refusal.take().unwrap_or(body);
@@ -282,7 +282,7 @@ impl<T: Transport> Courier<T> {
             self.used_keys.keep(&open.event.key, uses);
         }
         let status = open.status.map(|(status, _)| status);
-        let is_unauthorized = matches!(status, Some(401 | 403)) || sent == Sent::LacksHeaders;
+        let is_unauthorized = matches!(status, Some(401 | 403)) || sent == SendStatus::LacksHeaders;
         let mut retry = match status {
             _ if is_unauthorized && self.holds_unauthorized => Retry::Held,
             _ if asks_again => Retry::AfterConflict,
@@ -291,7 +291,7 @@ impl<T: Transport> Courier<T> {
         };
         let mut in_doubt = false;
         if let Some(doubts) = &mut self.instance.service_mut().doubts {
-            if status.map_or(sent == Sent::Perhaps, |status| open.call.may_have_acted(status)) {
+            if status.map_or(sent == SendStatus::Perhaps, |status| open.call.may_have_acted(status)) {
                 doubts.note_possible_effect(&open.event);
             }
             let needs_read = status.is_some_and(|status| doubts.depends_on_earlier_calls(&open.event, status));
@@ -345,7 +345,7 @@ impl<T: Transport> Courier<T> {
             doubts.set_asked_again(&open.event, is_asked_again);
         }
         if let Some(body) = open.refusal.take() {
-            self.ended(now, attempt, body, Sent::Perhaps);
+            self.ended(now, attempt, body, SendStatus::Perhaps);
         }
     }
 
@@ -353,7 +353,7 @@ impl<T: Transport> Courier<T> {
         let logs_replaced = self.instance.logs_replaced();
         let answering = self.instance.service_mut();
         if let Some(doubts) = &mut answering.doubts {
-            doubts.hear(now.monotonic, &frame, logs_replaced);
+            doubts.receive(now.monotonic, &frame, logs_replaced);
         }
         match &frame {
             FromBus::Completed(completed) => {
@@ -372,7 +372,7 @@ impl<T: Transport> Courier<T> {
                     // A new session has the credit of its `hello`.
                     self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
                 }
-                self.clock.hear(now, &deliver.event);
+                self.clock.receive(now, &deliver.event);
             }
             // The log may be another, or have lost personal values.
             FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => {
@@ -449,7 +449,7 @@ impl<T: Transport> Machine for Courier<T> {
             input => self.instance.handle_input(now, input),
         }
         let by_bus = self.clock.now(now);
-        self.hear(by_bus);
+        self.poll_transport(by_bus);
         self.follow_deliveries(by_bus);
         self.hold_back_late_calls(now);
         if self.leaving.is_none() && !self.is_recalled {
@@ -535,7 +535,7 @@ impl Service for Answering {
     fn apply(&self, _: &Key, (): &mut (), _: &Event) {}
 
     fn handle(&self, event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
-        let Requested { call, answer } = event.data.to()?;
+        let RequestedCall { call, answer } = event.data.to()?;
         let known = self.outcomes.get(&event.position).filter(|(id, _)| *id == event.id);
         // What a call is about is not sent.
         let is_gone = |fields: &str| fields.split(',').any(|field| !field.starts_with("call.about"));

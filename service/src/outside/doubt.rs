@@ -75,7 +75,7 @@ impl Doubt {
 }
 
 impl Doubts {
-    pub(super) fn hear(&mut self, now: Timestamp, frame: &FromBus, logs_replaced: u64) {
+    pub(super) fn receive(&mut self, now: Timestamp, frame: &FromBus, logs_replaced: u64) {
         if logs_replaced != self.logs_replaced {
             self.logs_replaced = logs_replaced;
             self.restored_until = now + AFTER_RESTORE;

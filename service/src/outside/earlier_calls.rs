@@ -10,7 +10,7 @@ use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Key, Version, WallTime, call::repeats_since, wire::ReadWhat,
 };
 
-use super::call::{Effect, Outcome, Requested};
+use super::call::{Effect, Outcome, RequestedCall};
 
 /// Shorter histories are read in one page.
 const KEPT_FROM_CALLS: usize = 250;
@@ -45,7 +45,7 @@ enum Name {
 impl Name {
     fn of(call: &Event) -> Self {
         match call.data.to() {
-            Ok(Requested { call, .. }) if !call.request.path.is_empty() => {
+            Ok(RequestedCall { call, .. }) if !call.request.path.is_empty() => {
                 Self::IdempotencyKey(call.request.idempotency_key)
             }
             _ => Self::Forgotten(call.correlation.clone()),
@@ -92,7 +92,7 @@ pub(super) struct Histories(VecDeque<History>);
 impl Histories {
     /// What has been read for the key of this call.
     pub(super) fn take(&mut self, call: &Event) -> History {
-        let Requested { answer, .. } = call.data.to().expect("it was read before it was deferred");
+        let RequestedCall { answer, .. } = call.data.to().expect("it was read before it was deferred");
         let place = self.0.iter().position(|it| it.key == call.key && it.answer == answer);
         place.and_then(|place| self.0.remove(place)).unwrap_or_else(|| History {
             key: call.key.clone(),

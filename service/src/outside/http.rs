@@ -156,7 +156,7 @@ impl OverHttp {
 }
 
 impl Shared {
-    fn tell(&self, heard: Heard) {
+    fn report(&self, heard: Heard) {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).push_back(heard);
         self.wake.notify_one();
     }
@@ -194,16 +194,16 @@ impl Shared {
                 let Some(status) = failure.status else {
                     return if failure.may_have_arrived { Heard::Ended(id, Err(why)) } else { Heard::Unsent(id, why) };
                 };
-                self.tell(Heard::Status(id, status, Duration::ZERO));
+                self.report(Heard::Status(id, status, Duration::ZERO));
                 return Heard::Body(id, Body::Missing(format!("the head of the answer cannot be read: {why}")));
             }
         };
         let headers = answer.response.headers();
         let kept = header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
         if !kept.is_empty() {
-            self.tell(Heard::Headers(id, kept));
+            self.report(Heard::Headers(id, kept));
         }
-        self.tell(Heard::Status(id, answer.response.status().as_u16(), retry_after(headers, now)));
+        self.report(Heard::Status(id, answer.response.status().as_u16(), retry_after(headers, now)));
         Heard::Body(id, self.body_of(answer).await)
     }
 
@@ -267,7 +267,7 @@ impl Transport for OverHttp {
         tokio::spawn(async move {
             // The courier notices by itself that the time is over.
             if let Ok(ended) = timeout(attempt.timeout, shared.ask(now, attempt)).await {
-                shared.tell(ended);
+                shared.report(ended);
             }
         });
     }

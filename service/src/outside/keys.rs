@@ -20,7 +20,7 @@ use dacapo_core::{
     streams::subjects::in_any_version,
 };
 
-use super::call::Requested;
+use super::call::RequestedCall;
 use crate::instance::{
     ids::{hex, wide},
     keyed_facts,
@@ -81,7 +81,7 @@ pub(crate) fn assign(cause: Cause<'_>, taken: &[EventType], slot: Slot, events: 
 /// The data of a call as its handler gave it. None if the event has no default key.
 pub(crate) fn without_default(event: &Event) -> Option<Data> {
     event.attributes.get(PLACE)?;
-    let mut requested: Requested = event.data.to().ok()?;
+    let mut requested: RequestedCall = event.data.to().ok()?;
     requested.call.request.idempotency_key.clear();
     Some(Data::of(&requested))
 }
@@ -97,11 +97,11 @@ pub(crate) fn details(event: &NewEvent, slot: Slot) -> Vec<String> {
     }
 }
 
-fn requested_by(event: &NewEvent) -> Option<Requested> {
+fn requested_by(event: &NewEvent) -> Option<RequestedCall> {
     if event.event_type.as_str().starts_with(CALL_REQUESTED) { event.data.to().ok() } else { None }
 }
 
-fn write(event: &mut NewEvent, mut requested: Requested, key: String, place: usize, slot: Slot) {
+fn write(event: &mut NewEvent, mut requested: RequestedCall, key: String, place: usize, slot: Slot) {
     let mut attributes = BTreeMap::from([(PLACE.to_owned(), place.to_string())]);
     match slot {
         Slot::Attribute => _ = attributes.insert(FACT.to_owned(), key),

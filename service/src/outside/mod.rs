@@ -58,7 +58,7 @@ pub use self::header_names::{HeaderNames, MockResponse, key_header_of};
 pub use self::http::Address;
 #[cfg(feature = "net")]
 pub(crate) use self::http::OverHttp;
-pub(crate) use self::{call::Requested, header_names::KEY_HEADER};
+pub(crate) use self::{call::RequestedCall, header_names::KEY_HEADER};
 pub use self::{
     call::{BODY_BYTES_MAX, Call, Effect, Outcome},
     courier::{Courier, OutsideError, courier_name},

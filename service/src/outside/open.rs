@@ -11,7 +11,7 @@ use dacapo_core::{
 
 use super::{
     Attempt, Body, HeaderNames,
-    call::{Call, Outcome, Requested},
+    call::{Call, Outcome, RequestedCall},
     earlier_calls::{Earlier, History},
     used_keys::Uses,
 };
@@ -92,7 +92,7 @@ pub(super) enum Next {
 
 impl Open {
     pub(super) fn of(event: &Arc<Event>, attempts: u32, now: Now) -> Self {
-        let Requested { mut call, .. } = event.data.to().expect("it was read before it was deferred");
+        let RequestedCall { mut call, .. } = event.data.to().expect("it was read before it was deferred");
         let names_its_key = !call.request.idempotency_key.is_empty();
         if !names_its_key {
             // Providers allow 45 characters or more; an id may have 256.

@@ -154,10 +154,10 @@ fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
         let mut doubts = Doubts::default();
         let welcome =
             Welcome { term, session: 1, position, heartbeat_deadline_ms: 1, delivery_deadline_ms: 1, credit: 1 };
-        doubts.hear(Timestamp::ZERO, &welcome.into(), 1);
+        doubts.receive(Timestamp::ZERO, &welcome.into(), 1);
         let token = Token { term, session: 1, epoch: 1, attempt: 1 };
         let deliver = Deliver { token, previous: Version::ZERO, event: Arc::clone(&event) };
-        doubts.hear(Timestamp::ZERO + Duration::from_secs(hours * 3_600), &deliver.into(), 1);
+        doubts.receive(Timestamp::ZERO + Duration::from_secs(hours * 3_600), &deliver.into(), 1);
         assert_eq!(doubts.is_in_doubt(&event, Some(status)), is_in_doubt, "{status} after {hours} hours");
     }
 }

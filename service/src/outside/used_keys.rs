@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{Event, Key, Version};
 
-use super::call::Requested;
+use super::call::RequestedCall;
 
 /// Fewer calls cost little to read again.
 const KEPT_FROM_CALLS: usize = 64;
@@ -32,7 +32,7 @@ pub(super) struct Uses {
 impl Uses {
     pub(super) fn add(&mut self, calls: &[Arc<Event>]) {
         for call in calls {
-            let request = call.data.to::<Requested>().ok().map(|requested| requested.call.request);
+            let request = call.data.to::<RequestedCall>().ok().map(|requested| requested.call.request);
             let key = request.filter(|request| !request.path.is_empty()).map(|request| request.idempotency_key);
             self.first.entry(key).or_insert(call.version);
             self.read = call.version;

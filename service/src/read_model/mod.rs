@@ -101,7 +101,7 @@ impl<T: Storage> ReadModel<T> {
 }
 
 impl AnyReadModel {
-    /// The same, passing over the keys that its service knows as those of another enum.
+    /// Makes the handlers pass over the keys that their service knows as those of another enum.
     pub(crate) fn on_own_keys(mut self, known: &Arc<KnownTypes>) -> Self {
         for (prefix, handler) in &mut self.handlers {
             let (known, prefix, on_any_key) = (Arc::clone(known), *prefix, Arc::clone(handler));

@@ -29,7 +29,7 @@ impl DroppedTypes {
     }
 
     /// Looks at a frame, and returns whether it answers one of these reads.
-    pub(super) fn hear(&mut self, service: &ServiceName, frame: &FromBus) -> bool {
+    pub(super) fn receive(&mut self, service: &ServiceName, frame: &FromBus) -> bool {
         match frame {
             FromBus::Welcome(_) => {
                 self.must_read = !self.has_read_all;

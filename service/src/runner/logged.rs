@@ -25,14 +25,14 @@ const DELIVERED_MAX: usize = 16_384;
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
 /// A machine whose errors are logged through `tracing`.
-pub(super) struct Logged {
+pub(super) struct LoggingMachine {
     machine: Box<dyn Machine>,
-    seen: Seen,
+    logger: Logger,
 }
 
-/// What the frames so far have told.
+/// What is known from the frames so far.
 #[derive(Clone, Default)]
-struct Seen {
+struct Logger {
     now: Timestamp,
     service: Option<ServiceName>,
     delivered: BTreeMap<Position, (EventId, EventType, Key)>,
@@ -47,12 +47,12 @@ struct Seen {
     dropped_types: Option<DroppedTypes>,
     /// The routes of the open requests, if their failures are logged here.
     routes: Option<BTreeMap<u64, Route>>,
-    /// When to tell the progress next, while the instance reads the log.
+    /// When to log the progress next, while the instance reads the log.
     progress_due: Option<Timestamp>,
-    has_told_progress: bool,
+    has_logged_progress: bool,
 }
 
-impl Logged {
+impl LoggingMachine {
     pub(super) fn new(machine: Box<dyn Machine>, logs_failures: bool, counts_passed_over: bool) -> Self {
         let old_events = (!machine.outsides().is_empty()).then(OldEvents::default);
         let known = machine.known_types();
@@ -61,23 +61,23 @@ impl Logged {
         }
         let (dropped_types, routes) =
             (known.folds().then(|| DroppedTypes::new(known)), logs_failures.then(BTreeMap::new));
-        Self { machine, seen: Seen { old_events, counts_passed_over, dropped_types, routes, ..Seen::default() } }
+        Self { machine, logger: Logger { old_events, counts_passed_over, dropped_types, routes, ..Logger::default() } }
     }
 }
 
-impl Seen {
+impl Logger {
     /// Logs a frame, and says whether it is for the machine.
     fn frame(&mut self, frame: &FromBus) -> bool {
-        if self.passed_over.as_mut().is_some_and(|passed_over| passed_over.hear(frame)) {
+        if self.passed_over.as_mut().is_some_and(|passed_over| passed_over.receive(frame)) {
             return false;
         }
         if let (Some(old_events), Some(service)) = (&mut self.old_events, &self.service)
-            && old_events.hear(service, frame)
+            && old_events.receive(service, frame)
         {
             return false;
         }
         if let (Some(dropped_types), Some(service)) = (&mut self.dropped_types, &self.service)
-            && dropped_types.hear(service, frame)
+            && dropped_types.receive(service, frame)
         {
             return false;
         }
@@ -127,10 +127,10 @@ impl Seen {
         true
     }
 
-    fn tell_progress(&mut self, catching_up: Option<CatchingUp>) {
+    fn log_progress(&mut self, catching_up: Option<CatchingUp>) {
         let Some(progress) = catching_up else {
             self.progress_due = None;
-            if self.notices.is_some() && std::mem::take(&mut self.has_told_progress) {
+            if self.notices.is_some() && std::mem::take(&mut self.has_logged_progress) {
                 tracing::info!("the instance has read the log");
             }
             return;
@@ -138,7 +138,7 @@ impl Seen {
         let next = self.now + PROGRESS_EVERY;
         if *self.progress_due.get_or_insert(next) <= self.now {
             tracing::info!("{progress}");
-            (self.progress_due, self.has_told_progress) = (Some(next), true);
+            (self.progress_due, self.has_logged_progress) = (Some(next), true);
         }
     }
 
@@ -193,7 +193,7 @@ impl Seen {
     }
 }
 
-impl Machine for Logged {
+impl Machine for LoggingMachine {
     crate::forward_to! {
         machine: allow_early_deliveries, allow_narrow_guards, catch_panics, catching_up, check_invariants, digest,
         failing_timers, has_failing_read_model, incarnation, logs_replaced, routes, stale_read_model, trace_request,
@@ -201,50 +201,50 @@ impl Machine for Logged {
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
-        self.seen.now = now.monotonic;
+        self.logger.now = now.monotonic;
         match &input {
-            Input::Frame(frame) if !self.seen.frame(frame) => return,
-            Input::Disconnected => self.seen.notices = None,
+            Input::Frame(frame) if !self.logger.frame(frame) => return,
+            Input::Disconnected => self.logger.notices = None,
             Input::Request { id, request } => {
-                if let Some(routes) = &mut self.seen.routes {
+                if let Some(routes) = &mut self.logger.routes {
                     routes.insert(*id, request.routed());
                 }
             }
-            Input::RequestGone { id } => _ = self.seen.end_request(*id),
+            Input::RequestGone { id } => _ = self.logger.end_request(*id),
             _ => {}
         }
         self.machine.handle_input(now, input);
-        self.seen.tell_progress(self.machine.catching_up());
+        self.logger.log_progress(self.machine.catching_up());
     }
 
     fn poll_output(&mut self) -> Option<Output> {
         let output = match self.machine.poll_output() {
-            None => return Some(Output::Send(self.seen.frame_if_due()?)),
-            Some(Output::Send(ToBus::Hello(hello))) if self.seen.dropped_types.is_some() => {
+            None => return Some(Output::Send(self.logger.frame_if_due()?)),
+            Some(Output::Send(ToBus::Hello(hello))) if self.logger.dropped_types.is_some() => {
                 Output::Send(hello.with_list_types(true).into())
             }
             Some(output) => output,
         };
         match &output {
             Output::Send(ToBus::Hello(hello)) => {
-                self.seen.service = Some(hello.service.clone());
-                let counts = self.seen.counts_passed_over && hello.start == Start::Now;
-                self.seen.passed_over = counts.then(|| PassedOver::new(hello));
+                self.logger.service = Some(hello.service.clone());
+                let counts = self.logger.counts_passed_over && hello.start == Start::Now;
+                self.logger.passed_over = counts.then(|| PassedOver::new(hello));
             }
-            Output::Send(ToBus::Nack(nack)) => self.seen.nacked(nack),
-            Output::Respond { id, response } => self.seen.responded(*id, response),
-            Output::Close => self.seen.notices = None,
+            Output::Send(ToBus::Nack(nack)) => self.logger.nacked(nack),
+            Output::Respond { id, response } => self.logger.responded(*id, response),
+            Output::Close => self.logger.notices = None,
             _ => {}
         }
         Some(output)
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
-        let notices = self.seen.notices.as_ref().and_then(|notices| notices.due);
+        let notices = self.logger.notices.as_ref().and_then(|notices| notices.due);
         self.machine.poll_timeout().into_iter().chain(notices).min()
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {
-        Box::new(Self { machine: self.machine.boxed_clone(), seen: self.seen.clone() })
+        Box::new(Self { machine: self.machine.boxed_clone(), logger: self.logger.clone() })
     }
 }

@@ -34,7 +34,7 @@ use dacapo_core::{InstanceName, NameError, NodeName, ServiceName, system};
 use futures_util::future::try_join_all;
 use tokio::{net::TcpListener, sync::watch};
 
-use self::{logged::Logged, names::Claimed};
+use self::{logged::LoggingMachine, names::Claimed};
 use crate::{
     driver::{self, DriverError},
     instance::{Instance, InstanceConfig, Machine},
@@ -294,19 +294,19 @@ impl ServiceRunner {
         let couriers = couriers::of(&self.service, &*machine, self.outsides, &config)?;
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
-        let (shutdown, told) = watch::channel(false);
+        let (shutdown, ending) = watch::channel(false);
         // The port stays open until the couriers have ended too, so that no caller finds it closed while the process lives.
-        let served = listener.map(|listener| driver::Served::start(listener, &self.requests, &*machine, &world));
+        let server = listener.map(|listener| driver::HttpServer::start(listener, &self.requests, &*machine, &world));
         // The first one takes the requests.
         let mut http = self.requests;
         // A script logs its own failures.
         let logs_failures = self.routes.is_some();
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
-            let machine = Box::new(Logged::new(machine, logs_failures, self.counts_passed_over));
+            let machine = Box::new(LoggingMachine::new(machine, logs_failures, self.counts_passed_over));
             let (http, gives_up) = (std::mem::take(&mut http), self.gives_up);
-            let (world, told) = (world.clone(), told.clone());
+            let (world, ending) = (world.clone(), ending.clone());
             async move {
-                let refused = driver::run_woken(machine, buses, http, world, told, &wake, gives_up).await?;
+                let refused = driver::run_woken(machine, buses, http, world, ending, &wake, gives_up).await?;
                 refused.map_or(Ok(()), |refusal| Err(RunError::Refused(refusal)))
             }
         });
@@ -314,8 +314,8 @@ impl ServiceRunner {
         tokio::select! {
             biased;
             ended = &mut running => {
-                if let Some(served) = served {
-                    served.finish().await;
+                if let Some(server) = server {
+                    server.finish().await;
                 }
                 return ended.map(drop);
             }
@@ -324,21 +324,21 @@ impl ServiceRunner {
         tracing::info!(service = %self.service, "the service is shutting down");
         shutdown.send_replace(true);
         running.await?;
-        if let Some(served) = served {
-            served.finish().await;
+        if let Some(server) = server {
+            server.finish().await;
         }
         Ok(())
     }
 }
 
 async fn open(listen: Listen) -> Result<TcpListener, RunError> {
-    let told = |address: String| move |error| RunError::Listen { address, error };
+    let to_error = |address: String| move |error| RunError::Listen { address, error };
     match listen {
-        Listen::At(address) => TcpListener::bind(&address).await.map_err(told(address)),
+        Listen::At(address) => TcpListener::bind(&address).await.map_err(to_error(address)),
         Listen::On(listener) => {
             let address = listener.local_addr().map_or_else(|_| "the open port".to_owned(), |at| at.to_string());
             let opened = listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener));
-            opened.map_err(told(address))
+            opened.map_err(to_error(address))
         }
     }
 }

@@ -45,7 +45,7 @@ impl OldEvents {
     }
 
     /// Looks at a frame, and returns whether it answers the read of the registration.
-    pub(super) fn hear(&mut self, service: &ServiceName, frame: &FromBus) -> bool {
+    pub(super) fn receive(&mut self, service: &ServiceName, frame: &FromBus) -> bool {
         match frame {
             // The log may be another one.
             FromBus::Welcome(_) if !self.has_warned => *self = Self { must_read: true, ..Self::default() },

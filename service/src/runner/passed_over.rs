@@ -37,7 +37,7 @@ impl PassedOver {
     }
 
     /// Looks at a frame, and returns whether it answers one of its own.
-    pub(super) fn hear(&mut self, frame: &FromBus) -> bool {
+    pub(super) fn receive(&mut self, frame: &FromBus) -> bool {
         match frame {
             // A stream without types would have all events.
             FromBus::Welcome(welcome) if !self.types.is_empty() => {

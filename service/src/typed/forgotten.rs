@@ -117,9 +117,9 @@ impl Draft {
                 Ok(value) => return Some(value),
                 Err(flaw) => flaw,
             };
-            for mended in draft.mendings(&flaw, &flaw.path) {
-                if seen.insert(mended.progress()) {
-                    open.push_back(mended);
+            for fixed in draft.fixes(&flaw, &flaw.path) {
+                if seen.insert(fixed.progress()) {
+                    open.push_back(fixed);
                 }
             }
         }
@@ -138,10 +138,10 @@ impl Draft {
     }
 
     /// The drafts with one change that may remove a flaw at this path.
-    fn mendings(&self, flaw: &Flaw, path: &[String]) -> Vec<Self> {
+    fn fixes(&self, flaw: &Flaw, path: &[String]) -> Vec<Self> {
         let (guesses, members) = match self {
             Self::Intact(_) => return Vec::new(),
-            Self::Outer(members) => return mend_members(members, flaw, path).into_iter().map(Self::Outer).collect(),
+            Self::Outer(members) => return fix_members(members, flaw, path).into_iter().map(Self::Outer).collect(),
             Self::Blank(guesses, members) => (*guesses, members),
         };
         let has = |wanted: &String| members.iter().any(|(name, _)| name == wanted);
@@ -157,14 +157,14 @@ impl Draft {
             members.push((name, Self::blank(OF_ANY_TYPE)));
             return vec![Self::Blank(guesses, members)];
         }
-        let mended = mend_members(members, flaw, path).into_iter().map(|members| Self::Blank(guesses, members));
+        let fixed = fix_members(members, flaw, path).into_iter().map(|members| Self::Blank(guesses, members));
         let next_guess = (!is_within && guesses.len() > 1).then(|| Self::blank(&guesses[1..]));
-        mended.chain(next_guess).collect()
+        fixed.chain(next_guess).collect()
     }
 }
 
 /// Where the path ends, any member may have the flaw.
-fn mend_members(members: &Members, flaw: &Flaw, path: &[String]) -> Vec<Members> {
+fn fix_members(members: &Members, flaw: &Flaw, path: &[String]) -> Vec<Members> {
     let mut all = Vec::new();
     for (place, (name, member)) in members.iter().enumerate() {
         let rest = match path {
@@ -172,9 +172,9 @@ fn mend_members(members: &Members, flaw: &Flaw, path: &[String]) -> Vec<Members>
             [] => path,
             _ => continue,
         };
-        for mended in member.mendings(flaw, rest) {
+        for fixed in member.fixes(flaw, rest) {
             let mut members = members.clone();
-            members[place].1 = mended;
+            members[place].1 = fixed;
             all.push(members);
         }
     }

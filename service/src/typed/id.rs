@@ -56,7 +56,7 @@ impl<V: Events> Id<V> {
         key.as_str().starts_with(V::PREFIX).then(|| Self { key: key.clone(), events: PhantomData })
     }
 
-    /// The same id for other events, such as `ticket-7` for `order-7`. It fails if a longer prefix makes the key too long.
+    /// This id for other events, such as `ticket-7` for `order-7`. It fails if a longer prefix makes the key too long.
     pub fn cast<W: Events>(&self) -> Result<Id<W>, InvalidId> {
         Id::new(self.as_str())
     }

@@ -36,7 +36,7 @@ impl Origin {
     }
 }
 
-/// The same name, as the text of this enum's variant.
+/// Returns the name as the text of this enum's variant.
 pub(super) fn marked<V: Events>(name: &str) -> &'static str {
     let (events, mut origins) = (TypeId::of::<V>(), ORIGINS.lock().unwrap_or_else(PoisonError::into_inner));
     if let Some(origin) = origins.iter().find(|origin| origin.events == events && origin.name == name) {

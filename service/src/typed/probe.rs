@@ -36,9 +36,9 @@ const TEXTS: [&str; 11] = [
 
 /// The types that an enum reads.
 pub(super) fn names<V: DeserializeOwned>() -> Names {
-    let told = Told::default();
-    let _ = V::deserialize(Probe { told: &told, variant: None, path: &[], depth: 0 });
-    let Some(names) = told.variants.get() else {
+    let notes = ProbeNotes::default();
+    let _ = V::deserialize(Probe { notes: &notes, variant: None, path: &[], depth: 0 });
+    let Some(names) = notes.variants.get() else {
         panic!("{} cannot be events; make it an enum without `tag` or `untagged`", std::any::type_name::<V>())
     };
     names
@@ -46,14 +46,14 @@ pub(super) fn names<V: DeserializeOwned>() -> Names {
 
 /// Any value of this variant.
 pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
-    let told = Told::default();
+    let notes = ProbeNotes::default();
     loop {
-        if let Ok(sample) = V::deserialize(Probe { told: &told, variant: Some(variant), path: &[], depth: 0 }) {
+        if let Ok(sample) = V::deserialize(Probe { notes: &notes, variant: Some(variant), path: &[], depth: 0 }) {
             return Some(sample);
         }
         // Serde stops at the first value that it refuses.
-        let last_text = told.texts_given.take().checked_sub(1)?;
-        let choice = &mut told.text_choices.borrow_mut()[last_text];
+        let last_text = notes.texts_given.take().checked_sub(1)?;
+        let choice = &mut notes.text_choices.borrow_mut()[last_text];
         *choice = Some(*choice + 1).filter(|next| *next < TEXTS.len())?;
     }
 }
@@ -92,14 +92,14 @@ pub(super) fn aliases<V: DeserializeOwned>(variant: &'static str, outer: &[&str]
 }
 
 /// Goes along a path into a variant's data, and offers a field to the struct that is there.
-fn offer<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> Told {
-    let (told, path) = (Told::default(), [outer, &[field]].concat());
-    let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &path, depth: 0 });
-    told
+fn offer<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> ProbeNotes {
+    let (notes, path) = (ProbeNotes::default(), [outer, &[field]].concat());
+    let _ = V::deserialize(Probe { notes: &notes, variant: Some(variant), path: &path, depth: 0 });
+    notes
 }
 
 #[derive(Default)]
-struct Told {
+struct ProbeNotes {
     /// Tells the chosen variant from the others. Serde reads its name into an enum of its own.
     variant_identity: Cell<u64>,
     variants: Cell<Option<Names>>,
@@ -117,7 +117,7 @@ struct Told {
 
 #[derive(Clone, Copy)]
 struct Probe<'a> {
-    told: &'a Told,
+    notes: &'a ProbeNotes,
     variant: Option<&'static str>,
     /// The fields to go into, instead of making a sample. It leads only through structs.
     path: &'a [&'a str],
@@ -132,13 +132,13 @@ impl Probe<'_> {
 
     fn note_expected(self, visitor: &dyn Expected) {
         if self.depth == 1 {
-            self.told.expected.set(Some(visitor.to_string()));
+            self.notes.expected.set(Some(visitor.to_string()));
         }
     }
 
     fn next_text(self) -> &'static str {
-        let place = self.told.texts_given.replace(self.told.texts_given.get() + 1);
-        let mut choices = self.told.text_choices.borrow_mut();
+        let place = self.notes.texts_given.replace(self.notes.texts_given.get() + 1);
+        let mut choices = self.notes.text_choices.borrow_mut();
         if choices.len() == place {
             choices.push(0);
         }
@@ -209,14 +209,14 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         self.note_expected(&visitor);
         let [name, path @ ..] = self.path else { return self.deserialize_tuple(fields.len(), visitor) };
         if path.is_empty() {
-            self.told.fields.set(Some(fields));
+            self.notes.fields.set(Some(fields));
         }
         visitor.visit_map(OneField { name, within: Self { path, ..self.deeper()? } })
     }
 
     fn deserialize_enum<T: Visitor<'de>>(self, _: &str, variants: Names, visitor: T) -> Result<T::Value, Error> {
         if self.depth == 0 {
-            self.told.variants.set(Some(variants));
+            self.notes.variants.set(Some(variants));
             visitor.visit_enum(self)
         } else if self.path.is_empty() {
             visitor.visit_enum(Self { variant: variants.first().copied(), ..self })
@@ -238,7 +238,7 @@ impl<'de> MapAccess<'de> for OneField<'_> {
     fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         let chosen = seed.deserialize(de::value::StrDeserializer::new(self.name))?;
         if self.within.path.is_empty() {
-            self.within.told.field_identity.set(Some(digest_of(0, &mem::discriminant(&chosen))));
+            self.within.notes.field_identity.set(Some(digest_of(0, &mem::discriminant(&chosen))));
             return Err(no_sample());
         }
         Ok(Some(chosen))
@@ -265,7 +265,7 @@ impl<'de> EnumAccess<'de> for Probe<'_> {
         let name = self.variant.ok_or_else(no_sample)?;
         let chosen = seed.deserialize(de::value::StrDeserializer::new(name))?;
         if self.depth == 0 {
-            self.told.variant_identity.set(digest_of(0, &mem::discriminant(&chosen)));
+            self.notes.variant_identity.set(digest_of(0, &mem::discriminant(&chosen)));
         }
         Ok((chosen, self.deeper()?))
     }

@@ -6,7 +6,7 @@ use dacapo_core::{Data, Event, Position, readable::readable, recorded::Answered}
 use serde_json::Value;
 
 use super::changes;
-use crate::{instance::context::Emitted, service::Response};
+use crate::{instance::context::EmittedEvent, service::Response};
 
 /// One way in which a decision differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,11 +43,11 @@ pub(super) fn of_answers(subject: &str, was: &Answered, is: &Response, at: Posit
 }
 
 /// `formed` is the data of the recorded events in today's form.
-pub(super) fn of_events(were: &[Arc<Event>], formed: &[Data], are: &[Emitted], at: Position) -> Vec<Difference> {
+pub(super) fn of_events(were: &[Arc<Event>], formed: &[Data], are: &[EmittedEvent], at: Position) -> Vec<Difference> {
     let mut partners: Vec<Option<usize>> = vec![None; were.len()];
     for by_key in [true, false] {
         for (place, was) in were.iter().enumerate() {
-            let fits = |is: &Emitted| is.event_type == was.event_type && (is.key == was.key || !by_key);
+            let fits = |is: &EmittedEvent| is.event_type == was.event_type && (is.key == was.key || !by_key);
             let free = || (0..are.len()).find(|other| fits(&are[*other]) && !partners.contains(&Some(*other)));
             partners[place] = partners[place].or_else(free);
         }

@@ -124,9 +124,9 @@ impl Accepted {
 /// What became of one decision.
 pub(super) enum Outcome {
     /// How it differs, if at all.
-    Told(Vec<Difference>),
+    Known(Vec<Difference>),
     /// Why nobody can tell.
-    Untold(Difference),
+    Unknown(Difference),
 }
 
 pub(super) struct Tally<'a> {
@@ -157,8 +157,8 @@ impl<'a> Tally<'a> {
         self.sum.decisions += 1;
         self.sum.requests += u64::from(is_request);
         let worst = match outcome {
-            Outcome::Told(differences) => differences.into_iter().map(|it| self.note(Verdict::Different, it)).min(),
-            Outcome::Untold(why) => Some(self.note(Verdict::CannotTell, why)),
+            Outcome::Known(differences) => differences.into_iter().map(|it| self.note(Verdict::Different, it)).min(),
+            Outcome::Unknown(why) => Some(self.note(Verdict::CannotTell, why)),
         };
         match worst {
             Some(Verdict::Different) => self.sum.different += 1,
@@ -201,8 +201,8 @@ impl<'a> Tally<'a> {
     }
 
     pub(super) fn finish(self) -> Rehearsed {
-        let told = |(whole, ways): (Finding, Vec<Finding>)| if ways.len() > WAYS_MAX { vec![whole] } else { ways };
-        let mut findings: Vec<Finding> = self.kinds.into_values().flat_map(told).collect();
+        let listed = |(whole, ways): (Finding, Vec<Finding>)| if ways.len() > WAYS_MAX { vec![whole] } else { ways };
+        let mut findings: Vec<Finding> = self.kinds.into_values().flat_map(listed).collect();
         findings.sort_by_key(|finding| (finding.verdict, std::cmp::Reverse(finding.count)));
         Rehearsed { findings, ..self.sum }
     }

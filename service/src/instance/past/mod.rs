@@ -28,7 +28,7 @@ pub use self::{
     findings::{Accepted, Finding, Rehearsed, Verdict},
     state::{EachStep, StateAt, state_at},
 };
-use super::erased::Erased;
+use super::erased::ErasedService;
 use crate::service::{Context, Interrupt, Service};
 
 /// Why the past cannot be told.
@@ -79,7 +79,7 @@ impl Code {
         &self.name
     }
 
-    /// The same, reading only the events of the key that is asked about. What a script writes there for events of other
+    /// Reads only the events of the key that is asked about. What a script writes there for events of other
     /// keys is then missing.
     #[must_use]
     pub fn own_events_only(self) -> Self {
@@ -134,6 +134,6 @@ impl<S: Service> ShownService for (S, Show<S, Arc<Value>>) {
     }
 
     fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError> {
-        rehearsal::rehearse(Box::new(Erased(self.0.clone())), log, after, accepted)
+        rehearsal::rehearse(Box::new(ErasedService(self.0.clone())), log, after, accepted)
     }
 }

@@ -104,7 +104,7 @@ impl Case {
     }
 
     fn untold(&self, why: &str) -> Outcome {
-        Outcome::Untold(self.says(why))
+        Outcome::Unknown(self.says(why))
     }
 
     fn failed(&self, error: &Interrupt) -> Vec<Difference> {
@@ -193,7 +193,7 @@ impl Replay<'_> {
         let (differences, ran) = self.handle(case, |_| latest)?;
         self.instance.service.settled(event);
         if differences.is_empty() {
-            return Ok(Outcome::Told(differences));
+            return Ok(Outcome::Known(differences));
         }
         if let Some(why) = self.doubt(&ran, ran.1.at_least) {
             return Ok(case.untold(why));
@@ -220,7 +220,7 @@ impl Replay<'_> {
                 return Ok(case.untold("it depends on a state that changed while the event was handled"));
             }
         }
-        Ok(Outcome::Told(differences))
+        Ok(Outcome::Known(differences))
     }
 
     fn request(&mut self, case: &Case, answered: &Answered, asked: &Recorded) -> Result<Outcome, StoreError> {
@@ -236,7 +236,7 @@ impl Replay<'_> {
         }
         let timer = self.instance.service.timers().into_iter().find(|timer| timer.route == asked.route);
         let Some(request) = self.routed(asked).filter(|_| timer.is_some() == asked.is_timer()) else {
-            return Ok(Outcome::Told(vec![case.says("no longer exists")]));
+            return Ok(Outcome::Known(vec![case.says("no longer exists")]));
         };
         let tick = timer.map(|timer| {
             let time = WallTime(timer.every_us.saturating_mul(asked.key.parse().unwrap_or_default()));
@@ -264,13 +264,13 @@ impl Replay<'_> {
         self.instance.now.wall = asked.time.unwrap_or(self.instance.now.wall);
         let (mut differences, ran) = answer(self)?;
         if differences.is_empty() {
-            return Ok(Outcome::Told(differences));
+            return Ok(Outcome::Known(differences));
         }
         if let Some(why) = self.doubt(&ran, case.decision.view) {
             return Ok(case.untold(why));
         }
         if asked.time.is_some() {
-            return Ok(Outcome::Told(differences));
+            return Ok(Outcome::Known(differences));
         }
         // The route ran a moment before its commit, which is all that an older log has the time of.
         self.instance.now.wall.0 = self.instance.now.wall.0.saturating_sub(1_000_000);
@@ -279,7 +279,7 @@ impl Replay<'_> {
         Ok(if differences.is_empty() && !earlier.is_empty() {
             case.untold("it reads the clock")
         } else {
-            Outcome::Told(differences)
+            Outcome::Known(differences)
         })
     }
 

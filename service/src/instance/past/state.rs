@@ -4,7 +4,7 @@ use dacapo_core::{Event, Key, Position, ServiceName, Version, WallTime, moment::
 use serde::Serialize;
 
 use super::{PastError, Show, replay::Replay};
-use crate::{instance::erased::Erased, service::Service};
+use crate::{instance::erased::ErasedService, service::Service};
 
 /// What a key held, where in the log, and by which code.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -56,7 +56,7 @@ pub(super) fn fold<S: Service, T>(
     mut each: Option<&mut EachStep<'_, T>>,
 ) -> Result<StateAt<T>, PastError> {
     let position = moment.position(log, Some(key))?;
-    let mut replay = Replay::new(Box::new(Erased(service)), log)?;
+    let mut replay = Replay::new(Box::new(ErasedService(service)), log)?;
     replay.instance.states.ensure(key);
     let held = |replay: &Replay<'_>| {
         let (held, _) = replay.instance.run(|service, context| show(service.typed(), key, &mut context.typed()));

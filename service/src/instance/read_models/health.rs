@@ -56,7 +56,7 @@ impl Health {
 
 impl Follower {
     /// Why it is no use to wait for this read model.
-    pub(super) fn lasting_trouble(&self) -> Option<String> {
+    pub(super) fn lasting_problem(&self) -> Option<String> {
         let (name, position) = (&self.model.name, self.attempt.position);
         match self.health.fails_at {
             Some(position) => Some(format!("the read model {name} fails at position {position}")),
@@ -74,8 +74,8 @@ impl ReadModels {
     }
 
     /// Why the rows of a read model are not current.
-    pub(in crate::instance) fn trouble(&self) -> Option<String> {
-        self.all.iter().find_map(Follower::lasting_trouble).or_else(|| {
+    pub(in crate::instance) fn problem(&self) -> Option<String> {
+        self.all.iter().find_map(Follower::lasting_problem).or_else(|| {
             let Follower { model, attempt, .. } = self.all.iter().find(|follower| !follower.health.has_caught_up)?;
             Some(format!("the read model {} is catching up, at position {}", model.name, attempt.position))
         })

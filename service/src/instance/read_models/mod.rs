@@ -62,7 +62,7 @@ struct Follower {
     /// The last restore without personal values for which the storage was cleared.
     cleared_for: Position,
     /// The last event at which a simulated fault has struck.
-    struck_at: Position,
+    fault_at: Position,
     health: Health,
 }
 
@@ -92,10 +92,10 @@ struct Checkpoint {
 }
 
 /// Why an attempt ends.
-enum Ended {
+enum EndReason {
     Failed(Position, String),
     ValuesAreGone,
-    Struck,
+    InjectedFault,
 }
 
 impl ReadModels {
@@ -116,7 +116,7 @@ impl ReadModels {
                 retry_at: None,
                 pause: PAUSE_MIN,
                 cleared_for: Position::ZERO,
-                struck_at: Position::ZERO,
+                fault_at: Position::ZERO,
                 health: Health::default(),
             });
         }
@@ -199,13 +199,13 @@ impl AnyInstance {
     }
 
     /// Does a piece of a read model's work, and sees to the next attempt if that ends this one.
-    fn attempt(&mut self, place: usize, work: impl FnOnce(&mut Self, usize) -> Result<(), Ended>) {
-        if let Err(ended) = work(self, place) {
-            self.end_attempt(place, ended);
+    fn attempt(&mut self, place: usize, work: impl FnOnce(&mut Self, usize) -> Result<(), EndReason>) {
+        if let Err(reason) = work(self, place) {
+            self.end_attempt(place, reason);
         }
     }
 
-    fn end_attempt(&mut self, place: usize, ended: Ended) {
+    fn end_attempt(&mut self, place: usize, reason: EndReason) {
         for request in self.questions.numbers_of(&[Purpose::ReadModel(place)]) {
             self.questions.end(request);
             self.send(Credit { request: Some(request), credit: 0 });
@@ -214,10 +214,10 @@ impl AnyInstance {
         let follower = &mut self.read_models.all[place];
         *follower.storage() = None;
         follower.attempt = Attempt::default();
-        match ended {
-            Ended::Struck => self.attempt(place, Self::begin_at_checkpoint),
-            Ended::ValuesAreGone => self.attempt(place, Self::begin_empty),
-            Ended::Failed(position, why) => {
+        match reason {
+            EndReason::InjectedFault => self.attempt(place, Self::begin_at_checkpoint),
+            EndReason::ValuesAreGone => self.attempt(place, Self::begin_empty),
+            EndReason::Failed(position, why) => {
                 let flaw = format!("the read model {} fails at position {position}: {why}", follower.model.name);
                 if follower.health.fails_at.replace(position) != Some(position) {
                     tracing::error!("{flaw}; it is tried again from its checkpoint");
@@ -231,7 +231,7 @@ impl AnyInstance {
         }
     }
 
-    fn begin_at_checkpoint(&mut self, place: usize) -> Result<(), Ended> {
+    fn begin_at_checkpoint(&mut self, place: usize) -> Result<(), EndReason> {
         let checkpoint: Option<Checkpoint> =
             self.in_storage(place, None, |storage| match &*storage.checkpoint()? {
                 "" => Ok(None),
@@ -245,7 +245,7 @@ impl AnyInstance {
         Ok(())
     }
 
-    fn begin_empty(&mut self, place: usize) -> Result<(), Ended> {
+    fn begin_empty(&mut self, place: usize) -> Result<(), EndReason> {
         self.in_storage(place, None, |storage| {
             storage.begin()?;
             storage.clear()?;
@@ -266,7 +266,7 @@ impl AnyInstance {
         self.send(Rebuild { request, after, types, follow: true, credit: PAGES_AHEAD });
     }
 
-    fn take_events(&mut self, place: usize, events: &[Arc<Event>]) -> Result<(), Ended> {
+    fn take_events(&mut self, place: usize, events: &[Arc<Event>]) -> Result<(), EndReason> {
         let Some(last) = events.last() else { return Ok(()) };
         self.in_storage(place, None, Storage::begin)?;
         for event in events {
@@ -281,34 +281,34 @@ impl AnyInstance {
         Ok(())
     }
 
-    fn take_event(&mut self, place: usize, stored: &Event) -> Result<(), Ended> {
+    fn take_event(&mut self, place: usize, stored: &Event) -> Result<(), EndReason> {
         let event = match self.formed(stored) {
             Ok(event) => event,
             Err(_) if self.forms.is_skipped(stored.position) => return Ok(()),
             Err(unreadable) => {
                 self.ask_for_skips();
-                return Err(Ended::Failed(stored.position, unreadable.to_string()));
+                return Err(EndReason::Failed(stored.position, unreadable.to_string()));
             }
         };
         for (_, handler) in &self.read_models.all[place].model.handlers {
             self.in_storage(place, Some(stored), |storage| handler(storage, &event))?;
         }
-        let struck_at = &mut self.read_models.all[place].struck_at;
+        let fault_at = &mut self.read_models.all[place].fault_at;
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(stored, 1));
-        if fault.is_some() && *struck_at < stored.position {
-            *struck_at = stored.position;
-            return Err(Ended::Struck);
+        if fault.is_some() && *fault_at < stored.position {
+            *fault_at = stored.position;
+            return Err(EndReason::InjectedFault);
         }
         Ok(())
     }
 
-    fn take_forgetting(&mut self, place: usize, event: &Event, persons: &[Key]) -> Result<(), Ended> {
+    fn take_forgetting(&mut self, place: usize, event: &Event, persons: &[Key]) -> Result<(), EndReason> {
         let follower = &mut self.read_models.all[place];
         // No restore happens within a session. So an attempt that began empty has no rows from before one.
         let may_be_older = follower.attempt.checkpoint.is_some() && follower.cleared_for != event.position;
         if may_be_older && persons.iter().any(|person| person.as_str() == ALL_VALUES) {
             follower.cleared_for = event.position;
-            return Err(Ended::ValuesAreGone);
+            return Err(EndReason::ValuesAreGone);
         }
         // Reserved names are those of the bus's own copies.
         for person in persons.iter().filter(|person| !person.is_reserved()) {
@@ -323,7 +323,7 @@ impl AnyInstance {
         place: usize,
         event: Option<&Event>,
         work: impl FnOnce(&mut dyn Storage) -> Result<T, Stop>,
-    ) -> Result<T, Ended> {
+    ) -> Result<T, EndReason> {
         let follower = &self.read_models.all[place];
         let result = self.panics.around(|| {
             let mut slot = follower.storage();
@@ -335,8 +335,8 @@ impl AnyInstance {
             work(&mut **slot.insert(opened))
         });
         result.unwrap_or_else(|panic| Err(panic.into())).map_err(|why| match event {
-            Some(event) => Ended::Failed(event.position, format!("{} of {}: {why}", event.event_type, event.key)),
-            None => Ended::Failed(follower.attempt.position.next(), why.to_string()),
+            Some(event) => EndReason::Failed(event.position, format!("{} of {}: {why}", event.event_type, event.key)),
+            None => EndReason::Failed(follower.attempt.position.next(), why.to_string()),
         })
     }
 }

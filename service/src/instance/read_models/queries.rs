@@ -44,9 +44,9 @@ impl AnyInstance {
         let Some(place) = ran.stale_read_model else { return false };
         let follower = &self.read_models.all[place];
         if let Waiter::Request(id) = waiter
-            && let Some(trouble) = follower.lasting_trouble()
+            && let Some(problem) = follower.lasting_problem()
         {
-            self.answer_error(id, 503, &format!("{trouble}; repeat the request later"));
+            self.answer_error(id, 503, &format!("{problem}; repeat the request later"));
         } else if self.connection.is_up() {
             let is_asked = self.questions.purposes().any(|purpose| matches!(purpose, Purpose::EndOfLog(_)));
             if follower.attempt.goal.is_none() && !is_asked {

@@ -8,7 +8,7 @@ use super::{NEEDS_IDEMPOTENCY_KEY, Phase, REQUEST_ANSWERED, RequestAnswered};
 use crate::{
     instance::{
         AnyInstance, Waiter,
-        context::{Emitted, HandlerRun},
+        context::{EmittedEvent, HandlerRun},
         decision::Batch,
         ids::RequestIdentity,
     },
@@ -37,7 +37,7 @@ impl AnyInstance {
         };
         // The ids leave it out, so that a request which is repeated after a restore gets its former ones.
         let time = answered.request.as_mut().and_then(|record| record.time.take());
-        ran.emitted.push(Emitted {
+        ran.emitted.push(EmittedEvent {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),
             data: dacapo_core::Data::of(&answered),

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Request,
     driver::routing::nearest_method,
-    invariants::{Invariant, Objection, Observed, names::Named, observed::line_of_caller},
+    invariants::{Invariant, Objection, Observed, names::NamedType, observed::line_of_caller},
     typed::{Events, Folded, Folds, FromRequest, Id, Path, Seal, Stop, Variant, short_name},
 };
 
@@ -75,7 +75,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
             let Some((id, event)) = event.read()? else { return Ok(()) };
             Objection::catching(|| rule(&RuleStates { states, state: PhantomData }, id, event))
         };
-        let (name, named) = (short_name::<V>().to_owned(), Named::variants_of::<V>().collect());
+        let (name, named) = (short_name::<V>().to_owned(), NamedType::variants_of::<V>().collect());
         self.heading.rules.push(Rule::of_events(name, line_of_caller(), named, Arc::new(function)));
         self
     }
@@ -94,7 +94,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
             event.note_call_given();
             Objection::catching(|| rule(&RuleStates { states, state: PhantomData }, event))
         };
-        let named = vec![Named::of(event_type)];
+        let named = vec![NamedType::of(event_type)];
         self.heading.rules.push(Rule::of_events(event_type.to_owned(), line_of_caller(), named, Arc::new(function)));
         self
     }

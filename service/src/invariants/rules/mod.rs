@@ -14,16 +14,16 @@
 //! | `demand` | which of its events a demand gets |
 //! | `difference` | where a value lacks the fields that a rule demands |
 //! | `search` | the states that a rule reads |
-//! | `ruling` | runs a rule, and says what came of it |
+//! | `outcome` | runs a rule, and says what came of it |
 //! | `closures` | rules in Rust |
 
 mod answered;
 mod closures;
 mod demand;
 mod difference;
+mod outcome;
 mod request;
 mod route;
-mod ruling;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -35,16 +35,16 @@ use dacapo_core::{Event, EventType};
 pub use self::{
     answered::{AnsweredRequest, RecordedRequest},
     closures::{RuleArguments, RuleId, RuleStates, RuleType},
+    outcome::{Lookup, RuleTally, RuleVerdict, Ruling, Skip},
     request::{Need, RuleRequest},
     route::RoutePattern,
-    ruling::{Lookup, RuleTally, RuleVerdict, Ruling, Skip},
     search::Window,
 };
 pub(crate) use self::{demand::Demand, request::Unmet, search::States};
-pub(super) use self::{ruling::RuleRunner, search::History};
+pub(super) use self::{outcome::RuleRunner, search::History};
 use super::{
     Objection, Observed,
-    names::{Named, Names},
+    names::{NamedType, Names},
 };
 
 /// What a rule returns, or a function that helps it.
@@ -66,18 +66,18 @@ pub struct Rule {
 
 #[derive(Clone)]
 enum Subject {
-    Events(Vec<Named>, OfEvent),
+    Events(Vec<NamedType>, OfEvent),
     Route(RoutePattern, OfRequest),
 }
 
 impl Rule {
-    pub(super) fn of_events(name: String, line: String, named: Vec<Named>, function: OfEvent) -> Self {
+    pub(super) fn of_events(name: String, line: String, named: Vec<NamedType>, function: OfEvent) -> Self {
         Self { name, line, subject: Subject::Events(named, function) }
     }
 
     #[cfg(feature = "lua")]
     pub(crate) fn of_type(event_type: &EventType, line: String, function: OfEvent) -> Self {
-        Self::of_events(event_type.to_string(), line, vec![Named::of(event_type.as_str())], function)
+        Self::of_events(event_type.to_string(), line, vec![NamedType::of(event_type.as_str())], function)
     }
 
     pub(crate) fn of_route(route: RoutePattern, line: String, function: OfRequest) -> Self {
@@ -90,10 +90,10 @@ impl Rule {
 
     /// The types of its events, with their former names.
     pub fn types(&self) -> impl Iterator<Item = &EventType> {
-        self.named().iter().flat_map(Named::stored_types)
+        self.named().iter().flat_map(NamedType::stored_types)
     }
 
-    pub(super) fn named(&self) -> &[Named] {
+    pub(super) fn named(&self) -> &[NamedType] {
         if let Subject::Events(named, _) = &self.subject { named } else { &[] }
     }
 

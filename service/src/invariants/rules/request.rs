@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// A message names so many of a request's events.
-const EVENTS_TOLD_MAX: usize = 3;
+const EVENTS_SHOWN_MAX: usize = 3;
 
 /// A request with its response, as a rule of [`Invariant::route`](crate::invariants::Invariant::route) gets it.
 #[derive(Debug)]
@@ -284,8 +284,8 @@ fn is_call(event: &Observed<'_>) -> bool {
 
 fn listed<'e>(events: impl Iterator<Item = &'e Observed<'e>>) -> String {
     let mut names: Vec<String> = events.map(|event| format!("{} on {}", event.event_type, event.key)).collect();
-    if names.len() > EVENTS_TOLD_MAX {
-        names.splice(EVENTS_TOLD_MAX.., ["…".to_owned()]);
+    if names.len() > EVENTS_SHOWN_MAX {
+        names.splice(EVENTS_SHOWN_MAX.., ["…".to_owned()]);
     }
     if names.is_empty() { "nothing".to_owned() } else { names.join(", ") }
 }

@@ -80,10 +80,10 @@ fn folded(evaluator: &mut Evaluator, log: &[Arc<Event>]) -> InMemory {
 }
 
 fn said(rulings: &[Ruling]) -> String {
-    let words = rulings.iter().map(|ruling| match &ruling.verdict {
+    let words = rulings.iter().map(|outcome| match &outcome.verdict {
         RuleVerdict::Kept => "kept".to_owned(),
         RuleVerdict::Skipped(why) => format!("{why:?}"),
-        RuleVerdict::Broken(objection) => format!("{}: {objection}", ruling.id),
+        RuleVerdict::Broken(objection) => format!("{}: {objection}", outcome.id),
     });
     words.collect::<Vec<_>>().join(" | ")
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Arguments, Host, fail, line, method};
 use crate::lua::{
     awaited,
-    registered::{DeclaredActions, Handler, Registered},
+    registered::{DeclaredActions, Handler, Registrations},
     value,
     vm::{is_judge, sentence},
 };
@@ -25,7 +25,7 @@ struct Read {
     list: Vec<Value>,
 }
 
-pub(super) fn actions(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+pub(super) fn actions(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     if let Some(former) = &registered.actions {
         return fail(lua, format!("the actions are set at {} already; put all into one list", former.line()));
     }

@@ -19,8 +19,8 @@ use crate::{
         caller::Caller,
         limits::LuaLimits,
         old::HINT,
-        registered::{Handler, Registered},
-        run::{Demand, Doing, Sent, Stop},
+        registered::{Handler, Registrations},
+        run::{Demand, Doing, SentEvent, Stop},
         value,
         vm::{Shared, is_old},
     },
@@ -30,7 +30,7 @@ use crate::{
 /// The table.
 pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let bus = lua.create_table()?;
-    let registering = |body: fn(&Lua, &mut Arguments<'_>, &mut Registered) -> mlua::Result<()>| {
+    let registering = |body: fn(&Lua, &mut Arguments<'_>, &mut Registrations) -> mlua::Result<()>| {
         let (shared, registered) = (host.shared.clone(), Arc::clone(&host.registered));
         move |lua: &Lua, arguments: &mut Arguments<'_>| {
             if shared.lock().doing != Doing::Loading {
@@ -275,8 +275,8 @@ type Handlers = BTreeMap<EventType, Handler>;
 fn add(
     lua: &Lua,
     arguments: &mut Arguments<'_>,
-    handlers: fn(&mut Registered) -> &mut Handlers,
-    registered: &mut Registered,
+    handlers: fn(&mut Registrations) -> &mut Handlers,
+    registered: &mut Registrations,
 ) -> mlua::Result<()> {
     let (event_type, function) = (arguments.name(EventType::new)?, arguments.function()?);
     let handler = Handler { function, line: line(lua), caller: Caller::of(lua) };
@@ -307,7 +307,7 @@ fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<Strin
 }
 
 /// The simulator reads it with the faults, as all that a workload plans for a certain time.
-fn time_passes(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+fn time_passes(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let (at, seconds) = (arguments.json()?, arguments.json()?);
     if !(at.is_number() || at == "after_faults") || !seconds.is_number() {
         return fail(
@@ -319,13 +319,13 @@ fn time_passes(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Regist
     Ok(())
 }
 
-fn take_instead(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+fn take_instead(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let instead = crate::Instead::new(arguments.name(EventType::new)?, arguments.name(EventType::new)?);
     registered.instead.push(instead.or_else(|error| fail(lua, format!("with both names in it, {error}")))?);
     Ok(())
 }
 
-fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let path = arguments.text()?;
     let text = arguments.text()?.to_ascii_uppercase();
     let method = match text.as_str() {
@@ -415,6 +415,6 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
         drop(run);
         return fail(lua, format!("one call sends at most {} events; send fewer", limits.sends));
     }
-    run.sends.push(Sent { event_type, key, demand, correlation, data, line, caller: Caller::if_noted(lua) });
+    run.sends.push(SentEvent { event_type, key, demand, correlation, data, line, caller: Caller::if_noted(lua) });
     Ok(())
 }

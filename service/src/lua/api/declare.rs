@@ -14,13 +14,13 @@ use crate::{
     invariants::{RoutePattern, Steps},
     lua::{
         caller::Caller,
-        declared::{Body, Declared, Functions, RuleSubject},
-        registered::{Handler, Registered},
+        declared::{Body, Functions, LuaDeclaration, RuleSubject},
+        registered::{Handler, Registrations},
         value, vm,
     },
 };
 
-pub(super) fn workflow(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+pub(super) fn workflow(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let known = ["begins", "ends", "by", "waits_after", "next", "repeats", "within"];
     let options = Options::take(lua, arguments, &known)?;
     let mut steps = Steps {
@@ -43,7 +43,7 @@ pub(super) fn workflow(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
     options.register(Body::Steps(steps), registered)
 }
 
-pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let options = Options::take(lua, arguments, &["on", "by", "start", "at_rest", "within", "rules"])?;
     let mut on = BTreeMap::new();
     for (event_type, function) in options.by_type("on")? {
@@ -101,9 +101,9 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    fn register(self, body: Body, registered: &mut Registered) -> mlua::Result<()> {
+    fn register(self, body: Body, registered: &mut Registrations) -> mlua::Result<()> {
         let (by, within) = (self.function("by")?, self.within()?);
-        registered.declared.push(Declared { name: self.name, line: line(self.lua), by, within, body });
+        registered.declared.push(LuaDeclaration { name: self.name, line: line(self.lua), by, within, body });
         Ok(())
     }
 

@@ -29,8 +29,8 @@ use super::{
     date::seconds_of,
     decimal,
     limits::LuaLimits,
-    registered::Registered,
-    run::{Demand, Sent},
+    registered::Registrations,
+    run::{Demand, SentEvent},
     script::Script,
     value, vm,
     vm::Shared,
@@ -43,7 +43,7 @@ pub(super) struct Host {
     pub(super) shared: Shared,
     /// Holds the function that looks at states, while a call is made.
     pub(super) look: Table,
-    pub(super) registered: Arc<Mutex<Registered>>,
+    pub(super) registered: Arc<Mutex<Registrations>>,
     pub(super) limits: LuaLimits,
 }
 
@@ -114,7 +114,7 @@ fn send_request(
             format!("a handler sends at most {} events, calls and timers; send fewer", host.limits.sends),
         );
     }
-    let sent = Sent {
+    let sent = SentEvent {
         event_type,
         key,
         demand: Demand::State,

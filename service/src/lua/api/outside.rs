@@ -19,8 +19,8 @@ use crate::{
 
 /// A call, as a script writes it.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Written {
+#[serde(deny_unknown_fields, expecting = "struct Written")]
+struct CallTable {
     answer: EventType,
     method: Option<String>,
     path: String,
@@ -92,11 +92,11 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         if !at.shared.lock().doing.may_send() {
             return fail(lua, "bus:call works in listeners, routes and timers only");
         }
-        let (outside, key, written) = (arguments.text()?, arguments.name(Key::new)?, arguments.json()?);
+        let (outside, key, given) = (arguments.text()?, arguments.name(Key::new)?, arguments.json()?);
         let Some((service, outsides)) = declared.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
             return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
         };
-        if let Some((part, name)) = nested_field(&written)
+        if let Some((part, name)) = nested_field(&given)
             && warned_lines.lock().unwrap_or_else(PoisonError::into_inner).insert(line(lua))
         {
             tracing::warn!(
@@ -106,7 +106,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
                 line(lua)
             );
         }
-        let requested = read(&outside, written).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
+        let requested = read(&outside, given).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
         send_request(lua, &at, arguments.usage, key, requested)
     })
 }
@@ -136,19 +136,19 @@ fn read_options(mut options: Value) -> Result<(Option<Duration>, HeaderNames), S
 }
 
 /// Finds a table in the form or the query of a call. Returns that part, and the name of its field.
-fn nested_field(written: &Value) -> Option<(&'static str, &str)> {
+fn nested_field(given: &Value) -> Option<(&'static str, &str)> {
     ["form", "query"].into_iter().find_map(|part| {
-        let (name, _) = written[part].as_object()?.iter().find(|(_, value)| is_nested(value))?;
+        let (name, _) = given[part].as_object()?.iter().find(|(_, value)| is_nested(value))?;
         Some((part, name.as_str()))
     })
 }
 
-fn read(outside: &str, mut written: Value) -> Result<(Call, EventType), String> {
+fn read(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
     // An empty table is no list by itself.
-    if let Value::Object(fields) = &mut written {
+    if let Value::Object(fields) = &mut given {
         fields.retain(|name, value| !matches!(name.as_str(), "segments" | "retry_on") || *value != json!({}));
     }
-    let it: Written = serde_json::from_value(written).map_err(|error| error.to_string())?;
+    let it: CallTable = serde_json::from_value(given).map_err(|error| error.to_string())?;
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
     let mut call = Call::new(outside, it.method.as_deref().unwrap_or("POST"), it.path).about(&it.about);
@@ -187,12 +187,12 @@ mod tests {
 
     #[test]
     fn a_request_of_a_script_is_the_same_call_as_in_rust() {
-        let written = json!({
+        let given = json!({
             "answer": "Sent", "method": "patch", "path": "/to", "segments": ["a b", 7], "query": { "n": 1 },
             "form": { "urgent": true }, "idempotency_key": 7, "deadline": 1.5, "retry_on": {},
         });
         let call = Call::new("mail", "PATCH", "/to/a%20b/7?n=1").form([("urgent", "true")]).idempotency_key("7");
-        assert_eq!(read("mail", written), Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent"))));
+        assert_eq!(read("mail", given), Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent"))));
         let misspelt = read("mail", json!({ "answer": "Sent", "path": "/", "jsno": 1 }));
         assert!(misspelt.is_err_and(|why| why.contains("unknown field `jsno`")));
     }

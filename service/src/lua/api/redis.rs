@@ -11,7 +11,7 @@ use crate::lua::{
     caller::Caller,
     gathered::is_hidden,
     old::HINT,
-    run::{Doing, Written},
+    run::{Doing, ValueWrite},
     value,
     vm::is_old,
 };
@@ -144,6 +144,6 @@ fn write(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua
         return fail(lua, format!("redis: {error}"));
     }
     let line = line(lua);
-    host.shared.lock().writes.insert(key, Written { value, line });
+    host.shared.lock().writes.insert(key, ValueWrite { value, line });
     Ok(())
 }

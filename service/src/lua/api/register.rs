@@ -5,7 +5,7 @@ use mlua::Lua;
 use serde::Deserialize;
 
 use super::{Arguments, fail};
-use crate::lua::{caller::Caller, registered::Registered};
+use crate::lua::{caller::Caller, registered::Registrations};
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "options such as { start = \"now\" }")]
@@ -16,7 +16,7 @@ struct Options {
     retry_parked: bool,
 }
 
-pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let name = arguments.name(ServiceName::new)?;
     if let Some(former) = &registered.name {
         return fail(lua, format!("this service is registered as {former} already; register once"));

@@ -4,9 +4,13 @@ use dacapo_core::EventType;
 use mlua::Lua;
 
 use super::{Arguments, fail};
-use crate::lua::registered::{Registered, TypeRule};
+use crate::lua::registered::{Registrations, TypeRule};
 
-pub(super) fn followed_by(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+pub(super) fn followed_by(
+    lua: &Lua,
+    arguments: &mut Arguments<'_>,
+    registered: &mut Registrations,
+) -> mlua::Result<()> {
     let (name, first) = (arguments.text()?, arguments.name(EventType::new)?);
     let followers = types(arguments)?;
     if followers.contains(&first) {
@@ -15,7 +19,11 @@ pub(super) fn followed_by(lua: &Lua, arguments: &mut Arguments<'_>, registered: 
     add(lua, registered, &name, TypeRule::FollowedBy(first, followers))
 }
 
-pub(super) fn at_most_one(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+pub(super) fn at_most_one(
+    lua: &Lua,
+    arguments: &mut Arguments<'_>,
+    registered: &mut Registrations,
+) -> mlua::Result<()> {
     let name = arguments.text()?;
     add(lua, registered, &name, TypeRule::AtMostOne(types(arguments)?))
 }
@@ -29,7 +37,7 @@ fn types(arguments: &mut Arguments<'_>) -> mlua::Result<Vec<EventType>> {
     Ok(types)
 }
 
-fn add(lua: &Lua, registered: &mut Registered, name: &str, rule: TypeRule) -> mlua::Result<()> {
+fn add(lua: &Lua, registered: &mut Registrations, name: &str, rule: TypeRule) -> mlua::Result<()> {
     let is_of_function = registered.invariants.contains_key(name) || registered.endings.contains_key(name);
     if is_of_function || registered.type_rules.insert(name.to_owned(), rule).is_some() {
         return fail(lua, format!("there is an invariant {name} already; choose another name"));

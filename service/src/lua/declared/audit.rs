@@ -16,7 +16,7 @@ use mlua::{Function, IntoLuaMulti as _, Lua};
 use serde_json::Value;
 
 use super::{
-    Declared,
+    LuaDeclaration,
     fields::FieldWatch,
     variables::{Uses, Variables},
     words::Words,
@@ -27,7 +27,7 @@ use crate::{
         LuaLimits, LuaSettings, LuaWorkload, Script,
         judging::{Objection, ask},
         registered::Handler,
-        stack::Borrowed,
+        stack::ValueRef,
         value,
         vm::Vm,
     },
@@ -40,13 +40,13 @@ const WORKLOAD: &str = "bus:workload";
 const NO_EVENTS: [&str; 4] = ["answer", "said", "message", "end"];
 
 /// What is known of a script before any run.
-pub(in crate::lua) struct Survey {
+pub(in crate::lua) struct ScriptFacts {
     pub(super) words: Words,
     reading: Reading,
 }
 
 /// The functions that run in one interpreter.
-struct Party {
+struct FunctionGroup {
     name: String,
     /// The name of an invariant that is one function.
     invariant: Option<String>,
@@ -54,21 +54,21 @@ struct Party {
 }
 
 impl LuaWorkload {
-    pub(super) fn survey(&self) -> Arc<Survey> {
-        Arc::clone(self.survey.get_or_init(|| Arc::new(Survey::of(&self.clone()))))
+    pub(super) fn facts(&self) -> Arc<ScriptFacts> {
+        Arc::clone(self.facts.get_or_init(|| Arc::new(ScriptFacts::of(&self.clone()))))
     }
 
     /// The function of `bus:invariant` or `bus:at_the_end` with this name, for one run.
     #[doc(hidden)]
     pub fn audited(&self, name: &str) -> AuditedFunction {
-        let (workload, survey) = (self.for_one_run(), self.survey());
-        let variables = survey.watch_variables(&invariant(name), &workload.vm);
-        let (fields, reading) = (FieldWatch::new(Arc::clone(&survey)), Reading::default());
-        AuditedFunction { name: name.to_owned(), workload, survey, variables, fields, reading }
+        let (workload, facts) = (self.for_one_run(), self.facts());
+        let variables = facts.watch_variables(&invariant(name), &workload.vm);
+        let (fields, reading) = (FieldWatch::new(Arc::clone(&facts)), Reading::default());
+        AuditedFunction { name: name.to_owned(), workload, facts, variables, fields, reading }
     }
 }
 
-impl Survey {
+impl ScriptFacts {
     fn of(fresh: &LuaWorkload) -> Self {
         let (words, mut reading) = (Words::of(&fresh.script), Reading::default());
         let (variables, parties) = parties(&fresh.vm, &words);
@@ -114,7 +114,7 @@ impl Survey {
     }
 }
 
-impl Party {
+impl FunctionGroup {
     fn shared_with(&self, writer: &Self, variables: &Variables) -> Vec<SharedVariable> {
         let mut shared = Vec::new();
         let may_be_own = self.invariant.is_some() && (writer.invariant.is_some() || writer.name == WORKLOAD);
@@ -144,16 +144,20 @@ fn mock(name: &str) -> String {
     format!("the mock {name}")
 }
 
-fn parties(vm: &Vm, words: &Words) -> (Variables, Vec<Party>) {
+fn parties(vm: &Vm, words: &Words) -> (Variables, Vec<FunctionGroup>) {
     let (registered, mut variables, mut parties) = (&vm.registered, Variables::default(), Vec::new());
     let mut add = |name: String, invariant: Option<&String>, handlers: Vec<&Handler>| {
         let roots: Vec<Function> = handlers.into_iter().map(|handler| handler.function.clone()).collect();
-        parties.push(Party { name, invariant: invariant.cloned(), uses: variables.used_by(vm.lua(), words, roots) });
+        parties.push(FunctionGroup {
+            name,
+            invariant: invariant.cloned(),
+            uses: variables.used_by(vm.lua(), words, roots),
+        });
     };
     for (name, handler) in registered.invariants.iter().chain(&registered.endings) {
         add(invariant(name), Some(name), vec![handler]);
     }
-    add(DECLARED.to_owned(), None, registered.declared.iter().flat_map(Declared::handlers).collect());
+    add(DECLARED.to_owned(), None, registered.declared.iter().flat_map(LuaDeclaration::handlers).collect());
     for (name, handler) in &registered.outsides {
         add(mock(name.as_str()), None, Vec::from_iter(handler));
     }
@@ -166,7 +170,7 @@ fn parties(vm: &Vm, words: &Words) -> (Variables, Vec<Party>) {
 pub struct AuditedFunction {
     name: String,
     workload: LuaWorkload,
-    survey: Arc<Survey>,
+    facts: Arc<ScriptFacts>,
     variables: Variables,
     fields: FieldWatch,
     reading: Reading,
@@ -201,7 +205,7 @@ impl AuditedFunction {
         let Some(handler) = vm.registered.endings.get(name) else { return Ok(()) };
         ask(vm, handler, time, |lua: &Lua| {
             let events = fields.of(name, "").events(lua, events)?;
-            let responses = value::borrowed_to_lua(lua, Borrowed::List(responses))?;
+            let responses = value::borrowed_to_lua(lua, ValueRef::List(responses))?;
             (events, responses, fields.of(name, "mocks").mocks(lua, mocks)?).into_lua_multi(lua)
         })
     }
@@ -215,7 +219,7 @@ impl AuditedFunction {
 
     fn note_type(&mut self, event: &Value) {
         let name = event["type"].as_str().unwrap_or_default();
-        if !self.reading.mentioned.contains(name) && self.survey.words.has(name) {
+        if !self.reading.mentioned.contains(name) && self.facts.words.has(name) {
             self.reading.mentioned.insert(name.to_owned());
         }
     }

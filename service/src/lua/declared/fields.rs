@@ -12,10 +12,10 @@ use std::{
 use mlua::{Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
-use super::{audit::Survey, words::Taken};
+use super::{audit::ScriptFacts, words::TakenFields};
 use crate::{
     invariants::{Fields, Reading},
-    lua::{stack::Borrowed, value},
+    lua::{stack::ValueRef, value},
 };
 
 /// A table may have ids as its keys. Beyond so many, only names of the script are kept.
@@ -26,14 +26,14 @@ const ITEM: &str = "[]";
 
 /// The fields of all functions of one interpreter.
 pub(super) struct FieldWatch {
-    survey: Arc<Survey>,
+    facts: Arc<ScriptFacts>,
     /// By invariant, and by function.
     roots: BTreeMap<String, BTreeMap<String, Root>>,
 }
 
 /// One argument of a function.
 pub(super) struct Root {
-    survey: Arc<Survey>,
+    facts: Arc<ScriptFacts>,
     /// How paths begin: `event`, `state`, `request` or `mocks`.
     name: &'static str,
     place: Place,
@@ -48,12 +48,12 @@ struct Place {
 }
 
 impl FieldWatch {
-    pub(super) fn new(survey: Arc<Survey>) -> Self {
-        Self { survey, roots: BTreeMap::new() }
+    pub(super) fn new(facts: Arc<ScriptFacts>) -> Self {
+        Self { facts, roots: BTreeMap::new() }
     }
 
     pub(super) fn of(&mut self, invariant: &str, function: &str) -> &mut Root {
-        let new = || Root { survey: Arc::clone(&self.survey), name: "event", place: Place::default() };
+        let new = || Root { facts: Arc::clone(&self.facts), name: "event", place: Place::default() };
         entry(entry(&mut self.roots, invariant, BTreeMap::new), function, new)
     }
 
@@ -64,7 +64,7 @@ impl FieldWatch {
                 root.place.list(root.name, &mut fields);
                 reading.fields.entry(invariant.clone()).or_default().insert(function.clone(), fields);
                 for name in root.place.present.keys() {
-                    if root.name == "state" && self.survey.words.is_only_assigned(name) {
+                    if root.name == "state" && self.facts.words.is_only_assigned(name) {
                         reading.unread.insert((invariant.clone(), format!("state.{name}")));
                     }
                 }
@@ -77,16 +77,16 @@ impl Root {
     /// Makes the watched table of an event.
     pub(super) fn event(&mut self, lua: &Lua, event: &Value) -> mlua::Result<LuaValue> {
         let table = value::to_lua(lua, event)?;
-        self.place.watch(lua, &self.survey, event, &table)?;
+        self.place.watch(lua, &self.facts, event, &table)?;
         Ok(table)
     }
 
     /// Makes a list of such tables.
     pub(super) fn events(&mut self, lua: &Lua, events: &[Value]) -> mlua::Result<LuaValue> {
-        let made = value::borrowed_to_lua(lua, Borrowed::List(events))?;
+        let made = value::borrowed_to_lua(lua, ValueRef::List(events))?;
         let list = made.as_table().expect("a list makes a table");
         for (index, event) in (1_i64..).zip(events) {
-            self.place.watch(lua, &self.survey, event, &list.raw_get(index)?)?;
+            self.place.watch(lua, &self.facts, event, &list.raw_get(index)?)?;
         }
         Ok(made)
     }
@@ -96,32 +96,32 @@ impl Root {
     pub(super) fn fixed_fields(
         &mut self,
         lua: &Lua,
-        all: &[(&str, Borrowed<'_>)],
-        wanted: Option<&Taken>,
+        all: &[(&str, ValueRef<'_>)],
+        wanted: Option<&TakenFields>,
     ) -> mlua::Result<LuaValue> {
         if self.place.present.is_empty() {
             for (name, _) in all {
-                self.place.note(&self.survey, name);
+                self.place.note(&self.facts, name);
             }
         }
         let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted.fields.contains(name));
         let of_data = wanted.and_then(|wanted| some_of_data(all, wanted.of_data.as_ref()?));
         let mut fields = Vec::with_capacity(all.len());
         for &(name, field) in all.iter().filter(|(name, _)| is_wanted(name)) {
-            fields.push((name, of_data.as_deref().filter(|_| name == "data").map_or(field, Borrowed::Object)));
+            fields.push((name, of_data.as_deref().filter(|_| name == "data").map_or(field, ValueRef::Object)));
         }
-        let made = value::borrowed_to_lua(lua, Borrowed::Object(&fields))?;
+        let made = value::borrowed_to_lua(lua, ValueRef::Object(&fields))?;
         let table = made.as_table().expect("an object makes a table");
         for (name, field) in all {
-            if let Borrowed::Json(json) = field
+            if let ValueRef::Json(json) = field
                 && is_wanted(name)
             {
-                self.place.watch_field(lua, &self.survey, table, name, json)?;
+                self.place.watch_field(lua, &self.facts, table, name, json)?;
             }
         }
         // A function that wants only what is there reads nothing in vain.
         if wanted.is_none_or(|wanted| wanted.fields.len() > fields.len()) {
-            self.place.watch_absent(lua, &self.survey, table)?;
+            self.place.watch_absent(lua, &self.facts, table)?;
         }
         Ok(made)
     }
@@ -135,7 +135,7 @@ impl Root {
     pub(super) fn part_of_request(&mut self, lua: &Lua, name: &str, part: &Value) -> mlua::Result<LuaValue> {
         self.name = "request";
         let table = value::to_lua(lua, part)?;
-        entry(&mut self.place.present, name, Place::default).watch(lua, &self.survey, part, &table)?;
+        entry(&mut self.place.present, name, Place::default).watch(lua, &self.facts, part, &table)?;
         Ok(table)
     }
 
@@ -144,7 +144,7 @@ impl Root {
         let table = value::to_lua(lua, event)?;
         if let LuaValue::Table(table) = &table {
             let data = entry(&mut self.place.present, "data", Place::default);
-            data.watch(lua, &self.survey, &event["data"], &table.raw_get("data")?)?;
+            data.watch(lua, &self.facts, &event["data"], &table.raw_get("data")?)?;
         }
         Ok(table)
     }
@@ -154,7 +154,7 @@ impl Root {
         self.name = "state";
         let table = value::to_lua(lua, state)?;
         if let (Value::Object(_), LuaValue::Table(table)) = (state, &table) {
-            self.place.watch_absent(lua, &self.survey, table)?;
+            self.place.watch_absent(lua, &self.facts, table)?;
         }
         Ok(table)
     }
@@ -162,9 +162,9 @@ impl Root {
     /// Notes the fields that a function has touched at the top of a large state.
     pub(super) fn note_touched(&mut self, state: &Value, names: Vec<String>) {
         self.name = "state";
-        for name in names.into_iter().filter(|name| self.survey.words.has(name)) {
+        for name in names.into_iter().filter(|name| self.facts.words.has(name)) {
             if state.get(&name).is_some() {
-                self.place.note(&self.survey, &name);
+                self.place.note(&self.facts, &name);
             } else {
                 self.place.missed.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
             }
@@ -174,54 +174,54 @@ impl Root {
     pub(super) fn note_state(&mut self, state: &Value) {
         self.name = "state";
         for name in state.as_object().into_iter().flat_map(serde_json::Map::keys) {
-            self.place.note(&self.survey, name);
+            self.place.note(&self.facts, name);
         }
     }
 }
 
 impl Place {
-    fn note(&mut self, survey: &Survey, name: &str) {
-        if !self.present.contains_key(name) && (self.present.len() < NAMES_MAX || survey.words.has(name)) {
+    fn note(&mut self, facts: &ScriptFacts, name: &str) {
+        if !self.present.contains_key(name) && (self.present.len() < NAMES_MAX || facts.words.has(name)) {
             self.present.insert(name.to_owned(), Self::default());
         }
     }
 
     /// `made` is the same value in Lua.
-    fn watch(&mut self, lua: &Lua, survey: &Arc<Survey>, value: &Value, made: &LuaValue) -> mlua::Result<()> {
+    fn watch(&mut self, lua: &Lua, facts: &Arc<ScriptFacts>, value: &Value, made: &LuaValue) -> mlua::Result<()> {
         let LuaValue::Table(table) = made else { return Ok(()) };
         if let Value::Array(items) = value {
             for (index, item) in (1_i64..).zip(items).filter(|(_, item)| is_table(item)) {
-                entry(&mut self.present, ITEM, Self::default).watch(lua, survey, item, &table.raw_get(index)?)?;
+                entry(&mut self.present, ITEM, Self::default).watch(lua, facts, item, &table.raw_get(index)?)?;
             }
             return Ok(());
         }
         for (name, field) in value.as_object().into_iter().flatten() {
-            self.watch_field(lua, survey, table, name, field)?;
+            self.watch_field(lua, facts, table, name, field)?;
         }
-        self.watch_absent(lua, survey, table)
+        self.watch_absent(lua, facts, table)
     }
 
     fn watch_field(
         &mut self,
         lua: &Lua,
-        survey: &Arc<Survey>,
+        facts: &Arc<ScriptFacts>,
         table: &Table,
         name: &str,
         field: &Value,
     ) -> mlua::Result<()> {
-        if is_table(field) && survey.words.has(name) {
-            return entry(&mut self.present, name, Self::default).watch(lua, survey, field, &table.raw_get(name)?);
+        if is_table(field) && facts.words.has(name) {
+            return entry(&mut self.present, name, Self::default).watch(lua, facts, field, &table.raw_get(name)?);
         }
-        self.note(survey, name);
+        self.note(facts, name);
         Ok(())
     }
 
-    fn watch_absent(&mut self, lua: &Lua, survey: &Arc<Survey>, table: &Table) -> mlua::Result<()> {
+    fn watch_absent(&mut self, lua: &Lua, facts: &Arc<ScriptFacts>, table: &Table) -> mlua::Result<()> {
         if self.metatable.is_none() {
-            let (survey, missed) = (Arc::clone(survey), Arc::clone(&self.missed));
+            let (facts, missed) = (Arc::clone(facts), Arc::clone(&self.missed));
             let note = lua.create_function(move |_, (_, name): (LuaValue, LuaValue)| {
                 let name = name.as_string().map(mlua::LuaString::to_string_lossy);
-                missed.lock().unwrap_or_else(PoisonError::into_inner).extend(name.filter(|it| survey.words.has(it)));
+                missed.lock().unwrap_or_else(PoisonError::into_inner).extend(name.filter(|it| facts.words.has(it)));
                 Ok(())
             })?;
             self.metatable = Some(lua.create_table_from([("__index", note)])?);
@@ -242,11 +242,11 @@ impl Place {
 
 /// These fields of an event's data, if that is an object.
 fn some_of_data<'a>(
-    event: &[(&str, Borrowed<'a>)],
+    event: &[(&str, ValueRef<'a>)],
     names: &'a BTreeSet<String>,
-) -> Option<Vec<(&'a str, Borrowed<'a>)>> {
-    let (_, Borrowed::Json(Value::Object(data))) = event.iter().find(|(name, _)| *name == "data")? else { return None };
-    Some(names.iter().filter_map(|name| Some((name.as_str(), Borrowed::Json(data.get(name)?)))).collect())
+) -> Option<Vec<(&'a str, ValueRef<'a>)>> {
+    let (_, ValueRef::Json(Value::Object(data))) = event.iter().find(|(name, _)| *name == "data")? else { return None };
+    Some(names.iter().filter_map(|name| Some((name.as_str(), ValueRef::Json(data.get(name)?)))).collect())
 }
 
 fn is_table(value: &Value) -> bool {

@@ -10,13 +10,13 @@ use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
 use super::{
-    Body, Declared, RuleSubject,
-    audit::{DECLARED, Survey},
+    Body, LuaDeclaration, RuleSubject,
+    audit::{DECLARED, ScriptFacts},
     digits::{digits_of_float, has_large_number, with_large_numbers_as_texts},
     fields::{FieldWatch, Root},
     partial::{self, PartialTables},
     variables::Variables,
-    words::Taken,
+    words::TakenFields,
 };
 use crate::{
     invariants::{Declaration, Declarations, Fold, Form, Live, Logic, Objection, Observed, Reading, Rule},
@@ -25,7 +25,7 @@ use crate::{
         calls::fields_of,
         judging,
         registered::Handler,
-        stack::{self, Borrowed},
+        stack::{self, ValueRef},
         value,
         vm::{Vm, sentence, split_place},
     },
@@ -39,7 +39,7 @@ impl LuaWorkload {
     #[doc(hidden)]
     pub fn declarations(&self) -> Declarations {
         let (script, limits) = (self.script.clone(), self.settings.limits.clone());
-        let shared = Arc::new(Shared { script, limits, survey: self.survey(), loaded: Mutex::default() });
+        let shared = Arc::new(Shared { script, limits, facts: self.facts(), loaded: Mutex::default() });
         let (of_form, formed) = (Arc::clone(&shared), self.vm.registered.forms.keys().cloned().collect());
         let form: Form = Arc::new(move |event, data| {
             of_form.with(|interpreter| {
@@ -57,7 +57,7 @@ impl LuaWorkload {
 fn declaration(
     shared: &Arc<Shared>,
     place: usize,
-    declared: &Declared,
+    declared: &LuaDeclaration,
     form: &(Form, Arc<BTreeSet<EventType>>),
 ) -> Declaration {
     let (types, logic) = match &declared.body {
@@ -101,7 +101,7 @@ fn rule(shared: Arc<Shared>, which: (usize, usize), (subject, handler): &(RuleSu
 struct Shared {
     script: Script,
     limits: LuaLimits,
-    survey: Arc<Survey>,
+    facts: Arc<ScriptFacts>,
     loaded: Mutex<Option<Interpreter>>,
 }
 
@@ -113,16 +113,16 @@ impl Shared {
         }
         let vm =
             Vm::load_as_judge(&self.script, &self.limits).map_err(|error| Objection::mistake(error.to_string()))?;
-        let variables = self.survey.watch_variables(DECLARED, &vm);
-        let partial = partial::is_possible(&self.survey.words).then(|| PartialTables::install(vm.lua())).transpose();
+        let variables = self.facts.watch_variables(DECLARED, &vm);
+        let partial = partial::is_possible(&self.facts.words).then(|| PartialTables::install(vm.lua())).transpose();
         let partial = partial.map_err(|error| Objection::mistake(sentence(&error)))?;
-        let wanted = Wanted { survey: Arc::clone(&self.survey), known: BTreeMap::new() };
-        let fields = FieldWatch::new(Arc::clone(&self.survey));
+        let wanted = WantedFields { facts: Arc::clone(&self.facts), known: BTreeMap::new() };
+        let fields = FieldWatch::new(Arc::clone(&self.facts));
         call(loaded.insert(Interpreter { vm, fields, variables, partial, wanted }))
     }
 
     fn reading(&self, calls: &[Called]) -> Reading {
-        let mut reading = self.survey.reading_with_mocks(&self.script, &self.limits, calls);
+        let mut reading = self.facts.reading_with_mocks(&self.script, &self.limits, calls);
         if let Some(Interpreter { vm, fields, variables, .. }) =
             &*self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
         {
@@ -170,19 +170,19 @@ pub(super) struct Interpreter {
     variables: Variables,
     /// None if the script would notice such tables.
     pub(super) partial: Option<PartialTables>,
-    wanted: Wanted,
+    wanted: WantedFields,
 }
 
 /// The fields that each function takes of its event. The others are not made, which would cost most of a short call.
-struct Wanted {
-    survey: Arc<Survey>,
+struct WantedFields {
+    facts: Arc<ScriptFacts>,
     /// By the address of the function and the number of the parameter. None stands for all fields.
-    known: BTreeMap<(usize, u8), Option<Taken>>,
+    known: BTreeMap<(usize, u8), Option<TakenFields>>,
 }
 
-impl Wanted {
-    fn by(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&Taken> {
-        let (function, words) = (&handler.function, &self.survey.words);
+impl WantedFields {
+    fn by(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&TakenFields> {
+        let (function, words) = (&handler.function, &self.facts.words);
         let find = || words.taken_of_event(function, &stack::parameter(lua, function, parameter)?);
         self.known.entry((function.to_pointer() as usize, parameter)).or_insert_with(find).as_ref()
     }
@@ -245,7 +245,7 @@ impl Interpreter {
 
     fn ids_by(&mut self, place: usize, event: &Observed<'_>, data: &Value) -> Result<Vec<String>, Objection> {
         let Self { vm, fields, partial, wanted, .. } = self;
-        let Declared { name, by, .. } = &vm.registered.declared[place];
+        let LuaDeclaration { name, by, .. } = &vm.registered.declared[place];
         let by = by.as_ref().expect("it is asked only if it has `by`");
         let returned = call(vm, by, event.happened, |lua| {
             table_of(lua, fields.of(name, &by.line), partial.as_ref(), event, data, wanted.by(lua, by, 1))?
@@ -347,7 +347,7 @@ pub(super) fn table_of(
     partial: Option<&PartialTables>,
     event: &Observed<'_>,
     data: &Value,
-    wanted: Option<&Taken>,
+    wanted: Option<&TakenFields>,
 ) -> mlua::Result<LuaValue> {
     let fields = fields_of(event.event, data, event.happened);
     let table = if let Some(call) = &event.call {
@@ -355,7 +355,7 @@ pub(super) fn table_of(
             "to": call.to, "method": call.method, "path": call.path, "idempotency_key": call.idempotency_key,
             "sent": call.sent, "status": call.status, "body": call.body, "effect": call.effect.as_str(),
         });
-        root.fixed_fields(lua, &[&[("call", Borrowed::Json(&call))], &fields[..]].concat(), wanted)?
+        root.fixed_fields(lua, &[&[("call", ValueRef::Json(&call))], &fields[..]].concat(), wanted)?
     } else {
         root.fixed_fields(lua, &fields, wanted)?
     };

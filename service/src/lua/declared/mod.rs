@@ -30,13 +30,13 @@ use dacapo_core::EventType;
 use serde_json::Value;
 
 pub use self::audit::AuditedFunction;
-pub(super) use self::audit::Survey;
-use super::registered::{Handler, Registered};
+pub(super) use self::audit::ScriptFacts;
+use super::registered::{Handler, Registrations};
 use crate::invariants::{RoutePattern, Steps};
 
 /// One such call of a script.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct LuaDeclaration {
     pub(super) name: String,
     pub(super) line: String,
     pub(super) by: Option<Handler>,
@@ -65,7 +65,7 @@ pub(super) enum RuleSubject {
     Route(RoutePattern),
 }
 
-impl Declared {
+impl LuaDeclaration {
     fn functions(&self) -> Option<&Functions> {
         if let Body::Fold(functions) = &self.body { Some(functions) } else { None }
     }
@@ -82,10 +82,10 @@ impl Functions {
     }
 }
 
-impl Registered {
+impl Registrations {
     /// Refuses a declaration that nothing would judge, or that could not be told from another.
     pub(super) fn check_declared(&self) -> Result<(), String> {
-        for (place, Declared { name, line, .. }) in self.declared.iter().enumerate() {
+        for (place, LuaDeclaration { name, line, .. }) in self.declared.iter().enumerate() {
             if self.name.is_some() {
                 return Err(format!("{line}: {name} is declared in a service; move it to the workload"));
             }

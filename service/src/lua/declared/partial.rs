@@ -55,7 +55,7 @@ struct Tables {
     /// The state as it was before the call.
     state: Value,
     lazy: BTreeMap<usize, Lazy>,
-    guarded: BTreeMap<usize, Guarded>,
+    guarded: BTreeMap<usize, GuardedTable>,
     /// The indexes of the forgotten values that were read.
     read: Vec<usize>,
 }
@@ -68,7 +68,7 @@ struct Lazy {
     touched: BTreeSet<Key>,
 }
 
-struct Guarded {
+struct GuardedTable {
     table: Table,
     /// Its forgotten fields, each with its index in the event.
     fields: Vec<(String, usize)>,
@@ -135,7 +135,8 @@ impl PartialTables {
         table.raw_set(name.as_str(), LuaValue::Nil)?;
         table.set_metatable(Some(value::metatable_of_partial(lua)))?;
         let mut tables = self.lock();
-        let guarded = tables.guarded.entry(address(&table)).or_insert(Guarded { table, fields: Vec::new(), absent });
+        let guarded =
+            tables.guarded.entry(address(&table)).or_insert(GuardedTable { table, fields: Vec::new(), absent });
         guarded.fields.push((name.clone(), index));
         Ok(())
     }
@@ -180,7 +181,7 @@ impl PartialTables {
     /// The lock is not held while a value is converted, since that may complete tables.
     fn collect(&self, lua: &Lua, value: &LuaValue, path: Vec<Key>, changes: &mut Vec<Change>) -> mlua::Result<()> {
         let touched = value.as_table().map(|table| self.lock().touched_in_place(table, &path)).transpose()?;
-        let Some(Touched { fields, length }) = touched.flatten() else {
+        let Some(TouchedFields { fields, length }) = touched.flatten() else {
             changes.push(Change(path, Edit::Set(value::of_lua(lua, value)?)));
             return Ok(());
         };
@@ -202,7 +203,7 @@ impl PartialTables {
 }
 
 /// The touched fields of a lazy table, and its length if it is a list.
-struct Touched {
+struct TouchedFields {
     fields: Vec<(Key, LuaValue)>,
     length: Option<usize>,
 }
@@ -222,7 +223,7 @@ impl Tables {
 
     /// Reads a field that the table itself does not have.
     fn get(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<LuaValue> {
-        if let Some(Guarded { fields, absent, .. }) = self.guarded.get(&address(table)) {
+        if let Some(GuardedTable { fields, absent, .. }) = self.guarded.get(&address(table)) {
             let is_asked = |name: &str| name == ANY_ABSENT || key.as_string().is_some_and(|key| *key == name);
             match (fields.iter().find(|(name, _)| is_asked(name)), absent) {
                 (Some((_, index)), _) => self.read.push(*index),
@@ -296,7 +297,7 @@ impl Tables {
     }
 
     fn complete(&mut self, lua: &Lua, address: usize) -> mlua::Result<()> {
-        if let Some(Guarded { table, fields, .. }) = self.guarded.remove(&address) {
+        if let Some(GuardedTable { table, fields, .. }) = self.guarded.remove(&address) {
             self.read.extend(fields.into_iter().map(|(_, index)| index));
             return table.set_metatable(None);
         }
@@ -310,7 +311,7 @@ impl Tables {
     }
 
     /// None unless the table is lazy, has this path, and is still an object or a list without holes.
-    fn touched_in_place(&self, table: &Table, path: &[Key]) -> mlua::Result<Option<Touched>> {
+    fn touched_in_place(&self, table: &Table, path: &[Key]) -> mlua::Result<Option<TouchedFields>> {
         let Some(lazy) = self.lazy.get(&address(table)).filter(|lazy| lazy.path == path) else { return Ok(None) };
         let length = at(&self.state, path).is_array().then(|| self.length(table)).transpose()?;
         let mut fields = Vec::new();
@@ -322,7 +323,7 @@ impl Tables {
                 _ => fields.push((key.clone(), field)),
             }
         }
-        Ok(Some(Touched { fields, length }))
+        Ok(Some(TouchedFields { fields, length }))
     }
 }
 

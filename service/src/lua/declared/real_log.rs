@@ -31,11 +31,11 @@ impl LuaWorkload {
     /// The name and the text of the script, and of each module that it may require.
     #[doc(hidden)]
     pub fn sources(&self) -> Vec<(String, &str)> {
-        let (script, survey) = (&self.script, self.survey());
+        let (script, facts) = (&self.script, self.facts());
         let mut sources = vec![(script.file().to_owned(), script.text())];
         for name in script.modules() {
             let file = format!("{}.lua", name.replace('.', "/"));
-            if file != script.file() && survey.words.may_require(&file) {
+            if file != script.file() && facts.words.may_require(&file) {
                 sources.extend(script.module(name).map(|text| (file, text)));
             }
         }

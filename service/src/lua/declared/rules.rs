@@ -18,7 +18,7 @@ use crate::{
         api::line,
         calls::fields_of,
         registered::Handler,
-        stack::Borrowed,
+        stack::ValueRef,
         value,
         vm::{Vm, sentence},
     },
@@ -213,7 +213,7 @@ impl<'a> RuleCall<'a> {
 }
 
 fn event_table(lua: &Lua, event: &Observed<'_>) -> mlua::Result<LuaValue> {
-    value::borrowed_to_lua(lua, Borrowed::Object(&fields_of(event.event, event.parsed(), event.happened)))
+    value::borrowed_to_lua(lua, ValueRef::Object(&fields_of(event.event, event.parsed(), event.happened)))
 }
 
 /// Reads the arguments of `needs`. A call with a dot has the condition in the place of the request.

@@ -112,9 +112,9 @@ impl Words {
     }
 
     /// What a function takes of the event in a parameter, if it uses that in no other way than `parameter.field`.
-    pub(super) fn taken_of_event(&self, function: &Function, parameter: &str) -> Option<Taken> {
+    pub(super) fn taken_of_event(&self, function: &Function, parameter: &str) -> Option<TakenFields> {
         let (tokens, mut is_declared) = (self.tokens_of(function), false);
-        let mut taken = Taken { fields: BTreeSet::new(), of_data: Some(BTreeSet::new()) };
+        let mut taken = TakenFields { fields: BTreeSet::new(), of_data: Some(BTreeSet::new()) };
         for (place, (_, token)) in tokens.iter().enumerate() {
             if !matches!(token, Token::Name(name) if name == parameter) {
                 continue;
@@ -155,13 +155,13 @@ impl Words {
 }
 
 /// The fields that a function takes of an event.
-pub(super) struct Taken {
+pub(super) struct TakenFields {
     pub(super) fields: BTreeSet<String>,
     /// None if it takes the data whole.
     pub(super) of_data: Option<BTreeSet<String>>,
 }
 
-impl Taken {
+impl TakenFields {
     fn add(&mut self, field: &str, below: Option<&str>) {
         self.fields.insert(field.to_owned());
         match (field, below, &mut self.of_data) {

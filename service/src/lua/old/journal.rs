@@ -19,7 +19,7 @@ use crate::{
         api::KEYS_OF,
         gathered::{Writes, hidden},
         store::Change,
-        vm::{CallError, Called},
+        vm::{CallError, CallOutcome},
     },
 };
 
@@ -45,7 +45,7 @@ pub(super) struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) begins: Option<Begins>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) handled: Option<Handled>,
+    pub(super) handled: Option<LanePosition>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) writes: BTreeMap<String, Vec<Edit>>,
 }
@@ -59,13 +59,13 @@ pub(super) struct Begins {
 
 /// The lane of this key is done up to this position.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Handled {
+pub(super) struct LanePosition {
     pub(super) key: Key,
     pub(super) position: Position,
 }
 
 #[derive(Deserialize)]
-struct Skipped {
+struct SkippedEvent {
     service: ServiceName,
     key: Key,
     position: Position,
@@ -151,7 +151,7 @@ impl LuaService {
                 note("listens", event_type.as_str(), after.min(event.position));
             }
         }
-        if let Some(Handled { key, position }) = entry.handled {
+        if let Some(LanePosition { key, position }) = entry.handled {
             note("done", key.as_str(), position.max(self.done(&key)));
         }
         let mut gathered = self.gathered();
@@ -174,8 +174,8 @@ impl LuaService {
                 Entry::default()
             }),
             SKIPPED => {
-                let own = event.data.to::<Skipped>().ok().filter(|skipped| skipped.service == self.name);
-                Entry { handled: own.map(|Skipped { key, position, .. }| Handled { key, position }), ..Entry::default() }
+                let own = event.data.to::<SkippedEvent>().ok().filter(|skipped| skipped.service == self.name);
+                Entry { handled: own.map(|SkippedEvent { key, position, .. }| LanePosition { key, position }), ..Entry::default() }
             }
             _ => Entry::default(),
         }
@@ -188,11 +188,11 @@ impl LuaService {
         }
         let mut writes = Writes::new();
         match self.rebuild(event, &mut |asked| Ok(self.value_under(&Writes::new(), asked))) {
-            Some(Called { result: Ok(_), run }) => {
+            Some(CallOutcome { result: Ok(_), run }) => {
                 writes.extend(run.writes.keys().map(|name| (hidden("rebuilt", name), Some(Arc::new(true.into())))));
                 writes.extend(run.values());
             }
-            Some(Called { result: Err(CallError::Failed(sentence)), .. }) => {
+            Some(CallOutcome { result: Err(CallError::Failed(sentence)), .. }) => {
                 tracing::error!(target: "lua", event_type = %event.event_type, key = %event.key, "{sentence}");
             }
             _ => {}

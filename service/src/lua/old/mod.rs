@@ -24,9 +24,9 @@ use std::sync::Arc;
 use dacapo_core::{Data, Event, EventType, Expectation, Position, trace::Check, underway::repeating};
 use serde_json::Value;
 
-use self::journal::{Begins, Entry, Handled, SKIPPED};
+use self::journal::{Begins, Entry, LanePosition, SKIPPED};
 pub use self::meaning::Meaning;
-pub(super) use self::{beginning::Beginning, journal::Journal, meaning::HINT, unhandled::Unhandled};
+pub(super) use self::{beginning::Beginning, journal::Journal, meaning::HINT, unhandled::UnhandledEvents};
 use super::{
     LuaService, LuaState,
     api::EVENTS_OF,
@@ -52,7 +52,7 @@ impl LuaService {
         let is_open = event.position > self.done(&event.key);
         self.decide(event, context).inspect_err(|error| {
             if is_open {
-                self.tell(error, Some(event), context);
+                self.report(error, Some(event), context);
             }
         })
     }
@@ -62,12 +62,12 @@ impl LuaService {
         context.must_have_seen(event.position);
         let registered = &self.vm.registered;
         let is_own = self.has_sent(event);
-        let is_heard = registered.listeners.contains_key(&event.event_type)
+        let has_listener = registered.listeners.contains_key(&event.event_type)
             || (is_own && registered.receipts.contains_key(&event.event_type));
         // The call that sent an event has written what its rebuild handler would.
         let is_missed = !is_own && event.position <= self.journal().started_at;
         let is_past = event.position <= self.end_of_past().ok_or(Interrupt::Behind)?;
-        if is_past || !(is_heard || is_missed) {
+        if is_past || !(has_listener || is_missed) {
             return Ok(());
         }
         if self.gathered().position() < event.position {
@@ -75,7 +75,7 @@ impl LuaService {
         }
         self.take_turn(context)?;
         let call = |over: &Writes, context: &mut Context<'_, LuaState>| {
-            let run = if is_heard { self.listen_old(event, over, context) } else { self.rebuild_old(event, over) };
+            let run = if has_listener { self.listen_old(event, over, context) } else { self.rebuild_old(event, over) };
             run.map(|run| ((), run))
         };
         let first = call(&Writes::new(), context)?;
@@ -89,7 +89,7 @@ impl LuaService {
             checks::record(self, context, event.position, found);
         }
         let ((), run) = self.with_unhandled(first, Some(event), call, context)?;
-        let handled = Some(Handled { key: event.key.clone(), position: event.position });
+        let handled = Some(LanePosition { key: event.key.clone(), position: event.position });
         let entry = Entry { handled, writes: self.edits_of(run.values()), ..Entry::default() };
         self.commit(&entry, Left::of(&run), event.id.as_str(), context)
     }
@@ -117,9 +117,12 @@ impl LuaService {
         let first = call(&Writes::new(), context)?;
         if self.settings.compares {
             let again = repeating(|| call(&Writes::new(), context));
-            let told = |(response, run): &(Response, Run)| (response.clone(), Left::of(run));
-            let answer =
-                checks::answer_again(request.route, &told(&first), &again.as_ref().map(told).map_err(Clone::clone));
+            let effects = |(response, run): &(Response, Run)| (response.clone(), Left::of(run));
+            let answer = checks::answer_again(
+                request.route,
+                &effects(&first),
+                &again.as_ref().map(effects).map_err(Clone::clone),
+            );
             let flaw = checks::against_again(&first.1, &again.map(|(_, run)| run)).or(answer);
             checks::record(self, context, Position::ZERO, [(Check::SecondCall, flaw), (Check::Errors, None)]);
         }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use crate::lua::registered::{Handler, Registered};
+use crate::lua::registered::{Handler, Registrations};
 
 /// What no old script can have called.
 const OF_TODAY: [(&str, &str, &[&str]); 3] = [
@@ -67,10 +67,10 @@ impl<'a> Source<'a> {
     }
 
     /// The line of a `redis:set` that routes lead to, and nothing else does.
-    pub(super) fn write_in_a_route(&self, file: &str, registered: &Registered) -> Option<usize> {
+    pub(super) fn write_in_a_route(&self, file: &str, registered: &Registrations) -> Option<usize> {
         let functions = self.functions();
         let reached = |handlers: Vec<&Handler>| self.reached(&functions, file, &handlers);
-        let Registered { routes, listeners, rebuilds, receipts, .. } = registered;
+        let Registrations { routes, listeners, rebuilds, receipts, .. } = registered;
         let by_routes = reached(routes.iter().map(|(_, handler)| handler).collect());
         let by_events = reached(listeners.values().chain(rebuilds.values()).chain(receipts.values()).collect());
         // A route that catches the refusal runs today.

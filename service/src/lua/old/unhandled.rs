@@ -22,7 +22,7 @@ const UNHANDLED_MAX: usize = 4_096;
 
 /// The latest events of a key that may not have been handled.
 #[derive(Debug, Clone, Default)]
-pub(in crate::lua) struct Unhandled {
+pub(in crate::lua) struct UnhandledEvents {
     events: VecDeque<Arc<Event>>,
     /// The latest that is not kept.
     dropped: Position,
@@ -30,7 +30,7 @@ pub(in crate::lua) struct Unhandled {
 
 impl LuaService {
     /// All that an old script keeps of a key's own events.
-    pub(in crate::lua) fn note_unhandled(&self, unhandled: &mut Unhandled, event: &Event) {
+    pub(in crate::lua) fn note_unhandled(&self, unhandled: &mut UnhandledEvents, event: &Event) {
         if self.vm.registered.listeners.contains_key(&event.event_type) {
             unhandled.events.push_back(Arc::new(event.clone()));
         }

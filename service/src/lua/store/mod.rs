@@ -23,7 +23,7 @@ use dacapo_core::{Event, Key, NameError, Position, Version};
 use serde_json::Value;
 
 pub(super) use self::{
-    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved},
+    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
     sqlite::Readable,
 };
 use crate::service::Checkpoint;
@@ -181,7 +181,7 @@ impl StateAt {
         self.open_trusting(service, instance, code, None)
     }
 
-    /// The same; for `rediss://`, the certificates in this file are trusted besides the system's.
+    /// Opens the store; for `rediss://`, the certificates in this file are trusted besides the system's.
     pub fn open_trusting(
         &self,
         service: &str,

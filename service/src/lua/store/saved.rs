@@ -19,13 +19,13 @@ pub(in crate::lua) const ROWS_IN_MEMORY_MAX: usize = 8_192;
 /// Why the state store of a running instance could not be read.
 pub(in crate::lua) type ReadFailure = Arc<OnceLock<StoreError>>;
 
-pub(in crate::lua) struct Saved {
+pub(in crate::lua) struct SavedRows {
     pub(super) connection: Arc<Mutex<Connection>>,
     pub(super) writer: Arc<Writer>,
     pub(super) failure: ReadFailure,
 }
 
-impl Saved {
+impl SavedRows {
     /// Waits until the file has every change so far. False if that takes too long.
     pub(in crate::lua) fn catches_up(&self) -> bool {
         self.writer.flush()

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{
     Change, Opened, Snapshot, StoreError,
-    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved},
+    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
     scrub::{SPARE_TABLE, scrub},
     writer::{Keeper, Writer},
 };
@@ -49,7 +49,7 @@ const CHECKPOINT: &str = "
 /// A store whose rows can be read one by one.
 pub(in crate::lua) struct Readable {
     pub(in crate::lua) opened: Opened,
-    pub(in crate::lua) saved: Saved,
+    pub(in crate::lua) saved: SavedRows,
     /// The snapshot has only the position and what listeners wrote.
     pub(in crate::lua) is_partial: bool,
 }
@@ -70,7 +70,7 @@ impl Readable {
         let connection = Arc::new(Mutex::new(connection));
         let file = File { connection: Arc::clone(&connection), failure: Arc::clone(&failure) };
         let writer = Arc::new(Writer::start(file, checkpoint)?);
-        let saved = Saved { connection, writer: Arc::clone(&writer), failure };
+        let saved = SavedRows { connection, writer: Arc::clone(&writer), failure };
         Ok(Self { opened: Opened { snapshot, store: writer }, saved, is_partial })
     }
 }

@@ -103,11 +103,11 @@ impl Writer {
             return false;
         }
         let (written, wait) = channel();
-        self.tell(Message::Flush(written));
+        self.send(Message::Flush(written));
         wait.recv_timeout(FLUSH_WITHIN).is_ok()
     }
 
-    fn tell(&self, message: Message) {
+    fn send(&self, message: Message) {
         if let Some(thread) = &self.sender {
             // The thread ends only after this end of the channel has.
             let _ = thread.send(message);
@@ -117,11 +117,11 @@ impl Writer {
 
 impl StateStore for Writer {
     fn save(&self, change: Change) {
-        self.tell(Message::Change(change, None));
+        self.send(Message::Change(change, None));
     }
 
     fn follow(&self, change: Change, event: &Event) {
-        self.tell(Message::Change(change, Some(Checkpoint::of(event))));
+        self.send(Message::Change(change, Some(Checkpoint::of(event))));
     }
 
     fn checkpoint(&self) -> Option<Checkpoint> {
@@ -129,12 +129,12 @@ impl StateStore for Writer {
     }
 
     fn clear(&self) {
-        self.tell(Message::Clear);
+        self.send(Message::Clear);
     }
 
     fn overwrite(&self, change: Change, event: Option<&Event>) -> bool {
-        self.tell(Message::Change(change, event.map(Checkpoint::of)));
-        self.tell(Message::Scrub(Arc::clone(&self.scrubs)));
+        self.send(Message::Change(change, event.map(Checkpoint::of)));
+        self.send(Message::Scrub(Arc::clone(&self.scrubs)));
         true
     }
 }

@@ -116,12 +116,12 @@ impl Ruling {
 }
 
 impl RuleTally {
-    pub fn count(&mut self, ruling: &Ruling) {
-        match ruling.verdict {
+    pub fn count(&mut self, outcome: &Ruling) {
+        match outcome.verdict {
             RuleVerdict::Skipped(why) => *self.skipped.entry(why).or_default() += 1,
             RuleVerdict::Kept | RuleVerdict::Broken(_) => self.judged += 1,
         }
-        self.emits.extend(ruling.named_types.iter().cloned());
+        self.emits.extend(outcome.named_types.iter().cloned());
     }
 
     pub fn add(&mut self, other: &Self) {
@@ -164,10 +164,10 @@ impl RuleRunner<'_> {
             (Some(why), _) => RuleVerdict::Skipped(why),
             (None, result) => result.map_or_else(RuleVerdict::Broken, |()| RuleVerdict::Kept),
         };
-        Ruling { lookups, ..self.ruling(rule, id, verdict) }
+        Ruling { lookups, ..self.outcome(rule, id, verdict) }
     }
 
-    pub(in crate::invariants) fn ruling(&self, rule: usize, id: String, verdict: RuleVerdict) -> Ruling {
+    pub(in crate::invariants) fn outcome(&self, rule: usize, id: String, verdict: RuleVerdict) -> Ruling {
         let (lookups, named_types) = Default::default();
         Ruling { declaration: self.place, rule, id, verdict, lookups, request: None, named_types }
     }
@@ -198,15 +198,15 @@ impl RuleRunner<'_> {
         if !matches!(first.verdict, RuleVerdict::Broken(_)) {
             return Some(first);
         }
-        rulings.find(|ruling| !matches!(ruling.verdict, RuleVerdict::Broken(_))).or(Some(first))
+        rulings.find(|outcome| !matches!(outcome.verdict, RuleVerdict::Broken(_))).or(Some(first))
     }
 
     fn judge_way(&self, memory: &mut dyn Memory, rule: usize, ids: Vec<String>, way: &Arc<AnsweredRequest>) -> Ruling {
         let first_key = way.events.first().map(|event| event.key.to_string());
         let id = first_key.unwrap_or_else(|| format!("{} {}", way.method, way.path()));
-        let mut ruling = Ruling { request: Some(Arc::clone(way)), ..self.ruling(rule, id, RuleVerdict::Kept) };
+        let mut outcome = Ruling { request: Some(Arc::clone(way)), ..self.outcome(rule, id, RuleVerdict::Kept) };
         if let Some(why) = way.unreadable {
-            return ruling.skipped(why);
+            return outcome.skipped(why);
         }
         let Subject::Route(_, function) = &self.declaration.rules[rule].subject else {
             unreachable!("only a rule of a route takes a request");
@@ -217,14 +217,14 @@ impl RuleRunner<'_> {
                 let search = self.search(memory, way.window, way.time);
                 let mut finding = search.run(|states| request.judge(|| function(states, &request)));
                 finding.skip = finding.skip.or(request.has_missed_time.get().then_some(Skip::UnknownTime));
-                ruling.named_types = request.named_types.take();
+                outcome.named_types = request.named_types.take();
                 finding
             }
             Err(mistake) => Finding { result: Err(mistake), skip: None, lookups: Vec::new() },
         };
         let has_forgotten = way.events.iter().any(|event| event.attributes.get(FORGOTTEN).is_some());
         let excuse = way.excuse.or(has_forgotten.then_some(Skip::Forgotten)).filter(|_| finding.result.is_err());
-        ruling.verdict = match (finding.skip.or(excuse), finding.result) {
+        outcome.verdict = match (finding.skip.or(excuse), finding.result) {
             (Some(why), _) => RuleVerdict::Skipped(why),
             (None, Ok(())) => RuleVerdict::Kept,
             (None, Err(mistake)) if mistake.is_mistake => RuleVerdict::Broken(mistake),
@@ -233,9 +233,9 @@ impl RuleRunner<'_> {
             }
         };
         if let Some(first) = finding.lookups.first() {
-            ruling.id.clone_from(&first.id);
+            outcome.id.clone_from(&first.id);
         }
-        Ruling { lookups: finding.lookups, ..ruling }
+        Ruling { lookups: finding.lookups, ..outcome }
     }
 
     /// The events of a request, in the form that the script gives them.

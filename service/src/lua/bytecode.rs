@@ -9,9 +9,9 @@ use mlua::{Function, Lua, chunk::ChunkMode};
 
 /// Bytecode by the names of its chunks. All of it was made by this process, from text.
 #[derive(Debug, Default)]
-pub(super) struct Compiled(Mutex<BTreeMap<String, Vec<u8>>>);
+pub(super) struct BytecodeCache(Mutex<BTreeMap<String, Vec<u8>>>);
 
-impl Compiled {
+impl BytecodeCache {
     pub(super) const fn new() -> Self {
         Self(Mutex::new(BTreeMap::new()))
     }
