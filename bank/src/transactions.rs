@@ -135,10 +135,10 @@ fn order(request: &Request, context: &mut Context<'_, State>) -> Result<Response
     let (id, ordered) = decide_order(request)?;
     if context.state(&id.key())?.transaction().is_some() {
         // Whoever lost the answer and took another id would pay twice.
-        let told = format!(
+        let message = format!(
             "transaction {id} was ordered already; ask for it by its id, and give only a further payment another one"
         );
-        return Err(Refusal::conflict(told).into());
+        return Err(Refusal::conflict(message).into());
     }
     context.emit_first(PendingTransaction::event_type(), id.key(), &ordered);
     Ok(Response::json(202, &shown(&id, &Transaction { ordered, status: Status::Pending })))

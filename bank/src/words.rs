@@ -19,26 +19,26 @@ fn text<'a>(payload: &'a Value, field: &str) -> &'a str {
 
 /// `alice-1 paid carol-1 17.00`
 pub(crate) fn event(event: &Event, together: &[&Event]) -> Option<String> {
-    let told = payload(event);
+    let data = payload(event);
     let account = event.key.as_str().split_once('-').map_or("", |(_, id)| id);
     Some(match event.event_type.as_str() {
         "UserCreated" => format!("{account} became a customer"),
-        "AccountCreationRequest" => format!("{} asked for the account {account}", text(&told, "user")),
-        "AccountCreated" => format!("{} opened the account {account}", text(&told, "user")),
+        "AccountCreationRequest" => format!("{} asked for the account {account}", text(&data, "user")),
+        "AccountCreated" => format!("{} opened the account {account}", text(&data, "user")),
         "PendingTransaction" => {
-            format!("{} ordered {} to be paid to {}", text(&told, "from"), amount(&told), text(&told, "to"))
+            format!("{} ordered {} to be paid to {}", text(&data, "from"), amount(&data), text(&data, "to"))
         }
-        "AcceptedTransaction" => format!("{} paid {} {}", text(&told, "from"), text(&told, "to"), amount(&told)),
-        "RejectedTransaction" => format!("the transfer {account} was rejected: {}", text(&told, "message")),
+        "AcceptedTransaction" => format!("{} paid {} {}", text(&data, "from"), text(&data, "to"), amount(&data)),
+        "RejectedTransaction" => format!("the transfer {account} was rejected: {}", text(&data, "message")),
         moved @ ("ConfirmedDebit" | "ConfirmedCredit") => {
             let transfer = together.iter().find(|other| {
                 let trans = other.key.as_str().strip_prefix("trans-");
-                other.event_type.as_str() == "AcceptedTransaction" && trans == told["transaction"].as_str()
+                other.event_type.as_str() == "AcceptedTransaction" && trans == data["transaction"].as_str()
             });
             match (transfer, moved) {
                 (Some(transfer), _) => return self::event(transfer, &[]),
-                (None, "ConfirmedDebit") => format!("{} left {account}", amount(&told)),
-                (None, _) => format!("{} came to {account}", amount(&told)),
+                (None, "ConfirmedDebit") => format!("{} left {account}", amount(&data)),
+                (None, _) => format!("{} came to {account}", amount(&data)),
             }
         }
         _ => return None,

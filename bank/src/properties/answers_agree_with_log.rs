@@ -26,7 +26,7 @@ pub struct AnswersAgreeWithLog {
 
 #[derive(Debug, Default)]
 struct Operation {
-    asked: Option<Asked>,
+    request: Option<Request>,
     /// Attempts that were sent; a customer that was restarted may count anew, so they are counted here.
     attempts: u32,
     /// The event that answers it.
@@ -39,7 +39,7 @@ struct Operation {
 
 /// What the customer wants.
 #[derive(Debug, Clone)]
-struct Asked {
+struct Request {
     path: String,
     body: Arc<str>,
     is_post: bool,
@@ -58,22 +58,22 @@ fn is_refusal(status: u16) -> bool {
 }
 
 /// What must stand in the log for a POST that went well.
-struct Demanded {
+struct ExpectedEvent {
     event_type: &'static str,
     key: String,
     /// The fields that the payload shares with the body or the path.
     fields: Vec<(&'static str, Value)>,
 }
 
-impl Demanded {
+impl ExpectedEvent {
     /// None: the property knows no such route.
-    fn by(asked: &Asked) -> Option<Self> {
-        let body: Value = serde_json::from_str(&asked.body).unwrap_or(Value::Null);
+    fn by(request: &Request) -> Option<Self> {
+        let body: Value = serde_json::from_str(&request.body).unwrap_or(Value::Null);
         let text = |field: &str| body[field].as_str().unwrap_or_default();
         let same =
             |fields: &[&'static str]| -> Vec<_> { fields.iter().map(|field| (*field, body[*field].clone())).collect() };
         let moved = |why: &str| vec![("pence", body["pence"].clone()), ("why", Value::from(why))];
-        let path = asked.path.split('?').next().unwrap_or_default();
+        let path = request.path.split('?').next().unwrap_or_default();
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let (event_type, key, fields) = match segments[..] {
             ["users"] => ("UserCreated", format!("user-{}", text("id")), same(&["name"])),
@@ -112,7 +112,7 @@ impl AnswersAgreeWithLog {
 
     fn judge_answer(&mut self, id: u64, status: u16, body: &str, step: u64) -> Verdict {
         let operation = self.operations.entry(id).or_default();
-        let Some(asked) = operation.asked.clone().filter(|asked| asked.is_post) else { return Ok(()) };
+        let Some(request) = operation.request.clone().filter(|request| request.is_post) else { return Ok(()) };
         let effect = operation.effect.clone();
         let (attempts, known_when_sent) = (operation.attempts, operation.known_when_sent);
         if is_refusal(status) {
@@ -125,7 +125,7 @@ impl AnswersAgreeWithLog {
                 Some(effect) if known_when_sent || attempts == 1 => {
                     let message =
                         format!("operation {id} was refused with {status} {body}, but {}", named(&effect.event));
-                    broken(self, step, message, vec![asked.step, effect.step])
+                    broken(self, step, message, vec![request.step, effect.step])
                 }
                 _ => Ok(()),
             };
@@ -133,13 +133,13 @@ impl AnswersAgreeWithLog {
         if !(200..300).contains(&status) {
             return Ok(());
         }
-        let Some(Demanded { event_type, key, fields }) = Demanded::by(&asked) else { return Ok(()) };
+        let Some(ExpectedEvent { event_type, key, fields }) = ExpectedEvent::by(&request) else { return Ok(()) };
         self.checks += 1;
         self.repeated += u64::from(attempts > 1);
         let Some(effect) = effect else {
             let message =
                 format!("operation {id} was answered with {status}, but the log has no {event_type} on {key} of it");
-            return broken(self, step, message, vec![asked.step]);
+            return broken(self, step, message, vec![request.step]);
         };
         let event = &effect.event;
         let data: Value = event.data.to().unwrap_or(Value::Null);
@@ -147,12 +147,12 @@ impl AnswersAgreeWithLog {
         if event.event_type.as_str() != event_type || event.key.as_str() != key || differs.is_some() {
             let message = format!(
                 "operation {id} ({} {}) was answered with {status}, but its effect is {}: {}",
-                asked.path,
-                asked.body,
+                request.path,
+                request.body,
                 named(event),
                 event.data.as_str()
             );
-            return broken(self, step, message, vec![asked.step, effect.step]);
+            return broken(self, step, message, vec![request.step, effect.step]);
         }
         Ok(())
     }
@@ -183,7 +183,7 @@ impl Property for AnswersAgreeWithLog {
                 operation.attempts += 1;
                 operation.known_when_sent = operation.effect.is_some();
                 operation.refused_at = None;
-                operation.asked.get_or_insert_with(|| Asked {
+                operation.request.get_or_insert_with(|| Request {
                     path: path.clone(),
                     body: body.as_str().into(),
                     is_post: method == "POST",

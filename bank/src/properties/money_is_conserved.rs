@@ -85,7 +85,7 @@ impl MoneyIsConserved {
         Self { pays_back: true, ..Self::default() }
     }
 
-    /// The same, remembering only so many transfers that were decided: for logs that have no end.
+    /// Remembers only so many transfers that were decided: for logs that have no end.
     #[must_use]
     pub fn remembering(self, decided_max: usize) -> Self {
         Self { decided_max: Some(decided_max), ..self }
@@ -289,21 +289,21 @@ mod tests {
     use super::*;
     use crate::properties::story::Story;
 
-    type Told = (&'static str, &'static str, Value);
+    type EventParts = (&'static str, &'static str, Value);
 
-    fn pending() -> Told {
+    fn pending() -> EventParts {
         ("PendingTransaction", "trans-t", json!({"from": "a", "to": "b", "pence": 60}))
     }
 
-    fn accepted() -> Told {
+    fn accepted() -> EventParts {
         ("AcceptedTransaction", "trans-t", json!({"from": "a", "to": "b", "pence": 60}))
     }
 
-    fn debit(pence: i64) -> Told {
+    fn debit(pence: i64) -> EventParts {
         ("ConfirmedDebit", "acc-a", json!({"why": "transfer", "transaction": "t", "pence": pence}))
     }
 
-    fn credit(key: &'static str, pence: i64) -> Told {
+    fn credit(key: &'static str, pence: i64) -> EventParts {
         ("ConfirmedCredit", key, json!({"why": "transfer", "transaction": "t", "pence": pence}))
     }
 

@@ -13,13 +13,13 @@ use crate::money::pounds;
 #[derive(Debug, Default)]
 pub struct NoOverdraft {
     /// By account: what it holds, and the steps that changed it last.
-    accounts: BTreeMap<String, Held>,
+    accounts: BTreeMap<String, Balance>,
     checks: u64,
     spent_exactly: u64,
 }
 
 #[derive(Debug, Default)]
-struct Held {
+struct Balance {
     pence: i128,
     changed_at: Vec<u64>,
 }
@@ -43,16 +43,16 @@ impl NoOverdraft {
         let Some(pence) = pence(&payload(event)) else {
             return broken(self, step, format!("{} moves no whole number of pence", named(event)), Vec::new());
         };
-        let Some(held) = self.accounts.get_mut(account) else {
+        let Some(balance) = self.accounts.get_mut(account) else {
             return broken(self, step, format!("{} moves money, but there is no such account", named(event)), vec![]);
         };
-        let before = held.pence;
-        held.pence += sign * pence;
-        let after = held.pence;
-        let steps = held.changed_at.clone();
-        held.changed_at.push(step);
-        if held.changed_at.len() > STEPS_KEPT {
-            held.changed_at.remove(0);
+        let before = balance.pence;
+        balance.pence += sign * pence;
+        let after = balance.pence;
+        let steps = balance.changed_at.clone();
+        balance.changed_at.push(step);
+        if balance.changed_at.len() > STEPS_KEPT {
+            balance.changed_at.remove(0);
         }
         if after < 0 {
             let [before, amount, after] = [before, pence, after].map(pounds);

@@ -25,7 +25,7 @@ impl Story {
         Self::default()
     }
 
-    fn tell(mut self, what: What) -> Self {
+    fn record(mut self, what: What) -> Self {
         let step = self.records.len() as u64 + 1;
         self.records.push(Record { step, at: Timestamp(step), node: NodeName::of("test"), what });
         self
@@ -36,7 +36,7 @@ impl Story {
         self.commit_of("c", events)
     }
 
-    /// The same under this correlation.
+    /// These events became durable in one commit, under this correlation.
     pub(super) fn commit_of<const N: usize>(mut self, correlation: &str, events: [(&str, &str, Value); N]) -> Self {
         let mut commit = Commit::default();
         for (event_type, key, data) in events {
@@ -55,7 +55,7 @@ impl Story {
                 .accepted(Position(self.position), Version(*head), WallTime::default()),
             ));
         }
-        self.tell(What::CommitDurable { commit: Arc::new(commit) })
+        self.record(What::CommitDurable { commit: Arc::new(commit) })
     }
 
     /// The accounts service's lane of this key was parked.
@@ -68,7 +68,7 @@ impl Story {
             parked: Some("failed too often".into()),
         };
         let commit = Commit { lanes: vec![LaneChange::Put(lane)], ..Commit::default() };
-        self.tell(What::CommitDurable { commit: Arc::new(commit) })
+        self.record(What::CommitDurable { commit: Arc::new(commit) })
     }
 
     /// A customer asked; the next attempt at this operation.
@@ -83,18 +83,18 @@ impl Story {
             path: path.to_owned(),
             body: if body.is_null() { String::new() } else { body.to_string() },
         };
-        self.tell(what)
+        self.record(what)
     }
 
     /// The latest attempt was answered.
     pub(super) fn answered(self, operation: u64, status: u16, body: &Value) -> Self {
         let attempt = self.attempts[&operation];
-        self.tell(What::OperationAnswered { operation, attempt, status, body: body.to_string() })
+        self.record(What::OperationAnswered { operation, attempt, status, body: body.to_string() })
     }
 
     /// All faults have ended.
     pub(super) fn healed(self) -> Self {
-        self.tell(What::Healed { bound_us: 1 })
+        self.record(What::Healed { bound_us: 1 })
     }
 
     /// Shows it all to a property, to its end.
