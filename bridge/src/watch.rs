@@ -31,21 +31,21 @@ pub(crate) const NOT_SENT_AGAIN: &str =
 #[derive(Debug, Default)]
 pub(crate) struct Ends(BTreeMap<i32, End>);
 
-/// Each is compared only with its like, since an open transaction holds the told end back.
+/// Each is compared only with its like, since an open transaction holds the reported end back.
 #[derive(Debug, Default)]
 struct End {
-    told: i64,
+    reported: i64,
     acknowledged: i64,
     /// The number that the next record gets if it belongs to the same duplicate batch as the last one.
     next_duplicate: Option<i64>,
 }
 
 impl Ends {
-    /// Notes the end that a broker has told. Returns the offsets that are lost.
-    fn told(&mut self, partition: i32, end: i64) -> Option<Range<i64>> {
+    /// Notes the end that a broker has reported. Returns the offsets that are lost.
+    fn reported(&mut self, partition: i32, end: i64) -> Option<Range<i64>> {
         let known = self.0.entry(partition).or_default();
-        let lost = (end < known.told).then(|| known.cut(end));
-        known.told = end;
+        let lost = (end < known.reported).then(|| known.cut(end));
+        known.reported = end;
         lost
     }
 
@@ -64,7 +64,7 @@ impl Ends {
 
     /// Forgets a partition, and returns its told end.
     pub(crate) fn take(&mut self, partition: i32) -> i64 {
-        self.0.remove(&partition).unwrap_or_default().told
+        self.0.remove(&partition).unwrap_or_default().reported
     }
 }
 
@@ -72,7 +72,7 @@ impl End {
     /// Forgets both ends, so that a loss counts once.
     fn cut(&mut self, offset: i64) -> Range<i64> {
         let former = std::mem::take(self);
-        offset..former.told.max(former.acknowledged)
+        offset..former.reported.max(former.acknowledged)
     }
 }
 
@@ -148,7 +148,7 @@ impl Watch {
 
 fn check_written_ends(status: &Status, topic: &Topic, partitions: &[i32]) -> Result<(), Error> {
     for (partition, end) in topic.ends(partitions)? {
-        let lost = status.figures().ends.told(partition, end);
+        let lost = status.figures().ends.reported(partition, end);
         if let Some(lost) = lost {
             status.report_truncated(&topic.name, partition, lost, NOT_SENT_AGAIN);
         }
@@ -166,7 +166,7 @@ fn check_read_ends(status: &Status, topic: &Topic, mut partitions: Vec<i32>) -> 
         if end < read[&partition] {
             continue;
         }
-        let lost = status.figures().ends.told(partition, end);
+        let lost = status.figures().ends.reported(partition, end);
         if let Some(lost) = lost {
             status.report_truncated(&topic.name, partition, lost, "they were not read, so ask their producers");
         }
@@ -190,8 +190,8 @@ mod tests {
     #[test]
     fn a_truncation_counts_once_however_it_shows() {
         let mut ends = Ends::default();
-        assert_eq!([ends.acknowledged(0, 9), ends.told(0, 8), ends.told(1, 0)], [None, None, None]);
-        assert_eq!([ends.told(0, 5), ends.acknowledged(0, 5), ends.told(0, 7)], [Some(5..10), None, None]);
-        assert_eq!([ends.acknowledged(0, 2), ends.told(0, 3)], [Some(2..7), None]);
+        assert_eq!([ends.acknowledged(0, 9), ends.reported(0, 8), ends.reported(1, 0)], [None, None, None]);
+        assert_eq!([ends.reported(0, 5), ends.acknowledged(0, 5), ends.reported(0, 7)], [Some(5..10), None, None]);
+        assert_eq!([ends.acknowledged(0, 2), ends.reported(0, 3)], [Some(2..7), None]);
     }
 }

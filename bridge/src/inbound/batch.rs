@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     Error,
-    kafka::{Fetched, Group},
+    kafka::{FetchedRecord, Group},
     mapping::incoming::{Incoming, Route},
 };
 
@@ -19,7 +19,7 @@ pub(super) struct Batch {
 }
 
 pub(super) struct Entry {
-    pub(super) fetched: Fetched,
+    pub(super) fetched: FetchedRecord,
     pub(super) incoming: Incoming,
 }
 

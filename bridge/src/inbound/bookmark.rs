@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::log::Receipt;
-use crate::kafka::{Fetched, digest};
+use crate::kafka::{FetchedRecord, digest};
 
 /// The text that is committed beside an offset.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -27,13 +27,13 @@ pub(super) struct LastRecord {
 }
 
 /// What the group has committed for a partition.
-pub(super) struct Committed {
+pub(super) struct CommittedOffset {
     pub(super) next: i64,
     pub(super) bookmark: Bookmark,
 }
 
 impl LastRecord {
-    pub(super) fn of(Fetched { offset, timestamp, record, .. }: &Fetched) -> Self {
+    pub(super) fn of(FetchedRecord { offset, timestamp, record, .. }: &FetchedRecord) -> Self {
         let time = timestamp.unwrap_or_default().to_le_bytes();
         let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_deref().unwrap_or_default());
         let id = record.header("ce_id").unwrap_or_default();
@@ -41,7 +41,7 @@ impl LastRecord {
     }
 }
 
-impl Committed {
+impl CommittedOffset {
     /// `remembered` is the last bookmark that this process has stored. Some brokers keep no text beside an offset.
     pub(super) fn read(next: i64, text: &str, remembered: Option<&Bookmark>) -> Self {
         let bookmark = match remembered {

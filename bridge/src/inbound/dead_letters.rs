@@ -6,7 +6,7 @@ use super::{log::Verdict, patiently};
 use crate::{
     Bridge, Error,
     bridge::TICK,
-    kafka::{Fetched, Outcome, Producer, Record, Topic},
+    kafka::{FetchedRecord, Outcome, Producer, Record, Topic},
     status::Part,
 };
 
@@ -25,7 +25,7 @@ impl DeadLetters {
     }
 
     /// Sends the record as it is, with its place and the reason, and waits for the broker.
-    pub(super) fn send(&mut self, bridge: &Bridge, fetched: &Fetched, reason: &str) -> Result<Verdict, Error> {
+    pub(super) fn send(&mut self, bridge: &Bridge, fetched: &FetchedRecord, reason: &str) -> Result<Verdict, Error> {
         let mut record = fetched.record.clone();
         record.add_header("dacapo_reason", reason);
         record.add_header("dacapo_record", format!("{}/{}/{}", bridge.topic.name, fetched.partition, fetched.offset));

@@ -12,7 +12,7 @@ use dacapo_core::Data;
 use super::{
     NewLog,
     batch::{Batch, Entry},
-    bookmark::{Bookmark, Committed, LastRecord},
+    bookmark::{Bookmark, CommittedOffset, LastRecord},
     dead_letters::DeadLetters,
     log::{Log, Verdict},
     patiently,
@@ -21,7 +21,7 @@ use super::{
 use crate::{
     Bridge, Error,
     bridge::TICK,
-    kafka::{Fetched, Group, Rebalance},
+    kafka::{FetchedRecord, Group, Rebalance},
     mapping::incoming::{Incoming, Route},
     status::Part,
 };
@@ -139,7 +139,8 @@ impl Member<'_> {
         for alike in wanted.chunk_by(|one, next| next.incoming.may_follow(&one.incoming)) {
             self.publish(alike)?;
         }
-        let lasts: BTreeMap<i32, &Fetched> = entries.iter().map(|it| (it.fetched.partition, &it.fetched)).collect();
+        let lasts: BTreeMap<i32, &FetchedRecord> =
+            entries.iter().map(|it| (it.fetched.partition, &it.fetched)).collect();
         for (partition, last) in lasts {
             self.advance(partition, last.offset + 1, Some(LastRecord::of(last)))?;
         }
@@ -150,7 +151,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    fn skip(&self, Fetched { partition, offset, .. }: &Fetched, why: &str) {
+    fn skip(&self, FetchedRecord { partition, offset, .. }: &FetchedRecord, why: &str) {
         let mut figures = self.bridge.status.figures();
         figures.skipped += 1;
         if figures.skipped.is_power_of_two() {
@@ -187,7 +188,7 @@ impl Member<'_> {
         }
     }
 
-    fn refuse(&mut self, fetched: &Fetched, why: &str, is_forbidden: bool) -> Result<(), Error> {
+    fn refuse(&mut self, fetched: &FetchedRecord, why: &str, is_forbidden: bool) -> Result<(), Error> {
         let (bridge, partition, offset) = (self.bridge, fetched.partition, fetched.offset);
         bridge.status.figures().refused += 1;
         let refusal =
@@ -277,10 +278,10 @@ impl Member<'_> {
         }
         let mut committed = BTreeMap::new();
         for (partition, (next, text)) in self.group.committed(&asked)? {
-            committed.insert(partition, Committed::read(next, &text, self.bookmarks.get(&partition)));
+            committed.insert(partition, CommittedOffset::read(next, &text, self.bookmarks.get(&partition)));
         }
         let mut is_same_log = true;
-        for Committed { bookmark, .. } in committed.values() {
+        for CommittedOffset { bookmark, .. } in committed.values() {
             is_same_log &= self.log.recognise(bookmark)?;
         }
         if !is_same_log {

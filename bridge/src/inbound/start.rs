@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 use dacapo_core::{Position, Timestamp, limits::PAGE_EVENTS_MAX, store::Query};
 
 use super::{
-    bookmark::{Committed, LastRecord},
+    bookmark::{CommittedOffset, LastRecord},
     log::{Log, Receipt},
 };
 use crate::{Bridge, Error, kafka::Reader, mapping::outgoing};
@@ -53,13 +53,13 @@ impl<'a> Starts<'a> {
         &mut self,
         partition: i32,
         offsets: Range<i64>,
-        committed: Option<Committed>,
+        committed: Option<CommittedOffset>,
         log: &mut Log<'_>,
     ) -> Result<Progress, Error> {
         let Bridge { topic, status, .. } = self.bridge;
         let at = |first, next| Progress { first, next, last: None, is_stopped: false };
         let (oldest, former_end) = (offsets.start, status.figures().ends.take(partition));
-        let Some(Committed { next, bookmark }) = committed else { return Ok(at(oldest, oldest)) };
+        let Some(CommittedOffset { next, bookmark }) = committed else { return Ok(at(oldest, oldest)) };
         let name = format!("partition {partition} of {}", topic.name);
 
         if bookmark.topic_id.as_deref().zip(self.topic_id).is_some_and(|(then, now)| then != now) {

@@ -20,7 +20,7 @@ use rdkafka::{
     types::RDKafkaRespErr,
 };
 
-use super::{Fetched, TIMEOUT, Topic, context::Context, reader::loses_records};
+use super::{FetchedRecord, TIMEOUT, Topic, context::Context, reader::loses_records};
 use crate::{Bridge, Error, status::lock};
 
 /// A change of partitions that waits for [`Group::assign`] or [`Group::revoke`].
@@ -56,9 +56,9 @@ impl Group {
     }
 
     /// The next record, unless none comes in time or a rebalance waits. After an error the group must be joined anew.
-    pub(crate) fn poll(&self, within: Duration) -> Result<Option<Fetched>, Error> {
+    pub(crate) fn poll(&self, within: Duration) -> Result<Option<FetchedRecord>, Error> {
         match self.client.poll(within) {
-            Some(Ok(message)) => Ok(Some(Fetched::of(&message))),
+            Some(Ok(message)) => Ok(Some(FetchedRecord::of(&message))),
             None | Some(Err(KafkaError::PartitionEOF(_))) => Ok(None),
             Some(Err(KafkaError::MessageConsumption(code))) if passes(code) => Ok(None),
             Some(Err(error)) => self.checked(Err(error)),

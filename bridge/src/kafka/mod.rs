@@ -16,7 +16,7 @@ pub(crate) use self::{
     partitions::Partitions,
     producer::{Outcome, Producer, Report},
     reader::Reader,
-    record::{Fetched, Header, Record, digest},
+    record::{FetchedRecord, Header, Record, digest},
     topic::Topic,
 };
 

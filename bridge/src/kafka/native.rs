@@ -20,9 +20,9 @@ use rdkafka::{
 use super::{Header, TIMEOUT};
 
 /// An object of librdkafka, with the function that frees it.
-struct Owned<T>(*mut T, unsafe extern "C" fn(*mut T));
+struct OwnedPtr<T>(*mut T, unsafe extern "C" fn(*mut T));
 
-impl<T> Drop for Owned<T> {
+impl<T> Drop for OwnedPtr<T> {
     fn drop(&mut self) {
         if !self.0.is_null() {
             // SAFETY: nothing else owns the object, and the function is the destructor of its type.
@@ -47,16 +47,16 @@ pub(super) fn topic_id<C: ClientContext>(
     // SAFETY: the client is borrowed for the whole call, and each array goes with its length. The request copies its
     // arguments. The description and its id belong to the event, which lives to the end of the block.
     let halves = unsafe {
-        let queue = Owned(c::rd_kafka_queue_new(client), c::rd_kafka_queue_destroy);
+        let queue = OwnedPtr(c::rd_kafka_queue_new(client), c::rd_kafka_queue_destroy);
         let topics = c::rd_kafka_TopicCollection_of_topic_names(names.as_mut_ptr(), names.len());
-        let topics = Owned(topics, c::rd_kafka_TopicCollection_destroy);
+        let topics = OwnedPtr(topics, c::rd_kafka_TopicCollection_destroy);
         let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBETOPICS);
-        let options = Owned(options, c::rd_kafka_AdminOptions_destroy);
+        let options = OwnedPtr(options, c::rd_kafka_AdminOptions_destroy);
         checked(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, why.as_mut_ptr(), why.len()))?;
         checked(c::rd_kafka_AdminOptions_set_broker(options.0, broker, why.as_mut_ptr(), why.len()))?;
         c::rd_kafka_DescribeTopics(client, topics.0, options.0, queue.0);
 
-        let event = Owned(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
+        let event = OwnedPtr(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
         let result = c::rd_kafka_event_DescribeTopics_result(event.0);
         if result.is_null() {
             return Err(RDKafkaErrorCode::OperationTimedOut);
@@ -86,19 +86,19 @@ pub(super) fn topic_settings<C: ClientContext>(
     // SAFETY: the client is borrowed for the whole call, and each array goes with its length. The request copies its
     // arguments. The entries and their texts, which end with a zero, belong to the event, which lives to the end of the block.
     unsafe {
-        let queue = Owned(c::rd_kafka_queue_new(client), c::rd_kafka_queue_destroy);
+        let queue = OwnedPtr(c::rd_kafka_queue_new(client), c::rd_kafka_queue_destroy);
         let asked = c::rd_kafka_ConfigResource_new(c::rd_kafka_ResourceType_t::RD_KAFKA_RESOURCE_TOPIC, name.as_ptr());
         if asked.is_null() {
             return Err(RDKafkaErrorCode::InvalidTopic);
         }
-        let mut asked = Owned(asked, c::rd_kafka_ConfigResource_destroy);
+        let mut asked = OwnedPtr(asked, c::rd_kafka_ConfigResource_destroy);
         let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
-        let options = Owned(options, c::rd_kafka_AdminOptions_destroy);
+        let options = OwnedPtr(options, c::rd_kafka_AdminOptions_destroy);
         checked(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, why.as_mut_ptr(), why.len()))?;
         checked(c::rd_kafka_AdminOptions_set_broker(options.0, broker, why.as_mut_ptr(), why.len()))?;
         c::rd_kafka_DescribeConfigs(client, &raw mut asked.0, 1, options.0, queue.0);
 
-        let event = Owned(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
+        let event = OwnedPtr(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
         let result = c::rd_kafka_event_DescribeConfigs_result(event.0);
         if result.is_null() {
             return Err(RDKafkaErrorCode::OperationTimedOut);

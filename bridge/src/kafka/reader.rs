@@ -8,7 +8,7 @@ use rdkafka::{
     error::{KafkaError, RDKafkaErrorCode as Code},
 };
 
-use super::{Fetched, context::Context};
+use super::{FetchedRecord, context::Context};
 use crate::{Bridge, Error, bridge::TICK};
 
 /// A read fails after so long without a record.
@@ -36,19 +36,19 @@ impl<'a> Reader<'a> {
         &self,
         partition: i32,
         offsets: Range<i64>,
-        mut take: impl FnMut(Fetched) -> Result<(), Error>,
+        mut take: impl FnMut(FetchedRecord) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let topic = &self.bridge.topic;
         let failure = |why: String| format!("cannot read partition {partition} of {}: {why}", topic.name);
         let start = topic.list([(partition, Offset::Offset(offsets.start))]);
         self.client.assign(&start).map_err(|error| Error::Unavailable(failure(error.to_string())))?;
-        let (mut next, mut heard) = (offsets.start, self.bridge.now());
+        let (mut next, mut last_read) = (offsets.start, self.bridge.now());
         while next < offsets.end {
             self.bridge.go_on()?;
             match self.client.poll(TICK) {
                 Some(Ok(message)) => {
-                    let fetched = Fetched::of(&message);
-                    (next, heard) = (fetched.offset + 1, self.bridge.now());
+                    let fetched = FetchedRecord::of(&message);
+                    (next, last_read) = (fetched.offset + 1, self.bridge.now());
                     if offsets.contains(&fetched.offset) {
                         take(fetched)?;
                     }
@@ -57,7 +57,7 @@ impl<'a> Reader<'a> {
                 Some(Err(KafkaError::MessageConsumption(code))) if is_lasting(code) => {
                     return Err(Error::Failed(failure(code.to_string())));
                 }
-                _ if self.bridge.now().since(heard) > SILENCE_MAX => {
+                _ if self.bridge.now().since(last_read) > SILENCE_MAX => {
                     let why = self.client.context().complaint().map(|complaint| complaint.text);
                     return Err(Error::Unavailable(failure(why.unwrap_or("Kafka does not respond".to_owned()))));
                 }

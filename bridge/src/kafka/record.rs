@@ -21,7 +21,7 @@ pub(crate) struct Header {
 
 /// A record with its place in the topic.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchedRecord {
     pub(crate) partition: i32,
     pub(crate) offset: i64,
     /// In milliseconds since 1970.
@@ -52,7 +52,7 @@ impl Header {
     }
 }
 
-impl Fetched {
+impl FetchedRecord {
     pub(super) fn of(message: &BorrowedMessage<'_>) -> Self {
         Self {
             partition: message.partition(),

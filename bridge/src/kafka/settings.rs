@@ -55,7 +55,7 @@ const PARTNERS: &[(&str, &str)] = &[
 ];
 
 /// A setting that the file cannot change.
-struct Fixed {
+struct FixedSetting {
     name: &'static str,
     /// The bridge sets the first. The file may have any, since they describe what the bridge does.
     values: &'static [&'static str],
@@ -64,14 +64,26 @@ struct Fixed {
 
 const COMMITS: &str = "the bridge commits an offset after the bus's receipt";
 
-const FIXED: &[Fixed] = &[
-    Fixed { name: "acks", values: &["all", "-1"], because: "an event is completed only when all replicas have it" },
-    Fixed { name: "delivery.report.only.error", values: &["false"], because: "the bridge waits for acknowledgements" },
-    Fixed { name: "transactional.id", values: &[], because: "the bridge writes no transactions" },
-    Fixed { name: "isolation.level", values: &["read_committed"], because: "a log cannot take an aborted record back" },
-    Fixed { name: "enable.auto.commit", values: &["true", "false"], because: COMMITS },
-    Fixed { name: "enable.auto.offset.store", values: &["false"], because: COMMITS },
-    Fixed {
+const FIXED: &[FixedSetting] = &[
+    FixedSetting {
+        name: "acks",
+        values: &["all", "-1"],
+        because: "an event is completed only when all replicas have it",
+    },
+    FixedSetting {
+        name: "delivery.report.only.error",
+        values: &["false"],
+        because: "the bridge waits for acknowledgements",
+    },
+    FixedSetting { name: "transactional.id", values: &[], because: "the bridge writes no transactions" },
+    FixedSetting {
+        name: "isolation.level",
+        values: &["read_committed"],
+        because: "a log cannot take an aborted record back",
+    },
+    FixedSetting { name: "enable.auto.commit", values: &["true", "false"], because: COMMITS },
+    FixedSetting { name: "enable.auto.offset.store", values: &["false"], because: COMMITS },
+    FixedSetting {
         name: "auto.offset.reset",
         values: &["error", "earliest", "smallest", "beginning"],
         because: "the bridge begins at its group's offsets, or else at the oldest record",

@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 
 use super::{
     CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA, is_internal, original,
-    seal::{self, Change, Sealed},
+    seal::{self, Change, SealedFields},
 };
-use crate::kafka::{Fetched, Header};
+use crate::kafka::{FetchedRecord, Header};
 
 /// The source of records that name none.
 const SOURCE: &str = "kafka";
@@ -63,7 +63,7 @@ enum Mode {
 }
 
 impl Incoming {
-    pub(crate) fn of(fetched: &Fetched, route: &Route<'_>) -> Self {
+    pub(crate) fn of(fetched: &FetchedRecord, route: &Route<'_>) -> Self {
         let content_type = fetched.record.header(CONTENT_TYPE).unwrap_or_default().trim().to_ascii_lowercase();
         let read = if content_type.starts_with("application/cloudevents+json") && fetched.record.value.is_some() {
             structured(fetched, route)
@@ -93,8 +93,8 @@ impl Incoming {
     }
 }
 
-fn plain(fetched: &Fetched, route: &Route<'_>) -> Result<Incoming, String> {
-    let Fetched { partition, offset, timestamp, record } = fetched;
+fn plain(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String> {
+    let FetchedRecord { partition, offset, timestamp, record } = fetched;
     let mut attributes = attributes(fetched, route, Mode::Plain);
     // With the timestamp, it differs also where a broker has no topic ids, or uses an offset again after losing records.
     let (topic, topic_id, stamp) = (route.topic, route.topic_id.unwrap_or("-"), timestamp.unwrap_or_default());
@@ -116,7 +116,7 @@ fn plain(fetched: &Fetched, route: &Route<'_>) -> Result<Incoming, String> {
     Ok(Incoming::Event(Data::of(&event)))
 }
 
-fn binary(fetched: &Fetched, route: &Route<'_>, mode: Mode) -> Incoming {
+fn binary(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
     let attributes = attributes(fetched, route, mode);
     let content_type = attributes.get(DATA_CONTENT_TYPE).map(String::as_str);
     let data = binding::data_member(content_type, fetched.record.value.as_deref());
@@ -134,7 +134,7 @@ fn is_json(content_type: &str) -> bool {
     binding::data_member(Some(content_type), Some(b"0")).is_some_and(|(_, data)| data.as_str() == "0")
 }
 
-fn structured(fetched: &Fetched, route: &Route<'_>) -> Result<Incoming, String> {
+fn structured(fetched: &FetchedRecord, route: &Route<'_>) -> Result<Incoming, String> {
     let members = serde_json::from_slice(fetched.record.value.as_deref().unwrap_or_default());
     // The error's own text could quote the record.
     let mut members =
@@ -160,11 +160,11 @@ impl Members {
     }
 
     /// What has become of the record since the last of the buses in `via` sent it.
-    fn change(&self, fetched: &Fetched, via: &str, names_this_bus: bool) -> Change {
+    fn change(&self, fetched: &FetchedRecord, via: &str, names_this_bus: bool) -> Change {
         let [seal, source, id, event_type] =
             [seal::ATTRIBUTE, "source", "id", "type"].map(|name| self.text(name).unwrap_or_default());
         let value = fetched.record.value.as_deref().unwrap_or_default();
-        let sealed = Sealed { via, source: &source, id: &id, event_type: &event_type, value };
+        let sealed = SealedFields { via, source: &source, id: &id, event_type: &event_type, value };
         if let Some(change) = sealed.change_since(&seal) {
             return change;
         }
@@ -175,7 +175,7 @@ impl Members {
         }
     }
 
-    fn finish(mut self, fetched: &Fetched, route: &Route<'_>, mode: Mode) -> Incoming {
+    fn finish(mut self, fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> Incoming {
         if let Some(via) = self.text(VIA) {
             if self.text("type").and_then(|name| EventType::new(name).ok()).as_ref().is_some_and(is_internal) {
                 return Incoming::Skipped("it is internal to a bus");
@@ -215,7 +215,7 @@ impl Members {
 }
 
 /// The record's key as a text that the log takes.
-fn key(fetched: &Fetched) -> Option<String> {
+fn key(fetched: &FetchedRecord) -> Option<String> {
     const ENCODED: &str = "base64:";
     let bytes = fetched.record.key.as_ref().filter(|bytes| !bytes.is_empty())?;
     let is_plain =
@@ -225,7 +225,7 @@ fn key(fetched: &Fetched) -> Option<String> {
 }
 
 /// The attributes that come of a record's headers and place.
-fn attributes(fetched: &Fetched, route: &Route<'_>, mode: Mode) -> BTreeMap<String, String> {
+fn attributes(fetched: &FetchedRecord, route: &Route<'_>, mode: Mode) -> BTreeMap<String, String> {
     let (record, mut attributes, mut others) = (&fetched.record, BTreeMap::new(), Vec::new());
     // Of several headers for one attribute, the last counts, and one with the prefix before one without.
     let (prefixed, bare): (Vec<_>, Vec<_>) =

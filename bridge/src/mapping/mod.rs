@@ -18,7 +18,7 @@ use dacapo_core::{
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
 };
 
-use self::seal::{Change, Sealed};
+use self::seal::{Change, SealedFields};
 use crate::kafka::Record;
 
 /// How the header of an attribute begins.
@@ -44,7 +44,7 @@ pub(crate) fn is_internal(event_type: &EventType) -> bool {
 
 /// The name of the bus whose bridge has written this record.
 pub(crate) fn sender(record: &Record) -> Option<&str> {
-    match record.header(seal::HEADER).and_then(|seal| Sealed::of(record).change_since(seal)) {
+    match record.header(seal::HEADER).and_then(|seal| SealedFields::of(record).change_since(seal)) {
         Some(Change::Renamed | Change::Rewritten) => None,
         Some(Change::Unchanged) | None => record.header(&[PREFIX, VIA].concat())?.rsplit(' ').next(),
     }

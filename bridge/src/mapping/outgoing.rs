@@ -5,7 +5,7 @@ use dacapo_core::Event;
 
 use super::{
     CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA,
-    seal::{self, Sealed},
+    seal::{self, SealedFields},
 };
 use crate::kafka::Record;
 
@@ -24,7 +24,7 @@ pub(crate) fn record(event: &Event, bus: &str) -> Record {
         let header = if name == DATA_CONTENT_TYPE { CONTENT_TYPE.to_owned() } else { [PREFIX, &name].concat() };
         record.add_header(header, text);
     }
-    let seal = Sealed::of(&record).seal();
+    let seal = SealedFields::of(&record).seal();
     record.add_header(seal::HEADER, seal);
     record
 }

@@ -22,7 +22,7 @@ pub(super) enum Change {
 }
 
 /// What a seal covers.
-pub(super) struct Sealed<'a> {
+pub(super) struct SealedFields<'a> {
     pub(super) via: &'a str,
     pub(super) source: &'a str,
     pub(super) id: &'a str,
@@ -30,7 +30,7 @@ pub(super) struct Sealed<'a> {
     pub(super) value: &'a [u8],
 }
 
-impl<'a> Sealed<'a> {
+impl<'a> SealedFields<'a> {
     /// Reads a record in binary mode.
     pub(super) fn of(record: &'a Record) -> Self {
         let [via, source, id, event_type] =

@@ -7,12 +7,12 @@ use super::{
     incoming::{Incoming, Route},
     original, outgoing,
 };
-use crate::kafka::{Fetched, Header, Record};
+use crate::kafka::{FetchedRecord, Header, Record};
 
 const ROUTE: Route<'_> = Route { bus: "west", topic: "orders", topic_id: Some("T1"), address: "C1/orders" };
 
 fn incoming(record: Record) -> Incoming {
-    Incoming::of(&Fetched { partition: 2, offset: 17, timestamp: Some(1_700_000_000_000), record }, &ROUTE)
+    Incoming::of(&FetchedRecord { partition: 2, offset: 17, timestamp: Some(1_700_000_000_000), record }, &ROUTE)
 }
 
 fn logged(record: Record) -> Event {

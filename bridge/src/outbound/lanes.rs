@@ -30,7 +30,7 @@ const OPEN_BYTES: usize = 8 << 20;
 pub(super) struct Lanes {
     /// No queue is empty.
     open: BTreeMap<Key, VecDeque<Deliver>>,
-    under_way: BTreeMap<Key, Sent>,
+    under_way: BTreeMap<Key, SentEvent>,
     /// Keys whose first event may be due.
     due: VecDeque<Key>,
     /// Keys whose first event was in a refused batch.
@@ -46,7 +46,7 @@ pub(super) struct Lanes {
     pub(super) frames: Vec<ToBus>,
 }
 
-struct Sent {
+struct SentEvent {
     event: Arc<Event>,
     since: Timestamp,
 }
@@ -95,7 +95,7 @@ impl Lanes {
             let key = self.suspects.pop_front().or_else(|| self.due.pop_front())?;
             if let Some(lane) = self.open.get(&key).filter(|_| !self.under_way.contains_key(&key)) {
                 let event = Arc::clone(&lane[0].event);
-                self.under_way.insert(key, Sent { event: Arc::clone(&event), since: now });
+                self.under_way.insert(key, SentEvent { event: Arc::clone(&event), since: now });
                 self.is_testing = is_suspect;
                 return Some(event);
             }

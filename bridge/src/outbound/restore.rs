@@ -15,7 +15,7 @@ use dacapo_core::{Event, EventId, Key, Position, WallTime, calendar};
 
 use crate::{
     Bridge, Error,
-    kafka::{Fetched, Partitions, Reader, Record},
+    kafka::{FetchedRecord, Partitions, Reader, Record},
     mapping::{self, original},
 };
 
@@ -28,13 +28,13 @@ const KEYS_MAX: usize = 100_000;
 #[derive(Default)]
 pub(super) struct RestoreCheck {
     /// The newest event that is known to be sent.
-    newest: Option<Sent>,
+    newest: Option<TopicEvent>,
     /// The partitions that had no leader when they were to be compared.
     postponed: Vec<i32>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Sent {
+struct TopicEvent {
     time: WallTime,
     position: Position,
     id: EventId,
@@ -42,13 +42,14 @@ struct Sent {
     version: u64,
 }
 
-type Lost = BTreeMap<Key, RangeInclusive<u64>>;
+type LostVersions = BTreeMap<Key, RangeInclusive<u64>>;
 
 impl RestoreCheck {
     pub(super) fn note(&mut self, event: &Event) {
         if self.newest.as_ref().is_none_or(|newest| newest.position < event.position) {
             let (id, key) = (event.id.clone(), event.key.clone());
-            self.newest = Some(Sent { time: event.time, position: event.position, id, key, version: event.version.0 });
+            self.newest =
+                Some(TopicEvent { time: event.time, position: event.position, id, key, version: event.version.0 });
         }
     }
 
@@ -86,8 +87,8 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     /// Reports the lost events at the end of a partition. Returns the newest one that the log has.
-    fn report_lost(&self, partition: i32, mut unread: Range<i64>) -> Result<Option<Sent>, Error> {
-        let (mut lost, mut newest_kept, mut has_lost) = (Lost::new(), None, true);
+    fn report_lost(&self, partition: i32, mut unread: Range<i64>) -> Result<Option<TopicEvent>, Error> {
+        let (mut lost, mut newest_kept, mut has_lost) = (LostVersions::new(), None, true);
         // The first read goes beyond the end that the broker has named, which may be too early.
         let mut beyond = WINDOW;
         while std::mem::take(&mut has_lost) && !unread.is_empty() {
@@ -112,9 +113,9 @@ impl Comparison<'_> {
     }
 
     /// The events of this bus at these offsets, oldest first.
-    fn window(&self, partition: i32, offsets: Range<i64>) -> Result<BTreeSet<Sent>, Error> {
+    fn window(&self, partition: i32, offsets: Range<i64>) -> Result<BTreeSet<TopicEvent>, Error> {
         let (mut window, bus) = (BTreeSet::new(), self.bridge.bus.name.as_str());
-        self.reader.read(partition, offsets, |Fetched { record, .. }| {
+        self.reader.read(partition, offsets, |FetchedRecord { record, .. }| {
             if mapping::sender(&record) != Some(bus) {
                 return Ok(());
             }
@@ -125,13 +126,13 @@ impl Comparison<'_> {
                     self.bridge.topic.name
                 )));
             }
-            window.extend(Sent::of(&record));
+            window.extend(TopicEvent::of(&record));
             Ok(())
         })?;
         Ok(window)
     }
 
-    fn is_kept(&self, sent: &Sent) -> Result<bool, Error> {
+    fn is_kept(&self, sent: &TopicEvent) -> Result<bool, Error> {
         if self.log_began.is_some_and(|began| sent.time < began) {
             // A log that was filled from a copy has the same events with later times.
             return Ok(self.bridge.find(&sent.id)?.is_some_and(|event| event.version.0 == sent.version));
@@ -140,7 +141,7 @@ impl Comparison<'_> {
     }
 }
 
-fn report(bridge: &Bridge, lost: Lost) {
+fn report(bridge: &Bridge, lost: LostVersions) {
     for (key, versions) in lost {
         let (first, last) = versions.into_inner();
         bridge.status.figures().reused_versions += last - first + 1;
@@ -152,7 +153,7 @@ fn report(bridge: &Bridge, lost: Lost) {
     }
 }
 
-impl Sent {
+impl TopicEvent {
     /// None for the bus's own events.
     fn of(record: &Record) -> Option<Self> {
         Some(Self {

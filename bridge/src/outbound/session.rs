@@ -43,7 +43,7 @@ impl Outbound<'_> {
             timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
             timer
         });
-        let (mut heard, mut credit, mut ends_at) = (bridge.now(), welcome.credit, None);
+        let (mut last_read, mut credit, mut ends_at) = (bridge.now(), welcome.credit, None);
         self.lanes.frames.push(Ready {}.into());
         loop {
             let wanted = if ends_at.is_some() { 0 } else { self.lanes.credit() };
@@ -72,17 +72,17 @@ impl Outbound<'_> {
                 report = self.producer.report() => self.take_report(report),
                 frame = session.hear() => {
                     self.take_frame(frame)?;
-                    heard = bridge.now();
+                    last_read = bridge.now();
                 }
             }
             for frame in std::iter::from_fn(|| session.hear().now_or_never()).take(FRAMES_AT_ONCE) {
                 self.take_frame(frame)?;
-                heard = bridge.now();
+                last_read = bridge.now();
             }
             while let Some(report) = self.producer.try_report() {
                 self.take_report(report);
             }
-            if bridge.now().since(heard) > heartbeat {
+            if bridge.now().since(last_read) > heartbeat {
                 return Err(disconnected("it is silent"));
             }
         }
