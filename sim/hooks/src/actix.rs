@@ -18,7 +18,7 @@ use http_body::{Body, Frame};
 
 use crate::{
     Record, RecordedBody, RecordedService, case, events,
-    exchange::{Exchange, Reported, Url, pairs},
+    exchange::{Exchange, ReportMarker, Url, pairs},
 };
 
 impl<S, B> Transform<S, ServiceRequest> for Record
@@ -69,7 +69,7 @@ where
 }
 
 fn begin(request: &mut ServiceRequest) -> Option<Exchange> {
-    if !events::is_recording() || request.extensions_mut().insert(Reported).is_some() {
+    if !events::is_recording() || request.extensions_mut().insert(ReportMarker).is_some() {
         return None;
     }
     let mut body = RecordedBody::new(AsFrames(request.take_payload()));

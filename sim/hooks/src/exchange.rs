@@ -15,7 +15,7 @@ use crate::{
 
 /// An extension that marks a request, so that a second layer does not report it again.
 #[derive(Clone)]
-pub(crate) struct Reported;
+pub(crate) struct ReportMarker;
 
 /// The parts of a request's URL. The frameworks use different versions of the crate `http`.
 #[derive(Clone, Copy)]

@@ -14,7 +14,7 @@ use tower_service::Service;
 
 use crate::{
     Record, RecordedBody, case, events,
-    exchange::{Exchange, Reported, Url, pairs},
+    exchange::{Exchange, ReportMarker, Url, pairs},
 };
 
 impl<S> Layer<S> for Record {
@@ -78,7 +78,7 @@ where
 }
 
 fn begin<B: Body<Data = Bytes>>(request: &mut Request<RecordedBody<B>>) -> Option<Exchange> {
-    if !events::is_recording() || request.extensions_mut().insert(Reported).is_some() {
+    if !events::is_recording() || request.extensions_mut().insert(ReportMarker).is_some() {
         return None;
     }
     let body = request.body_mut().start_copy();
