@@ -3,16 +3,16 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-use crate::{held::Held, life::Life};
+use crate::{life::Life, turn_cell::TurnCell};
 
 /// See the module.
 #[repr(C)]
 pub(crate) struct Ahead {
-    horizon_ns: Held<u64>,
+    horizon_ns: TurnCell<u64>,
     /// The page has a later time than the run.
-    is_on: Held<bool>,
+    is_on: TurnCell<bool>,
     /// The running thread waits for the run, in the middle of its turn.
-    awaits_run: Held<bool>,
+    awaits_run: TurnCell<bool>,
 }
 
 impl Life {

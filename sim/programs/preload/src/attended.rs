@@ -3,11 +3,11 @@
 
 use crate::{
     abi::{self, errno, nr},
-    held::{Held, HeldText},
     life::{Life, Member, life, news, own},
     output,
     raw::{self, Arguments, failed},
     signals::{self, Origin},
+    turn_cell::{TurnCell, TurnText},
 };
 
 /// What Python's debugger writes before it reads a command.
@@ -31,19 +31,19 @@ pub enum Pause {
 
 /// The part of a life that this module keeps.
 #[repr(C)]
-pub(crate) struct Attended {
+pub(crate) struct AttendanceState {
     /// The real process whose children may attach a debugger; 0 if nobody attends.
-    console: Held<u32>,
-    pause: Held<Pause>,
-    line: HeldText<LINE_BYTES_MAX>,
+    console: TurnCell<u32>,
+    pause: TurnCell<Pause>,
+    line: TurnText<LINE_BYTES_MAX>,
     /// The number of the latest command's first process; 0 before any.
-    command: Held<i32>,
+    command: TurnCell<i32>,
     /// Its status as `wait` tells it, plus one; 0 while it runs.
-    status: Held<i32>,
+    status: TurnCell<i32>,
     /// The process group that has the terminal.
-    foreground: Held<i32>,
+    foreground: TurnCell<i32>,
     /// The process that waits for nothing but its standard input.
-    reader: Held<i32>,
+    reader: TurnCell<i32>,
 }
 
 impl Life {
@@ -78,7 +78,7 @@ impl Life {
 
     /// Makes the command look whether its real input and output are ready.
     pub fn poll_command(&self) {
-        self.of_command().for_each(|member| member.tell(news::FILES));
+        self.of_command().for_each(|member| member.notify(news::FILES));
     }
 
     /// Sends what Ctrl-C sends.
@@ -168,7 +168,7 @@ pub(crate) fn reading<T>(is_for_input: bool, wait: impl FnOnce() -> T) -> T {
 /// # Safety
 /// As for [`calls::answer`](crate::calls::answer).
 pub(crate) unsafe fn of_pdb(number: usize, [fd, base, length, ..]: Arguments) -> Option<isize> {
-    static PROMPTS: Held<u32> = Held::new(0);
+    static PROMPTS: TurnCell<u32> = TurnCell::new(0);
     match (number, fd as i32) {
         (nr::WRITE, fd @ (1 | 2)) if length > 0 => {
             // SAFETY: the caller guarantees the bytes.

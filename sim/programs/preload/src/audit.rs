@@ -7,22 +7,22 @@ use core::{ffi::CStr, fmt::Write as _};
 
 use crate::{
     abi::nr,
-    held::Held,
     life::{Life, life},
     message::{Message, Text},
     raw::Arguments,
     threads::{self, mix},
+    turn_cell::TurnCell,
 };
 
 /// See the module.
 #[repr(C)]
 pub(crate) struct Audit {
-    is_on: Held<bool>,
-    lists: Held<bool>,
+    is_on: TurnCell<bool>,
+    lists: TurnCell<bool>,
     /// Paths of the real machine that it looks at are said.
-    pub(crate) notes_inputs: Held<bool>,
-    count: Held<u64>,
-    hash: Held<u64>,
+    pub(crate) notes_inputs: TurnCell<bool>,
+    count: TurnCell<u64>,
+    hash: TurnCell<u64>,
 }
 
 impl Life {

@@ -90,16 +90,16 @@ fn begin() -> bool {
     births::begin();
     let is_first = !life.is_started.replace(true);
     if is_first {
-        begin_life(life);
+        begin_host(life);
     } else if own().is_joining.replace(false) {
-        join_life(life);
+        join_host(life);
     } else {
         go_on();
     }
     is_first
 }
 
-fn begin_life(life: &Life) {
+fn begin_host(life: &Life) {
     // Everything before this was not the program's.
     life.wake_supervisor();
     let news = own().await_turn();
@@ -114,18 +114,18 @@ fn begin_life(life: &Life) {
         life.is_unfiltered.set(true);
         message::refuse(Refusal::Filter, &[]);
     }
-    turns::hear(news);
+    turns::take_news(news);
 }
 
 /// Begins a process that the supervisor has added.
-fn join_life(life: &Life) {
+fn join_host(life: &Life) {
     // Once the supervisor goes on, the turn may be another process's.
     let member = own();
     life.wake_supervisor();
     let news = member.await_turn();
     enter_disk();
     trap::begin();
-    turns::hear(news);
+    turns::take_news(news);
 }
 
 /// As in a container, the working directory is entered before the process becomes its user.

@@ -6,9 +6,7 @@ use crate::{
     abi::{self, Timespec, errno, nr, nr::Treatment},
     audit, commands, descriptors,
     family::{ends, exec, fork, groups, users},
-    files, fixup,
-    held::Held,
-    ipc,
+    files, fixup, ipc,
     life::{life, own},
     limits, linux,
     message::{self, MESSAGES_FD, Message},
@@ -17,7 +15,9 @@ use crate::{
     raw::{self, Arguments, failed},
     scheduling, signals, sockets,
     threads::{self, births},
-    time, timers, variations, waiting,
+    time, timers,
+    turn_cell::TurnCell,
+    variations, waiting,
 };
 
 /// Answers a call that has come through [`exports`](crate::exports), on the program's stack. What needs the thread's
@@ -61,7 +61,7 @@ pub(crate) fn has_locked(number: usize) {
 fn is_in_loop_of_locks() -> bool {
     // It is odd, so a thread that holds its lock at one time does not at the next.
     const LOCKS: u32 = 100_003;
-    static SINCE_CALL: Held<(u64, u32)> = Held::new((0, 0));
+    static SINCE_CALL: TurnCell<(u64, u32)> = TurnCell::new((0, 0));
     let ((then, before), calls) = (SINCE_CALL.get(), life().calls.load(Relaxed));
     let locks = if then == calls { before % LOCKS + 1 } else { 1 };
     SINCE_CALL.set((calls, locks));

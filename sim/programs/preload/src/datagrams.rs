@@ -160,7 +160,7 @@ pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr,
         }
         message.flags = inner.flags & abi::MSG_TRUNC;
         // SAFETY: the caller guarantees the control data.
-        unsafe { ancillary::tell(socket, &mut stamp, message) };
+        unsafe { ancillary::write(socket, &mut stamp, message) };
         // SAFETY: `length` points to a field of the borrowed `message`. The caller guarantees that `name` is null or
         // has as many writable bytes as that field says.
         unsafe {

@@ -1,15 +1,15 @@
 //! The programs and files that a run wants treated specially. The library itself knows none by name.
 
 use crate::{
-    held::HeldText,
     life::{Life, life},
+    turn_cell::TurnText,
 };
 
 /// Two lists of patterns, with `/` between them. A `*` at one end of a pattern stands for any text.
 #[repr(C)]
 pub(crate) struct Exceptions {
-    not_as_root: HeldText<512>,
-    scratch_files: HeldText<512>,
+    not_as_root: TurnText<512>,
+    scratch_files: TurnText<512>,
 }
 
 impl Life {

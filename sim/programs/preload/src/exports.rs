@@ -23,7 +23,7 @@ unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     unsafe { gate::core().map_or_else(|| raw::call(number, arguments), |core| (core.call)(number, arguments)) }
 }
 
-/// The same for a function of its own name. A thread can be cancelled in those that may wait.
+/// Answers the call of a function that has its own name. A thread can be cancelled in those that may wait.
 ///
 /// # Safety
 /// As for [`answer`].

@@ -19,7 +19,7 @@ pub(crate) unsafe fn or_efault<F: FnMut() -> isize>(mut work: F) -> isize {
     }
     let fixup = &threads::running().fixup;
     let (outer, save) = (fixup.get(), core::ptr::from_ref(fixup).cast_mut().cast());
-    // SAFETY: `call` gets the address of an `F`. `Held` is laid out as its value, and only this thread uses its `fixup`.
+    // SAFETY: `call` gets the address of an `F`. `TurnCell` is laid out as its value, and only this thread uses its `fixup`.
     let result = unsafe { processor::call_saved(&raw mut work as usize, call::<F>, save) };
     fixup.set(outer);
     result

@@ -8,11 +8,10 @@ use core::ffi::c_int;
 
 use crate::{
     abi::{self, errno, nr},
-    calls, files,
-    held::Held,
-    names, patch, processor,
+    calls, files, names, patch, processor,
     raw::{self, Arguments},
     threads::layout::LAYOUT,
+    turn_cell::TurnCell,
 };
 
 /// Far from where programs and runtimes want to be, and within 39 bits.
@@ -29,7 +28,7 @@ pub(crate) struct Core {
 }
 
 static OWN: Core = Core { call: calls::of_export, has_locked: calls::has_locked, look_up: names::look_up, is_loaded };
-static CORE: Held<Option<&'static Core>> = Held::new(None);
+static CORE: TurnCell<Option<&'static Core>> = TurnCell::new(None);
 
 /// The core, if this process is simulated.
 pub(crate) fn core() -> Option<&'static Core> {

@@ -8,10 +8,10 @@ use core::ffi::{CStr, c_char};
 
 use crate::{
     abi::{self, nr},
-    held::Held,
     libc::Original,
     loader,
     raw::{self, Arguments},
+    turn_cell::TurnCell,
 };
 
 // Places are in 4,096ths of the address space. Those of a program are around where Linux loads it, since sanitizers accept
@@ -35,7 +35,7 @@ const STACK_BYTES: usize = 8 << 20;
 
 const MAP_GROWSDOWN: usize = 0x100;
 
-static HIDDEN_FROM: Held<usize> = Held::new(usize::MAX);
+static HIDDEN_FROM: TurnCell<usize> = TurnCell::new(usize::MAX);
 
 /// Fixes the heap of the fork server, which the functions of a test inherit, unless a constructor has used it.
 ///
@@ -49,7 +49,7 @@ pub(crate) unsafe fn fix_for_fork_server(count: usize, arguments: *const *mut c_
         let last = (0..usize::MAX).map(|n| *variables.add(n)).take_while(|text| !text.is_null()).last();
         if let (Some(last), Some(0)) = (last, BREAK.address().cast::<usize>().as_ref()) {
             let end = last.addr() + CStr::from_ptr(last).count_bytes() + 1;
-            tell_kernel(arguments.addr(), [(*arguments).addr(), (*variables).addr(), end]);
+            inform_kernel(arguments.addr(), [(*arguments).addr(), (*variables).addr(), end]);
         }
     }
 }
@@ -100,7 +100,7 @@ pub(crate) unsafe fn map(mut arguments: Arguments) -> isize {
 
 /// The kernel's first stack is at the end of the address space, whose size differs between machines.
 fn address(place: usize) -> usize {
-    static END: Held<usize> = Held::new(0);
+    static END: TurnCell<usize> = TurnCell::new(0);
     if END.get() == 0 {
         END.set((&raw const place).addr().next_power_of_two());
     }
@@ -164,7 +164,7 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
         }
         let new = ((free - (words + 2) * size_of::<usize>()) & !15) as *mut usize;
         new.copy_from_nonoverlapping(old, words + 2);
-        tell_kernel(new.addr(), [arguments, variables, end]);
+        inform_kernel(new.addr(), [arguments, variables, end]);
         Some(new)
     }
 }
@@ -174,7 +174,7 @@ unsafe fn move_stack_and_heap(old: *mut usize) -> Option<*mut usize> {
 ///
 /// # Safety
 /// Nothing uses the heap.
-unsafe fn tell_kernel(stack: usize, [arguments, variables, end]: [usize; 3]) {
+unsafe fn inform_kernel(stack: usize, [arguments, variables, end]: [usize; 3]) {
     const SET_MM: usize = 35;
     const SET_MM_MAP: usize = 14;
     const SAME_VECTOR_AND_FILE: [usize; 2] = [0, 0xffff_ffff << 32];

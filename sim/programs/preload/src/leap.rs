@@ -1,17 +1,17 @@
 //! What the supervisor needs to let the time of an idle host leap: when its sleepers are due, and in which order they wake.
 
 use crate::{
-    held::Held,
     life::{Life, Member},
+    turn_cell::TurnCell,
 };
 
 /// The timers of a process.
 #[repr(C)]
 pub(crate) struct Sleepers {
     /// When some of its threads that sleep for long are due; 0 for none.
-    far_ns: Held<[u64; Self::KEPT]>,
+    far_ns: TurnCell<[u64; Self::KEPT]>,
     /// None of its timers fires before this time.
-    pub(crate) not_before_ns: Held<u64>,
+    pub(crate) not_before_ns: TurnCell<u64>,
 }
 
 impl Sleepers {

@@ -80,8 +80,6 @@ mod former;
 #[cfg(target_os = "linux")]
 mod gate;
 #[cfg(target_os = "linux")]
-mod held;
-#[cfg(target_os = "linux")]
 mod image;
 #[cfg(target_os = "linux")]
 pub mod interfaces;
@@ -151,6 +149,8 @@ pub mod time;
 pub mod timers;
 #[cfg(target_os = "linux")]
 pub mod trap;
+#[cfg(target_os = "linux")]
+mod turn_cell;
 #[cfg(target_os = "linux")]
 mod variations;
 #[cfg(target_os = "linux")]

@@ -11,7 +11,7 @@ use core::sync::atomic::{
 use crate::{
     abi,
     ahead::Ahead,
-    attended::Attended,
+    attended::AttendanceState,
     audit::Audit,
     descriptors::Descriptions,
     exceptions::Exceptions,
@@ -20,15 +20,14 @@ use crate::{
         users::{Groups, Users},
     },
     files::{
-        local::Paths, lower::Lower, mapped::Unwatched, marks::ReadTimes, mounts::Mounts, paths::PATH_MAX,
-        pending::Wanted, system::last_name,
+        local::Paths, lower::Lower, mapped::UnwatchedFiles, marks::ReadTimes, mounts::Mounts, paths::PATH_MAX,
+        pending::FillRequest, system::last_name,
     },
-    held::{Held, HeldText},
     ipc::{memory::Segments, semaphores::Semaphores},
     limits::Limits,
     linux::Linux,
     neighbours::Neighbours,
-    observed::Observed,
+    observed::ObserverState,
     orders::{self, HAS_ORDER, Orders},
     raw,
     runtime::Runtime,
@@ -38,6 +37,7 @@ use crate::{
     spin::Suspicion,
     threads,
     timers::Timer,
+    turn_cell::{TurnCell, TurnText},
     variations::Variations,
 };
 
@@ -68,53 +68,53 @@ pub(crate) struct Member {
     /// Its number in the kernel; 0 once it has ended.
     pub(crate) real: AtomicU32,
     /// Its number for programs; 0: this place is free.
-    pub(crate) number: Held<i32>,
-    pub(crate) parent: Held<i32>,
-    pub(crate) group: Held<i32>,
-    pub(crate) session: Held<i32>,
+    pub(crate) number: TurnCell<i32>,
+    pub(crate) parent: TurnCell<i32>,
+    pub(crate) group: TurnCell<i32>,
+    pub(crate) session: TurnCell<i32>,
     /// What `wait` has not told its parent yet, plus one.
-    pub(crate) change: Held<i32>,
-    pub(crate) is_stopped: Held<bool>,
+    pub(crate) change: TurnCell<i32>,
+    pub(crate) is_stopped: TurnCell<bool>,
     /// Its parent is not to wait for it.
-    pub(crate) is_orphan: Held<bool>,
+    pub(crate) is_orphan: TurnCell<bool>,
     /// The supervisor has added it, or an ancestor of it, to the running host.
-    pub(crate) is_added: Held<bool>,
+    pub(crate) is_added: TurnCell<bool>,
     /// It is new, and has not joined the life yet.
-    pub(crate) is_joining: Held<bool>,
+    pub(crate) is_joining: TurnCell<bool>,
     /// `program` is a command, which it has still to look for in its `PATH`.
-    pub(crate) searches_path: Held<bool>,
+    pub(crate) searches_path: TurnCell<bool>,
     /// The signal that it gets when its parent ends.
-    pub(crate) bereavement: Held<i32>,
-    pub(crate) users: Held<Users>,
+    pub(crate) bereavement: TurnCell<i32>,
+    pub(crate) users: TurnCell<Users>,
     /// The place of the mount through which it has entered its current folder.
-    pub(crate) mount: Held<usize>,
-    pub(crate) limits: Held<Limits>,
+    pub(crate) mount: TurnCell<usize>,
+    pub(crate) limits: TurnCell<Limits>,
 
-    pub(crate) news: Held<u32>,
-    pub(crate) wanted_news: Held<u32>,
-    pub(crate) wake_ns: Held<u64>,
+    pub(crate) news: TurnCell<u32>,
+    pub(crate) wanted_news: TurnCell<u32>,
+    pub(crate) wake_ns: TurnCell<u64>,
     pub(crate) sleepers: crate::leap::Sleepers,
     /// Its threads that wait for a lock.
-    pub(crate) locked: Held<u32>,
+    pub(crate) locked: TurnCell<u32>,
     /// The words of shared memory that its threads wait for, a bit for each kind of address; and those that were woken.
-    pub(crate) awaited_words: Held<u64>,
-    pub(crate) woken_words: Held<u64>,
-    turns: Held<u64>,
+    pub(crate) awaited_words: TurnCell<u64>,
+    pub(crate) woken_words: TurnCell<u64>,
+    turns: TurnCell<u64>,
     /// Its priority from when it gets the turn until all its threads wait; the lowest number is first. 0: it has none.
-    pub(crate) rank: Held<u64>,
+    pub(crate) rank: TurnCell<u64>,
 
     /// Signals that no thread has taken yet.
-    pub(crate) pending: Held<u64>,
+    pub(crate) pending: TurnCell<u64>,
     /// Those whose action is to ignore them. They outlast `exec`, as does `mask`, that of the thread that calls it.
-    pub(crate) ignored: Held<u64>,
-    pub(crate) mask: Held<u64>,
-    pub(crate) alarm: Held<Timer>,
-    pub(crate) origins: [Held<Origin>; 64],
+    pub(crate) ignored: TurnCell<u64>,
+    pub(crate) mask: TurnCell<u64>,
+    pub(crate) alarm: TurnCell<Timer>,
+    pub(crate) origins: [TurnCell<Origin>; 64],
 
     /// Its name in `/proc`: that by which its program was started, unless it has set another.
-    pub(crate) name: HeldText<15>,
+    pub(crate) name: TurnText<15>,
     /// The path of its program; empty for a function of the test.
-    pub(crate) program: HeldText<PATH_MAX>,
+    pub(crate) program: TurnText<PATH_MAX>,
     pub(crate) lent: LentStack,
 }
 
@@ -141,7 +141,7 @@ impl Member {
         self.real.load(Relaxed) != 0
     }
 
-    pub(crate) fn tell(&self, news: u32) {
+    pub(crate) fn notify(&self, news: u32) {
         self.news.change(|others| others | news);
     }
 
@@ -171,19 +171,19 @@ impl Member {
 #[repr(C)]
 pub(crate) struct Counters {
     /// Of processes and threads.
-    pub(crate) born: Held<i32>,
-    pub(crate) drawn: Held<u64>,
-    pub(crate) reads: Held<u64>,
-    pub(crate) syncs: Held<u64>,
-    pub(crate) looked_up: Held<u64>,
+    pub(crate) born: TurnCell<i32>,
+    pub(crate) drawn: TurnCell<u64>,
+    pub(crate) reads: TurnCell<u64>,
+    pub(crate) syncs: TurnCell<u64>,
+    pub(crate) looked_up: TurnCell<u64>,
     /// What the processor's counter has shown last.
-    pub(crate) ticks: Held<u64>,
+    pub(crate) ticks: TurnCell<u64>,
     /// What the monotonic clock has shown last.
-    pub(crate) monotonic_ns: Held<i64>,
+    pub(crate) monotonic_ns: TurnCell<i64>,
     /// Changes of the flags of open files.
-    pub(crate) flag_changes: Held<u32>,
+    pub(crate) flag_changes: TurnCell<u32>,
     /// Of threads that have got the lowest priority.
-    pub(crate) demotions: Held<u64>,
+    pub(crate) demotions: TurnCell<u64>,
 }
 
 /// See the module. The supervisor uses its methods while it has the turn, but for those that say otherwise.
@@ -200,42 +200,42 @@ pub struct Life {
     /// Where a process was when it was last asked.
     pub(crate) place: AtomicUsize,
     /// All members are at lower places.
-    pub(crate) used: Held<usize>,
+    pub(crate) used: TurnCell<usize>,
     /// Its first program has begun.
-    pub(crate) is_started: Held<bool>,
+    pub(crate) is_started: TurnCell<bool>,
     /// Whoever has started the run.
-    pub(crate) real_users: Held<Users>,
+    pub(crate) real_users: TurnCell<Users>,
     /// The further groups of the user that the rules name.
-    pub(crate) groups: Held<Groups>,
+    pub(crate) groups: TurnCell<Groups>,
     /// The machine has refused the filter.
-    pub(crate) is_unfiltered: Held<bool>,
+    pub(crate) is_unfiltered: TurnCell<bool>,
     /// A file was mapped to be written to, and one has begun to be synced, since the supervisor last asked.
-    pub(crate) has_mapped: Held<bool>,
-    pub(crate) has_synced: Held<bool>,
+    pub(crate) has_mapped: TurnCell<bool>,
+    pub(crate) has_synced: TurnCell<bool>,
     /// How far its clocks are ahead of those of other lives that begin in the same moment.
-    pub(crate) skew_ns: Held<i64>,
+    pub(crate) skew_ns: TurnCell<i64>,
     /// The folder in which the run was started; of a temporary one, the whole of what lies beside others' there.
-    pub(crate) start: HeldText<PATH_MAX>,
+    pub(crate) start: TurnText<PATH_MAX>,
     /// The directory in which the first process starts; empty: the root.
-    pub(crate) directory: HeldText<PATH_MAX>,
+    pub(crate) directory: TurnText<PATH_MAX>,
     /// The length of the file of messages.
-    pub(crate) message_bytes: Held<usize>,
+    pub(crate) message_bytes: TurnCell<usize>,
     pub(crate) exceptions: Exceptions,
     pub(crate) lower: Lower,
     pub(crate) mounts: Mounts,
     pub(crate) runtime: Runtime,
-    pub(crate) wanted: Wanted,
+    pub(crate) fill_request: FillRequest,
     /// How many files of Python's bytecode were not found.
-    pub(crate) uncompiled: Held<u32>,
-    pub(crate) unwatched: Unwatched,
+    pub(crate) uncompiled: TurnCell<u32>,
+    pub(crate) unwatched: UnwatchedFiles,
     pub(crate) counters: Counters,
     /// When a clock was last read. Work may have taken the host a little past the run's time.
-    pub(crate) worked_until_ns: Held<u64>,
+    pub(crate) worked_until_ns: TurnCell<u64>,
     pub(crate) suspicion: Suspicion,
     pub(crate) ahead: Ahead,
-    pub(crate) attended: Attended,
+    pub(crate) attended: AttendanceState,
     pub(crate) audit: Audit,
-    pub(crate) observed: Observed,
+    pub(crate) observed: ObserverState,
     pub(crate) orders: Orders,
     pub(crate) linux: Linux,
     pub(crate) variations: Variations,
@@ -320,7 +320,7 @@ impl Life {
             self.spread(news::NETWORK, None);
         }
         let now_ns = self.page.now_ns.load(Relaxed);
-        self.living().filter(|member| member.wake_ns.get() <= now_ns).for_each(|member| member.tell(news::TIME));
+        self.living().filter(|member| member.wake_ns.get() <= now_ns).for_each(|member| member.notify(news::TIME));
         if let signal @ 1..=64 = self.page.signal.swap(0, Relaxed) {
             self.runtime.stop_signal.set(signal as i32);
             signals::post(&self.members[0], signal as i32, Origin::default());
@@ -333,7 +333,7 @@ impl Life {
         self.choose_runner().map(Member::wake).is_some()
     }
 
-    /// The same, but that process is not woken yet.
+    /// Chooses the process that gets the turn, but does not wake it yet.
     pub(crate) fn choose_runner(&self) -> Option<&Member> {
         let Some((rank, place, member)) = self.next_member() else {
             let wakes = self.living().filter(|member| !member.is_stopped.get()).map(|member| member.wake_ns.get());
@@ -424,7 +424,7 @@ impl Life {
     pub(crate) fn spread(&self, news: u32, from: Option<&Member>) {
         let others =
             self.members[..self.used.get()].iter().filter(|it| from.is_none_or(|from| !core::ptr::eq(*it, from)));
-        others.filter(|member| member.wanted_news.get() & news != 0).for_each(|member| member.tell(news));
+        others.filter(|member| member.wanted_news.get() & news != 0).for_each(|member| member.notify(news));
     }
 
     pub(crate) fn wake_supervisor(&self) {
@@ -437,16 +437,16 @@ impl Life {
 /// to one that has no handler yet.
 pub const ASKS_FOR_PLACE: i32 = abi::SIGURG;
 
-static LIFE: Held<Option<&'static Life>> = Held::new(None);
+static CURRENT: TurnCell<Option<&'static Life>> = TurnCell::new(None);
 
 /// The life, if this copy of the library simulates a process.
 pub(crate) fn current() -> Option<&'static Life> {
-    LIFE.get()
+    CURRENT.get()
 }
 
 /// The life of this process, which is simulated.
 pub(crate) fn life() -> &'static Life {
-    LIFE.get().unwrap_or_else(|| raw::exit(70))
+    CURRENT.get().unwrap_or_else(|| raw::exit(70))
 }
 
 /// This process, while it has the turn.
@@ -455,5 +455,5 @@ pub(crate) fn own() -> &'static Member {
 }
 
 pub(crate) fn join(life: &'static Life) {
-    LIFE.set(Some(life));
+    CURRENT.set(Some(life));
 }

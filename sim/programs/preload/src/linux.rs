@@ -2,8 +2,8 @@
 //! calls a fault waits.
 
 use crate::{
-    held::Held,
     life::{Life, life},
+    turn_cell::TurnCell,
 };
 
 /// The most variations that a run can name.
@@ -85,11 +85,11 @@ impl Point {
 /// The part of a life that holds all this.
 #[repr(C)]
 pub(crate) struct Linux {
-    rules: Held<Rules>,
+    rules: TurnCell<Rules>,
     /// For each [`Point`]: how often it was reached since the supervisor last asked, and at which count it wants the turn.
-    points: [(Held<u64>, Held<u64>); Point::ALL.len()],
-    only_count: Held<usize>,
-    only: [Held<u32>; ONLY_MAX],
+    points: [(TurnCell<u64>, TurnCell<u64>); Point::ALL.len()],
+    only_count: TurnCell<usize>,
+    only: [TurnCell<u32>; ONLY_MAX],
 }
 
 impl Life {

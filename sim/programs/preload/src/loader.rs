@@ -6,11 +6,12 @@ use crate::{
     abi::{self, errno},
     family::exec::executable,
     files::{paths, random, system},
-    held::Held,
     image::File,
     life::{life, own},
     message::{self, Refusal},
-    patch, processor, vdso,
+    patch, processor,
+    turn_cell::TurnCell,
+    vdso,
 };
 
 /// The auxiliary vector: what the kernel tells a new program, as kinds and values.
@@ -27,7 +28,7 @@ const PATH: usize = 31;
 const VDSO: usize = 33;
 
 /// Those of this program; none of a function of the test.
-static FACTS: Held<&[u8]> = Held::new(&[]);
+static FACTS: TurnCell<&[u8]> = TurnCell::new(&[]);
 
 /// The content of `/proc/self/auxv`.
 pub(crate) fn facts() -> &'static [u8] {

@@ -125,7 +125,7 @@ impl<'a> Message<&'a [u8]> {
         self.send_behind(&[]);
     }
 
-    /// The same, with these bytes before its text.
+    /// Sends it quietly, with these bytes before its text.
     pub(crate) fn send_behind(self, head: &[u8]) {
         let (mut header, text) = self.encode(system::status_of(SAID_FD).map_or(0, |output| output.size as u64));
         header[1] = ((head.len() + text.len()) as u64).to_ne_bytes();

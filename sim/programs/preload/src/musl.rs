@@ -5,13 +5,13 @@
 
 use core::ffi::CStr;
 
-use crate::{files::system, held::Held, linux};
+use crate::{files::system, linux, turn_cell::TurnCell};
 
 const NAME: &[u8] = b"LD_PRELOAD=";
 const LIBRARY: &[u8] = b"/proc/self/fd/1003 ";
 
 /// The address of the replaced pointer, and its value.
-static REPLACED: Held<Option<(usize, usize)>> = Held::new(None);
+static REPLACED: TurnCell<Option<(usize, usize)>> = TurnCell::new(None);
 
 /// Does so if this is musl's loader, and the program has a variable.
 ///

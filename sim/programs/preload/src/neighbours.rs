@@ -1,9 +1,9 @@
 //! What tells the supervisor that hosts of one machine talk past the network: over a Unix socket or a named pipe.
 
 use crate::{
-    held::Held,
     life::{Life, news},
     threads::mix,
+    turn_cell::TurnCell,
 };
 
 const SLOTS: usize = 256;
@@ -12,11 +12,11 @@ const SLOTS: usize = 256;
 #[repr(C)]
 pub(crate) struct Neighbours {
     /// Hashes of the paths that this life has bound. One that is overwritten only causes needless turns.
-    bound: [Held<u64>; SLOTS],
-    has_called: Held<bool>,
-    pub(crate) has_named_pipe: Held<bool>,
+    bound: [TurnCell<u64>; SLOTS],
+    has_called: TurnCell<bool>,
+    pub(crate) has_named_pipe: TurnCell<bool>,
     /// Something was written, read or closed that another process may wait for.
-    pub(crate) has_touched: Held<bool>,
+    pub(crate) has_touched: TurnCell<bool>,
 }
 
 impl Neighbours {

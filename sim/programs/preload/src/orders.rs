@@ -8,10 +8,10 @@ use core::sync::atomic::{
 
 use crate::{
     abi::{self, Timespec, errno, nr},
-    held::Held,
     life::{Life, Member, life},
     raw::{self, Arguments, failed},
     shared_page::CONTROL_SOCKET_FD,
+    turn_cell::TurnCell,
 };
 
 /// The size of the buffer that a call can read and write.
@@ -45,13 +45,13 @@ pub enum Order {
 /// The part of a life through which orders go, one at a time.
 #[repr(C)]
 pub(crate) struct Orders {
-    order: Held<Order>,
-    result: Held<isize>,
-    buffer: Held<[u8; BUFFER_BYTES]>,
+    order: TurnCell<Order>,
+    result: TurnCell<isize>,
+    buffer: TurnCell<[u8; BUFFER_BYTES]>,
     is_answered: AtomicU32,
     /// The kernel's number of the process that has made the life's sockets anew; 0 if none has.
-    rebuilder: Held<u32>,
-    has_seen_rebuilder: Held<bool>,
+    rebuilder: TurnCell<u32>,
+    has_seen_rebuilder: TurnCell<bool>,
 }
 
 impl Life {

@@ -51,7 +51,7 @@ fn is_for_reports(fd: i32) -> bool {
 /// # Safety
 /// As for [`calls::answer`](crate::calls::answer).
 pub(crate) unsafe fn report(number: usize, [_, base, count, ..]: Arguments) -> Option<isize> {
-    steps::tell_actor(StepKind::Reports, 0);
+    steps::report_actor(StepKind::Reports, 0);
     // SAFETY: the caller guarantees the bytes, or the `count` parts and their bytes.
     unsafe {
         let parts = (0..count).map(|n| (base as *const IoVec).add(n).read_unaligned());

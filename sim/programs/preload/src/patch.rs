@@ -57,7 +57,7 @@ fn functions(image: &Image) -> impl Iterator<Item = usize> + Clone {
     pairs.iter().step_by(2).map(move |offset| (words.as_ptr() as usize).wrapping_add_signed(*offset as isize))
 }
 
-/// The same bytes may be a part of another instruction, so a function is read from its beginning.
+/// The bytes of a call may be a part of another instruction, so a function is read from its beginning.
 fn change(function: &mut [u8]) {
     let Some(last) = function.windows(CALL.len()).rposition(|bytes| bytes == CALL) else { return };
     let mut at = 0;

@@ -136,13 +136,13 @@ pub fn refuses(what: &[u8], error: i32) -> isize {
     failed(error)
 }
 
-/// The same for a number that has no name here, such as `ioctl 35094`.
+/// Refuses a number that has no name here, such as `ioctl 35094`.
 pub fn refuses_number(what: &[u8], number: u64, error: i32) -> isize {
     message::refuse(Refusal::Call, &[what, b" ", decimal(number, &mut [0; 20])]);
     failed(error)
 }
 
-/// The same for a call of the table, whose name is in capitals.
+/// Refuses a call of the table, whose name is in capitals.
 pub fn refuses_call(name: &str, error: i32) -> isize {
     refuse_named(Refusal::Call, name, error)
 }

@@ -6,12 +6,12 @@ use core::{ptr::null_mut, sync::atomic::AtomicU32};
 use crate::{
     abi::{self, IoVec, MsgHdr, PollFd, Timespec, errno, nr},
     files::room,
-    held::Held,
     processor,
+    turn_cell::TurnCell,
 };
 
 /// The copy of [`processor::system_call`] in the gate, once there is one.
-static ROUTINE: Held<usize> = Held::new(0);
+static ROUTINE: TurnCell<usize> = TurnCell::new(0);
 
 pub(crate) fn use_routine(routine: usize) {
     ROUTINE.set(routine);

@@ -10,8 +10,8 @@
 use crate::{
     attended,
     descriptors::kind::terminal::Terminal,
-    held::Held,
     life::{self, Life, life, own},
+    turn_cell::TurnCell,
 };
 
 /// What all processes of a container are told. A limit of 0 is none. No limit is enforced.
@@ -43,13 +43,13 @@ pub struct FirstProcess {
 /// The part of a life that holds all this.
 #[repr(C)]
 pub(crate) struct Runtime {
-    is_on: Held<bool>,
-    container: Held<Container>,
-    pub(crate) first: Held<FirstProcess>,
+    is_on: TurnCell<bool>,
+    container: TurnCell<Container>,
+    pub(crate) first: TurnCell<FirstProcess>,
     /// The signal with which the supervisor has asked the host to stop.
-    pub(crate) stop_signal: Held<i32>,
+    pub(crate) stop_signal: TurnCell<i32>,
     /// The number of `/etc/hosts`; 0 if the user has mounted that file.
-    pub(crate) hosts_file: Held<u32>,
+    pub(crate) hosts_file: TurnCell<u32>,
     pub(crate) terminal: Terminal,
 }
 

@@ -9,13 +9,13 @@
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use crate::{
-    held::Held,
     life::{Life, life},
     process,
     processor::Frame,
     signals,
     threads::{self, turns},
     trap,
+    turn_cell::TurnCell,
 };
 
 /// The instructions of the longest round.
@@ -33,8 +33,8 @@ struct Watch {
     has_given_way: bool,
 }
 
-static WATCH: Held<Watch> = Held::new(Watch { steps: 0, round: 0, has_given_way: false });
-static STATES: [Held<u64>; ROUND_MAX] = [const { Held::new(0) }; ROUND_MAX];
+static WATCH: TurnCell<Watch> = TurnCell::new(Watch { steps: 0, round: 0, has_given_way: false });
+static STATES: [TurnCell<u64>; ROUND_MAX] = [const { TurnCell::new(0) }; ROUND_MAX];
 
 /// What the supervisor and a process that computes tell each other, while that has the turn.
 #[repr(C)]
@@ -98,7 +98,7 @@ pub(crate) fn step(me: usize, frame: Frame) {
 
 fn give_way(me: usize, frame: Frame) {
     // Another thread may be watched meanwhile.
-    let (watch, states) = (WATCH.get(), STATES.each_ref().map(Held::get));
+    let (watch, states) = (WATCH.get(), STATES.each_ref().map(TurnCell::get));
     if !life().suspicion.has_spun.swap(true, Relaxed) {
         process::say(&[b"a thread waits in a loop without any call, and gives way"]);
     }

@@ -13,7 +13,7 @@ const DT_VERSYM: usize = 0x6fff_fff0;
 
 /// The beginning of a `dl_phdr_info`. Only the C library makes one.
 #[repr(C)]
-pub(crate) struct Loaded {
+pub(crate) struct LoadedObject {
     pub(crate) address: usize,
     pub(crate) name: *const c_char,
     segments: *const Segment,
@@ -32,12 +32,12 @@ struct Symbol {
 
 #[link(name = "c")]
 unsafe extern "C" {
-    fn dl_iterate_phdr(visit: extern "C" fn(&Loaded, usize, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
+    fn dl_iterate_phdr(visit: extern "C" fn(&LoadedObject, usize, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
 }
 
 /// Calls `is_enough` with the program and then with each library, until it returns true.
-pub(crate) fn each_loaded<F: FnMut(&Loaded) -> bool>(mut is_enough: F) {
-    extern "C" fn visit<F: FnMut(&Loaded) -> bool>(loaded: &Loaded, _: usize, data: *mut c_void) -> c_int {
+pub(crate) fn each_loaded<F: FnMut(&LoadedObject) -> bool>(mut is_enough: F) {
+    extern "C" fn visit<F: FnMut(&LoadedObject) -> bool>(loaded: &LoadedObject, _: usize, data: *mut c_void) -> c_int {
         // SAFETY: `data` is the address of the closure below, which nothing else uses meanwhile.
         unsafe { (*data.cast::<F>())(loaded).into() }
     }
@@ -58,7 +58,7 @@ pub(crate) fn next(name: &CStr) -> Option<usize> {
     found
 }
 
-impl Loaded {
+impl LoadedObject {
     fn segments(&self, kind: u32) -> impl Iterator<Item = &Segment> {
         // SAFETY: the C library has given the address and the length of the table.
         unsafe { core::slice::from_raw_parts(self.segments, self.count.into()) }

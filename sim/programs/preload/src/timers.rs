@@ -6,10 +6,10 @@ pub use crate::former::closes;
 use crate::{
     abi::{self, Timespec, errno, nr},
     descriptors,
-    held::Held,
     life::own,
     raw::{Arguments, failed},
     signals, threads, time,
+    turn_cell::TurnCell,
 };
 
 #[derive(Clone, Copy, Default)]
@@ -32,9 +32,10 @@ struct Event {
 }
 
 /// By their ids.
-static POSIX: [(Held<Timer>, Held<Option<Event>>); 32] = [const { (Held::new(Timer::new(0)), Held::new(None)) }; 32];
+static POSIX: [(TurnCell<Timer>, TurnCell<Option<Event>>); 32] =
+    [const { (TurnCell::new(Timer::new(0)), TurnCell::new(None)) }; 32];
 /// All ids that were ever given out are below this.
-static POSIX_USED: Held<usize> = Held::new(0);
+static POSIX_USED: TurnCell<usize> = TurnCell::new(0);
 
 impl Timer {
     pub(crate) const fn new(clock: i32) -> Self {
@@ -87,7 +88,7 @@ pub fn due_ns() -> Option<u64> {
 
 /// Sends the signals of the timers that are due.
 pub fn expire(now_ns: u64) {
-    let expires = |held: &Held<Timer>| {
+    let expires = |held: &TurnCell<Timer>| {
         let mut timer = held.get();
         let count = timer.expire(now_ns);
         held.set(timer);
@@ -148,7 +149,7 @@ pub(crate) unsafe fn create_posix([clock, how, out, ..]: Arguments) -> isize {
     0
 }
 
-fn delete((timer, event): &(Held<Timer>, Held<Option<Event>>)) {
+fn delete((timer, event): &(TurnCell<Timer>, TurnCell<Option<Event>>)) {
     timer.set(Timer::default());
     event.set(None);
 }

@@ -12,7 +12,6 @@ pub use crate::signals::actions::action;
 use crate::{
     abi::{self, nr},
     calls, filter, fixup, gate,
-    held::Held,
     image::Image,
     life::{ASKS_FOR_PLACE, life},
     process,
@@ -20,14 +19,15 @@ use crate::{
     raw,
     signals::{self, RESTART, actions::Action, delivery},
     spin, threads, time,
+    turn_cell::TurnCell,
 };
 
 /// Enough for the registers of the largest processors, and one signal within another.
 const STACK_BYTES: usize = 64 << 10;
 
-static STACK: Held<SignalStack> = Held::new([0; 3]);
+static STACK: TurnCell<SignalStack> = TurnCell::new([0; 3]);
 /// Where this copy of the library begins and ends.
-static CODE: Held<[usize; 2]> = Held::new([0; 2]);
+static CODE: TurnCell<[usize; 2]> = TurnCell::new([0; 2]);
 
 /// From here on this process is held to the simulation. Returns whether the system helps with that.
 pub fn begin() -> bool {

@@ -14,12 +14,12 @@ use core::fmt::{self, Write as _};
 use crate::{
     abi::{self, nr},
     files::open::{self, Open},
-    held::Held,
     life::life,
     linux::{self, Point, Rules},
     message::{Message, Text},
     raw::Arguments,
     threads::{self, turns},
+    turn_cell::TurnCell,
 };
 
 /// In the place of a call's number: a thread has taken a lock, or has given one back.
@@ -39,9 +39,9 @@ const STEP_BITS: u32 = 10;
 #[repr(C)]
 pub(crate) struct Variations {
     /// When all delays so far are made up for.
-    owed_until_ns: Held<u64>,
+    owed_until_ns: TurnCell<u64>,
     /// The number of the thread that has begun a call last, while variations are said.
-    last_caller: Held<u64>,
+    last_caller: TurnCell<u64>,
 }
 
 /// Each kind draws for itself.
@@ -193,7 +193,7 @@ fn takes_time(me: usize, number: usize, rules: Rules) {
     let ns = share(rules.file_call_ns, drawn);
     if linux::allows(id(drawn)) && may_delay(ns) {
         let (name, own) = (Name(number), threads::number(me));
-        say(id(drawn), format_args!("this {name} of thread {own} took {} µs", Grouped(ns / 1_000)));
+        say(id(drawn), format_args!("this {name} of thread {own} took {} µs", GroupedNumber(ns / 1_000)));
         set_aside(me, id(drawn), number, || turns::stall(me, ns));
     }
 }
@@ -206,7 +206,7 @@ fn may_switch(me: usize, number: usize, rules: Rules) {
     }
     let (name, own) = (Name(number), threads::number(me));
     if let Some(ns) = is_change_point.then(|| share(rules.switch_ns, drawn)).filter(|ns| may_delay(*ns)) {
-        say(id, format_args!("thread {own} lost the processor for {} µs after this {name}", Grouped(ns / 1_000)));
+        say(id, format_args!("thread {own} lost the processor for {} µs after this {name}", GroupedNumber(ns / 1_000)));
         return set_aside(me, id, number, || turns::stall(me, ns));
     }
     if is_change_point {
@@ -267,9 +267,9 @@ impl fmt::Display for Name {
 }
 
 /// A number such as `20,000`.
-pub(crate) struct Grouped(pub(crate) u64);
+pub(crate) struct GroupedNumber(pub(crate) u64);
 
-impl fmt::Display for Grouped {
+impl fmt::Display for GroupedNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             small @ ..1_000 => write!(f, "{small}"),

@@ -7,14 +7,14 @@ use crate::{
     attended, datagrams,
     descriptors::{descriptor, rights},
     files::{self, transfer::parts},
-    held::Held,
     life::life,
     linux,
     raw::{self, Arguments, WOULD_WAIT},
     signals, sockets, threads,
     threads::{Wait, Woken},
     time,
-    variations::{self, Grouped},
+    turn_cell::TurnCell,
+    variations::{self, GroupedNumber},
 };
 
 /// What a file descriptor is, as far as waiting goes.
@@ -49,7 +49,7 @@ pub fn is_file(fd: i32) {
 
 fn file_type(fd: i32) -> FileType {
     let known = descriptor(fd).map(|known| &known.file_type);
-    if let Some(kind) = known.map(Held::get).filter(|kind| *kind != FileType::Unknown) {
+    if let Some(kind) = known.map(TurnCell::get).filter(|kind| *kind != FileType::Unknown) {
         return kind;
     }
     let Ok(status) = files::system::status_of(fd) else { return FileType::File };
@@ -75,7 +75,7 @@ pub fn forget_flags() {
 pub fn blocks(fd: i32) -> bool {
     // The cached answer is in the lowest bit, below the count of changes at which it was right.
     let (known, changes) = (descriptor(fd).map(|known| &known.blocks), life().counters.flag_changes.get() + 1);
-    if let Some(known) = known.map(Held::get).filter(|known| known >> 1 == changes) {
+    if let Some(known) = known.map(TurnCell::get).filter(|known| known >> 1 == changes) {
         return known & 1 == 1;
     }
     let flags = raw::flags(fd);
@@ -326,14 +326,14 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         // SAFETY: the caller guarantees that the name has its length. The room for the kernel has that of `used`.
         unsafe {
             let (name, length) = (message.name, message.name_len);
-            let mut told = length;
-            let result = files::local::telling_name(name as usize, &raw mut told as usize, |room, used| {
+            let mut name_bytes = length;
+            let result = files::local::with_socket_name(name as usize, &raw mut name_bytes as usize, |room, used| {
                 (message.name, message.name_len) = (room as *mut u8, *(used as *const u32));
                 let result = once(message);
                 *(used as *mut u32) = message.name_len;
                 result
             });
-            (message.name, message.name_len) = (name, told);
+            (message.name, message.name_len) = (name, name_bytes);
             result
         }
     } else {
@@ -389,7 +389,7 @@ fn shortened<'a>(parts: &'a [IoVec], cut: &'a mut IoVec) -> Option<&'a [IoVec]> 
     let short = files::transfer::beginning(parts, most, cut);
     variations::say(
         id,
-        format_args!("the send took {} of {} bytes", Grouped(bytes(short) as u64), Grouped(all as u64)),
+        format_args!("the send took {} of {} bytes", GroupedNumber(bytes(short) as u64), GroupedNumber(all as u64)),
     );
     Some(short)
 }

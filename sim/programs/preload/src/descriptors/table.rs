@@ -2,7 +2,8 @@
 
 use super::kind::Kind;
 use crate::{
-    abi::errno, files::open::Open, held::Held, life::life, process, raw, shared_page::FDS_MAX, waiting::FileType,
+    abi::errno, files::open::Open, life::life, process, raw, shared_page::FDS_MAX, turn_cell::TurnCell,
+    waiting::FileType,
 };
 
 /// Open file descriptions that a host can have at once. Memory is taken only as far as they are used.
@@ -11,16 +12,16 @@ const DESCRIPTIONS_MAX: usize = 16 * FDS_MAX;
 /// An entry of the descriptor table.
 pub(crate) struct Descriptor {
     /// The id of its description; 0 if the kernel knows all about it, as for a pipe.
-    description: Held<u32>,
+    description: TurnCell<u32>,
     /// What `fstat` has said.
-    pub(crate) file_type: Held<FileType>,
+    pub(crate) file_type: TurnCell<FileType>,
     /// What `F_GETFL` has said, as [`blocks`](crate::waiting::blocks) encodes it; 0 until it is asked.
-    pub(crate) blocks: Held<u32>,
+    pub(crate) blocks: TurnCell<u32>,
 }
 
 impl Descriptor {
     const fn new() -> Self {
-        Self { description: Held::new(0), file_type: Held::new(FileType::Unknown), blocks: Held::new(0) }
+        Self { description: TurnCell::new(0), file_type: TurnCell::new(FileType::Unknown), blocks: TurnCell::new(0) }
     }
 
     /// Forgets what the kernel has said.
@@ -34,15 +35,15 @@ impl Descriptor {
 #[repr(C)]
 pub(crate) struct Description {
     /// Its index, plus one.
-    id: Held<u32>,
-    next_free: Held<u32>,
+    id: TurnCell<u32>,
+    next_free: TurnCell<u32>,
     /// Counts its descriptors in all processes, and those in flight.
-    references: Held<u32>,
+    references: TurnCell<u32>,
     /// Counts the descriptors that were sent and are not yet received.
-    pub(super) in_flight: Held<u32>,
+    pub(super) in_flight: TurnCell<u32>,
     /// Their receiver recognises it by this.
-    pub(super) kernel_id: Held<u64>,
-    pub(crate) kind: Held<Kind>,
+    pub(super) kernel_id: TurnCell<u64>,
+    pub(crate) kind: TurnCell<Kind>,
     /// The state of a [`Kind::File`]. Blocked threads keep references to it, so it cannot be inside the enum.
     pub(crate) file: Open,
 }
@@ -69,24 +70,24 @@ impl Description {
 #[repr(C)]
 pub(crate) struct Descriptions {
     /// No description has a higher id.
-    used: Held<u32>,
-    first_free: Held<u32>,
+    used: TurnCell<u32>,
+    first_free: TurnCell<u32>,
     /// The descriptors, with the ids of their descriptions, of the process that is in `execve`. It keeps the turn meanwhile,
     /// so there is only one.
-    saved_count: Held<usize>,
-    saved: [Held<[u32; 2]>; FDS_MAX],
+    saved_count: TurnCell<usize>,
+    saved: [TurnCell<[u32; 2]>; FDS_MAX],
     all: [Description; DESCRIPTIONS_MAX],
 }
 
 /// `fork` copies these statics.
 static TABLE: [Descriptor; FDS_MAX] = [const { Descriptor::new() }; FDS_MAX];
 /// All descriptors that have a description are below this.
-static END: Held<usize> = Held::new(0);
+static END: TurnCell<usize> = TurnCell::new(0);
 /// Two indexes of the table, so that no turn has to search it: the count of sockets, and a bit for each of [`eventfds`] in
 /// the words that are in use.
-static SOCKETS: Held<usize> = Held::new(0);
-static EVENTFDS: [Held<u64>; FDS_MAX / 64] = [const { Held::new(0) }; FDS_MAX / 64];
-static EVENTFD_WORDS: Held<usize> = Held::new(0);
+static SOCKETS: TurnCell<usize> = TurnCell::new(0);
+static EVENTFDS: [TurnCell<u64>; FDS_MAX / 64] = [const { TurnCell::new(0) }; FDS_MAX / 64];
+static EVENTFD_WORDS: TurnCell<usize> = TurnCell::new(0);
 
 pub(crate) fn descriptor(fd: i32) -> Option<&'static Descriptor> {
     TABLE.get(fd as usize)
@@ -169,7 +170,7 @@ pub(super) fn save() {
 /// Takes over the table that the former program has saved.
 pub(super) fn restore() {
     let host = &life().descriptions;
-    for [fd, id] in host.saved[..host.saved_count.replace(0)].iter().map(Held::get) {
+    for [fd, id] in host.saved[..host.saved_count.replace(0)].iter().map(TurnCell::get) {
         set(fd as i32, by_id(id));
         by_id(id).inspect(|description| description.release());
     }

@@ -73,7 +73,7 @@ fn leave(member: &Member, status: i32) {
             signals::post(parent, abi::SIGCHLD, origin(member));
         }
         parent => {
-            parent.inspect(|parent| parent.tell(news::OTHER));
+            parent.inspect(|parent| parent.notify(news::OTHER));
             member.number.set(0);
         }
     }
@@ -83,7 +83,7 @@ fn leave(member: &Member, status: i32) {
 pub(crate) fn stop(signal: i32) {
     own().is_stopped.set(true);
     own().change.set((signal << 8 | STOPPED) + 1);
-    life().member(own().parent.get()).inspect(|parent| parent.tell(news::OTHER));
+    life().member(own().parent.get()).inspect(|parent| parent.notify(news::OTHER));
     turns::rest();
     own().change.set(0);
 }
@@ -109,18 +109,18 @@ fn wait(me: usize, whom: i32, options: usize) -> Result<Option<(Origin, i32)>, i
         ..-1 => child.group.get() == whom.wrapping_neg(),
         1.. => child.number.get() == whom,
     };
-    let is_told = |child: &&Member| {
+    let is_reported = |child: &&Member| {
         child.change.get() != 0 && options & if child.is_alive() { ALSO_STOPS } else { ALSO_ENDS } != 0
     };
     let mut woken = Woken::There;
     loop {
-        if let Some(child) = life().all().filter(is_meant).find(is_told) {
-            let told = (origin(child), child.change.get() - 1);
+        if let Some(child) = life().all().filter(is_meant).find(is_reported) {
+            let change = (origin(child), child.change.get() - 1);
             if options & ONLY_LOOKS == 0 {
                 child.change.set(0);
                 child.number.change(|number| if child.is_alive() { number } else { 0 });
             }
-            return Ok(Some(told));
+            return Ok(Some(change));
         }
         match woken {
             _ if !life().all().any(|child| is_meant(&child)) => return Err(failed(errno::ECHILD)),
@@ -149,7 +149,7 @@ unsafe fn has_used_nothing(usage: usize) {
 /// `out` is null or points to a writable `int`, and `usage` is null or points to a writable `struct rusage`.
 pub(crate) unsafe fn wait_for_number(me: usize, [whom, out, options, usage, ..]: Arguments) -> isize {
     let (origin, status) = match wait(me, whom as i32, options | ALSO_ENDS) {
-        Ok(Some(told)) => told,
+        Ok(Some(change)) => change,
         other => return other.err().unwrap_or(0),
     };
     // SAFETY: the caller guarantees both.
@@ -174,7 +174,7 @@ pub(crate) unsafe fn wait_for_kind(me: usize, [kind, id, out, options, usage, _]
         _ => return failed(errno::EINVAL),
     };
     let info = match wait(me, whom, options) {
-        Ok(told) => told.map_or([0; 32], |(origin, _)| origin.info(abi::SIGCHLD)),
+        Ok(change) => change.map_or([0; 32], |(origin, _)| origin.info(abi::SIGCHLD)),
         Err(error) => return error,
     };
     // SAFETY: the caller guarantees both.

@@ -9,7 +9,6 @@ use crate::{
     abi::{self, errno, nr},
     descriptors,
     files::system,
-    held::{Held, TextCopy},
     ipc,
     life::{Member, life, news, own},
     message::{self, Refusal},
@@ -20,6 +19,7 @@ use crate::{
     signals,
     threads::{self, Wait, births, turns},
     timers,
+    turn_cell::{TextCopy, TurnCell},
 };
 
 /// For the parent. So the child has set itself up before the parent goes on, as it mostly has with several processors.
@@ -31,10 +31,10 @@ const LENT_BYTES: usize = 4_096;
 #[repr(C)]
 pub(crate) struct LentStack {
     /// Its parent has not taken it back yet, so its place in the life is not free.
-    pub(crate) is_awaited: Held<bool>,
+    pub(crate) is_awaited: TurnCell<bool>,
     /// Where it begins; 0 once it is given back.
-    pub(crate) place: Held<usize>,
-    bytes: Held<[u8; LENT_BYTES]>,
+    pub(crate) place: TurnCell<usize>,
+    bytes: TurnCell<[u8; LENT_BYTES]>,
 }
 
 impl LentStack {
@@ -55,7 +55,7 @@ pub(crate) fn release_parent() {
     if own().lent.place.get() != 0 {
         own().lent.read();
         own().lent.place.set(0);
-        life().member(own().parent.get()).inspect(|parent| parent.tell(news::OTHER));
+        life().member(own().parent.get()).inspect(|parent| parent.notify(news::OTHER));
     }
 }
 
@@ -136,7 +136,7 @@ fn begin(child: &Member) {
     timers::are_forked();
     descriptors::after_fork_in_child();
     ipc::semaphores::are_forked();
-    turns::hear(news);
+    turns::take_news(news);
 }
 
 /// Waits until the child has ended or become another program, and takes over what it has changed above `stack`.

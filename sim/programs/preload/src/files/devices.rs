@@ -29,20 +29,20 @@ pub(super) enum Layer {
 }
 
 /// Completes the status that a container is told.
-pub(super) fn tell(subject: Subject<'_>, layer: Layer, status: &mut Status) {
+pub(super) fn adjust(subject: Subject<'_>, layer: Layer, status: &mut Status) {
     if !runtime::is_on() {
         return;
     }
     match subject {
-        Subject::Open(fd) => tell_of_open(fd, layer, status),
+        Subject::Open(fd) => adjust_open(fd, layer, status),
         Subject::Path(place) => match processes::own_descriptor(place.name()) {
-            Some(fd) if !status.is(abi::S_IFLNK) => tell_of_open(fd, layer, status),
-            _ => tell_of_path(place.name(), status),
+            Some(fd) if !status.is(abi::S_IFLNK) => adjust_open(fd, layer, status),
+            _ => adjust_path(place.name(), status),
         },
     }
 }
 
-fn tell_of_path(name: &[u8], status: &mut Status) {
+fn adjust_path(name: &[u8], status: &mut Status) {
     if paths::is_system(name) {
         provided::describe(name, status);
     } else {
@@ -50,7 +50,7 @@ fn tell_of_path(name: &[u8], status: &mut Status) {
     }
 }
 
-fn tell_of_open(fd: i32, layer: Layer, status: &mut Status) {
+fn adjust_open(fd: i32, layer: Layer, status: &mut Status) {
     match (layer, open::get(fd)) {
         (Layer::Own, Some(open)) if inodes::is_in_volume(open.number()) => status.device = VOLUME_DEVICE,
         (Layer::Own, Some(_)) => {}
@@ -75,6 +75,6 @@ fn ask_for_path(fd: i32, status: &mut Status) {
         Some(name) => provided::describe(name, status),
         // The calling process has the number 0 there.
         None if path == b"/proc/0/net" => provided::describe(b"/proc/net", status),
-        None => tell_of_path(path, status),
+        None => adjust_path(path, status),
     }
 }

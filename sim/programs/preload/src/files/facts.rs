@@ -37,7 +37,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
         let status = system::status(&place.merged(), flags & abi::AT_SYMLINK_NOFOLLOW)?;
         (place, status)
     };
-    tell(&mut status, Subject::Path(&place), |read, changed| {
+    adjust(&mut status, Subject::Path(&place), |read, changed| {
         system::set_times(&place.merged(), read, Some(changed));
     });
     // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
@@ -52,7 +52,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
 pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
     let mut status = system::status_of(fd)?;
     crate::output::disguise(fd, &mut status);
-    tell(&mut status, Subject::Open(fd), |read, changed| {
+    adjust(&mut status, Subject::Open(fd), |read, changed| {
         system::set_times_of(fd, read, Some(changed));
     });
     // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
@@ -61,7 +61,7 @@ pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
 }
 
 /// Makes a real status the one that programs are told. Returns whether more than owner and permissions may have changed.
-fn tell(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
+fn adjust(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
     let place = if let Subject::Path(place) = subject { Some(place) } else { None };
     let of_socket = if status.is(abi::S_IFSOCK) { listing::listed_inode(status.number) } else { None };
     let (owner, inode) = (owners::of(status), of_socket.or_else(|| owners::inode(status)));
@@ -73,7 +73,7 @@ fn tell(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Times
         Layer::Own
     } else if let Some((_, changed)) = lower::entry(status) {
         status.set_links(lower::links(status));
-        marks::tell_of_image(status, changed);
+        marks::adjust_for_image(status, changed);
         Layer::Image
     } else if lower::is_image() || process.is_some() || of_socket.is_some() {
         [status.read, status.changed, status.touched] = [made_up::CHANGED; 3];
@@ -92,7 +92,7 @@ fn tell(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Times
     if lower::is_image() && status.is(abi::S_IFDIR) {
         status.set_links(status.links().min(1));
     }
-    devices::tell(subject, layer, status);
+    devices::adjust(subject, layer, status);
     true
 }
 
@@ -136,7 +136,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
         // SAFETY: `statx` has succeeded, so the kernel has filled all 256 bytes of an `Extended`. The caller guarantees
         // that `out` is aligned and not used by anything else.
         let out = unsafe { &mut *out };
-        out.tell(Subject::Open(folder), |read, changed| {
+        out.adjust(Subject::Open(folder), |read, changed| {
             system::set_times_of(folder, read, Some(changed));
         });
         return Ok(0);
@@ -146,7 +146,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
     // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Extended`. The caller
     // guarantees that `out` is aligned and not used by anything else.
     let out = unsafe { &mut *out };
-    out.tell(Subject::Path(&place), |read, changed| {
+    out.adjust(Subject::Path(&place), |read, changed| {
         system::set_times(&place.merged(), read, Some(changed));
     });
     Ok(0)
@@ -154,7 +154,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
 
 impl Extended {
     /// Changes what is said, as for `stat`.
-    fn tell(&mut self, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) {
+    fn adjust(&mut self, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) {
         // Its nanoseconds have 32 bits; what follows them is not ours.
         let time = |time: Timespec| Timespec { nanoseconds: time.nanoseconds & 0xffff_ffff, ..time };
         let mut status = Status::of(self.size, time(self.read), time(self.changed));
@@ -162,7 +162,7 @@ impl Extended {
         status.set_owner(self.owner);
         status.set_links(self.links);
         (status.number, status.blocks, status.block) = (self.number, self.blocks as i64, self.block.into());
-        let has_changed = tell(&mut status, subject, set);
+        let has_changed = adjust(&mut status, subject, set);
         (self.mode, self.owner, self.links) = (status.mode(), status.owner(), status.links());
         if !has_changed {
             return;
@@ -359,7 +359,7 @@ pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, fl
     done(system::set_times(&place.upper(), None, changed))
 }
 
-/// The same with the times of the last read and of the last change.
+/// Sets the times of the last read and of the last change.
 pub(super) fn set_both_times(
     folder: i32,
     path: Option<&[u8]>,

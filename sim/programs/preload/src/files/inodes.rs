@@ -3,7 +3,7 @@
 //! The table lies behind the machine's [`Disk`](super::machine::Disk), so it outlives the processes.
 
 use super::{machine, marks, mounts, paths, system::Status};
-use crate::{abi::Timespec, held::Held, linux, runtime, threads};
+use crate::{abi::Timespec, linux, runtime, threads, turn_cell::TurnCell};
 
 /// A file's entry is reused after so many newer files. Only the pages that are used take room.
 const INODES_MAX: usize = 1 << 20;
@@ -11,7 +11,7 @@ const INODES_MAX: usize = 1 << 20;
 /// The folder that is a tmpfs on every host.
 const TMPFS: &[u8] = b"/dev/shm";
 
-pub(super) type Inodes = [Held<Inode>; INODES_MAX];
+pub(super) type Inodes = [TurnCell<Inode>; INODES_MAX];
 
 /// An entry of the table. Zeros are one that is unused.
 #[derive(Clone, Copy)]

@@ -22,7 +22,7 @@ struct Folder {
     is_own: bool,
 }
 
-struct Known {
+struct FolderCache {
     folders: UnsafeCell<[Folder; FOLDERS]>,
     /// A signal's handler may come in between; it then goes without.
     is_used: AtomicBool,
@@ -30,9 +30,9 @@ struct Known {
 
 // SAFETY: only `with` touches `folders`. Only simulated threads call it, one runs at a time, and passing the turn
 // orders their accesses; `is_used` keeps out a signal handler on the same thread.
-unsafe impl Sync for Known {}
+unsafe impl Sync for FolderCache {}
 
-static KNOWN: Known = Known {
+static CACHE: FolderCache = FolderCache {
     folders: UnsafeCell::new([Folder { path: [0; LENGTH_MAX], length: 0, changes: 0, is_own: false }; FOLDERS]),
     is_used: AtomicBool::new(false),
 };
@@ -65,13 +65,13 @@ pub fn forget() {
 }
 
 fn with<T>(path: &[u8], work: impl FnOnce(&mut Folder) -> Option<T>) -> Option<T> {
-    if path.is_empty() || KNOWN.is_used.swap(true, Relaxed) {
+    if path.is_empty() || CACHE.is_used.swap(true, Relaxed) {
         return None;
     }
     let place = path.iter().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(usize::from(*byte))) % FOLDERS;
     // SAFETY: this call has set `is_used`, so no other reference into `folders` is made until it clears the flag. The
     // reference does not outlive `work`, which never gives the turn away.
-    let result = work(unsafe { &mut (*KNOWN.folders.get())[place] });
-    KNOWN.is_used.store(false, Relaxed);
+    let result = work(unsafe { &mut (*CACHE.folders.get())[place] });
+    CACHE.is_used.store(false, Relaxed);
     result
 }

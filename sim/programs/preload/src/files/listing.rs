@@ -16,12 +16,12 @@ use super::{
 use crate::{
     abi::{self, errno},
     fixup,
-    held::{Held, HeldText},
     life::life,
     linux,
     message::{Message, Text},
     process::decimal,
     raw, threads,
+    turn_cell::{TurnCell, TurnText},
 };
 
 /// Room for the names of one folder; memory is taken only as far as it is used.
@@ -44,14 +44,14 @@ const NAME_AT: usize = 19;
 /// Where the reading of a folder has stopped.
 struct Bookmark {
     /// The file descriptor and its position.
-    at: Held<(i32, usize)>,
-    name: HeldText<256>,
-    rest: Held<Option<Listing>>,
+    at: TurnCell<(i32, usize)>,
+    name: TurnText<256>,
+    rest: TurnCell<Option<Listing>>,
 }
 
 /// By the low bits of the file descriptor.
 static BOOKMARKS: [Bookmark; 1_024] =
-    [const { Bookmark { at: Held::new((0, 0)), name: HeldText::new(), rest: Held::none() } }; 1_024];
+    [const { Bookmark { at: TurnCell::new((0, 0)), name: TurnText::new(), rest: TurnCell::none() } }; 1_024];
 
 /// `getdents64`
 pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
@@ -297,7 +297,7 @@ pub(crate) fn each_in(fd: isize, work: impl FnMut(u8, &[u8], u64)) {
     each_with(&mut [0; 8_192], fd, work);
 }
 
-/// The same with the caller's buffer, which has room for the longest entry.
+/// As [`each_in`], with the caller's buffer, which has room for the longest entry.
 pub(super) fn each_with(buffer: &mut [u8], fd: isize, mut work: impl FnMut(u8, &[u8], u64)) {
     if fd < 0 {
         return;

@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
-    held::{Held, HeldText, TextCopy},
     life::life,
     raw::{self, Arguments},
     threads,
+    turn_cell::{TextCopy, TurnCell, TurnText},
 };
 
 /// The longest path of a socket's address, which begins with its family.
@@ -31,8 +31,8 @@ const SLOT_BITS: usize = 8;
 /// the slot in it: `//` for a 0, and `/.` for a 1.
 #[repr(C)]
 pub(crate) struct Paths {
-    bound: Held<usize>,
-    slots: [HeldText<PATH_MAX>; 1 << SLOT_BITS],
+    bound: TurnCell<usize>,
+    slots: [TurnText<PATH_MAX>; 1 << SLOT_BITS],
 }
 
 impl Paths {
@@ -151,14 +151,14 @@ fn with_path(number: usize, path: &[u8], work: impl FnOnce(&[u8]) -> isize) -> R
 /// `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
 pub unsafe fn own_or_peer(number: usize, [fd, out, length, ..]: Arguments) -> isize {
     // SAFETY: the caller guarantees `out` and `length`, and the kernel writes to the room that it is given.
-    unsafe { telling_name(out, length, |room, used| raw::call(number, [fd, room, used, 0, 0, 0])) }
+    unsafe { with_socket_name(out, length, |room, used| raw::call(number, [fd, room, used, 0, 0, 0])) }
 }
 
 /// Makes a call that writes an address to some room and its length to a `u32`, and tells the address as programs know it.
 ///
 /// # Safety
 /// `out` is null, or `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
-pub(crate) unsafe fn telling_name(out: usize, length: usize, call: impl FnOnce(usize, usize) -> isize) -> isize {
+pub(crate) unsafe fn with_socket_name(out: usize, length: usize, call: impl FnOnce(usize, usize) -> isize) -> isize {
     let (mut address, mut used) = ([0_u8; 128], 128_u32);
     let result = call(&raw mut address as usize, &raw mut used as usize);
     if result < 0 || out == 0 {

@@ -15,9 +15,9 @@ use super::{
 };
 use crate::{
     abi,
-    held::{Held, HeldText},
     life::{self, Life, life},
     raw, threads,
+    turn_cell::{TurnCell, TurnText},
 };
 
 /// The real time of the file with the number 0, in seconds. No file that the kernel makes is as old.
@@ -32,13 +32,13 @@ pub type Entry = [u32; 4];
 
 #[repr(C)]
 pub(crate) struct Lower {
-    folder: HeldText<PATH_MAX>,
-    index: HeldText<PATH_MAX>,
+    folder: TurnText<PATH_MAX>,
+    index: TurnText<PATH_MAX>,
     /// Hashes of paths that have no link in the image, by their low bits.
-    plain: [Held<u64>; 1_024],
+    plain: [TurnCell<u64>; 1_024],
 }
 
-static INDEX: Held<&[Entry]> = Held::new(&[]);
+static INDEX: TurnCell<&[Entry]> = TurnCell::new(&[]);
 
 impl Life {
     /// Makes the host a container, before its first process starts. The path of the folder has no links.

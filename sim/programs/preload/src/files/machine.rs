@@ -87,7 +87,7 @@ pub(super) fn pending() -> Option<&'static Pending> {
 
 fn state() -> Option<&'static State> {
     // SAFETY: `MAPPED` is null, or `open` has stored a mapping of a whole `State` that is never unmapped. Its fields are
-    // atomics or `Held`, so other processes may write them.
+    // atomics or `TurnCell`, so other processes may write them.
     unsafe { MAPPED.load(Relaxed).as_ref() }
 }
 

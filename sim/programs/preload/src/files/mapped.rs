@@ -14,16 +14,16 @@ use super::{
 use crate::{
     abi::{self, nr},
     exceptions,
-    held::Held,
     life::life,
     raw::{self, Arguments},
+    turn_cell::TurnCell,
 };
 
 /// So many of the latest mappings are known by their addresses.
 const KNOWN_MAX: usize = 1_024;
 
 /// The mapped scratch files of a host of which the supervisor was not told; 0 is a free place. It is told of any further ones.
-pub(crate) type Unwatched = [Held<u32>; 256];
+pub(crate) type UnwatchedFiles = [TurnCell<u32>; 256];
 
 #[derive(Clone, Copy)]
 struct Mapping {
@@ -34,10 +34,10 @@ struct Mapping {
 
 const NONE: Mapping = Mapping { start: 0, end: 0, file: 0 };
 
-static KNOWN: [Held<Mapping>; KNOWN_MAX] = [const { Held::new(NONE) }; KNOWN_MAX];
-static MADE: Held<usize> = Held::new(0);
+static KNOWN: [TurnCell<Mapping>; KNOWN_MAX] = [const { TurnCell::new(NONE) }; KNOWN_MAX];
+static MADE: TurnCell<usize> = TurnCell::new(0);
 
-fn overlapping(start: usize, length: usize) -> impl Iterator<Item = &'static Held<Mapping>> {
+fn overlapping(start: usize, length: usize) -> impl Iterator<Item = &'static TurnCell<Mapping>> {
     let end = start.saturating_add(length);
     KNOWN.iter().take(MADE.get()).filter(move |known| known.get().start < end && start < known.get().end)
 }
@@ -51,7 +51,7 @@ pub(super) unsafe fn map(arguments @ [_, length, _, flags, fd, _]: Arguments) ->
     let start = done(unsafe { crate::layout::map(arguments) })? as usize;
     if let Some(open) = open::get(fd as i32).filter(|open| open.is(OWN) && flags as i32 & abi::MAP_SHARED != 0) {
         let new = Mapping { start, end: start + length, file: open.file.load(Relaxed) };
-        let is_replaced = |old: &&Held<Mapping>| new.start <= old.get().start && old.get().end <= new.end;
+        let is_replaced = |old: &&TurnCell<Mapping>| new.start <= old.get().start && old.get().end <= new.end;
         overlapping(start, length).filter(is_replaced).for_each(|old| old.set(NONE));
         KNOWN[MADE.change(|made| made + 1) % KNOWN_MAX].set(new);
         maps(arguments);
@@ -92,7 +92,7 @@ fn watch(file: u32) {
 
 /// A file is about to be synced, or all are. Whatever its name is, what was written to it through memory counts from now on.
 pub(super) fn before_sync(file: Option<u32>) {
-    let is_synced = |place: &&Held<u32>| place.get() != 0 && file.is_none_or(|file| file == place.get());
+    let is_synced = |place: &&TurnCell<u32>| place.get() != 0 && file.is_none_or(|file| file == place.get());
     life().unwatched.iter().filter(is_synced).for_each(|place| watch(place.replace(0)));
 }
 

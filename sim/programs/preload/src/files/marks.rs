@@ -12,7 +12,7 @@ use super::{
     open,
     system::{self, Status},
 };
-use crate::{abi::Timespec, held::Held, life::life, threads};
+use crate::{abi::Timespec, life::life, threads, turn_cell::TurnCell};
 
 /// The seconds of a time that is a file's number. File systems can keep it.
 const NUMBER: i64 = 0x3_0000_0000;
@@ -26,9 +26,9 @@ pub(super) const TMPFS_DEVICE: u64 = 0x1a;
 pub(super) const VOLUME_DEVICE: u64 = 0x811;
 
 /// The times of last reads that programs have set, each with its file, by the low bits of that.
-pub(crate) type ReadTimes = [Held<(u32, Timespec)>; 1_024];
+pub(crate) type ReadTimes = [TurnCell<(u32, Timespec)>; 1_024];
 
-fn read_time(file: u32) -> &'static Held<(u32, Timespec)> {
+fn read_time(file: u32) -> &'static TurnCell<(u32, Timespec)> {
     &life().read_times[file as usize % life().read_times.len()]
 }
 
@@ -94,16 +94,16 @@ pub fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Timespec)) {
     status.touched = inodes::ctime(number).unwrap_or(status.changed);
     status.device = if inodes::is_in_memory(number) { TMPFS_DEVICE } else { DEVICE };
     status.number = u64::from(number);
-    tell_size(status);
+    adjust_size(status);
 }
 
 /// A file of the image as programs are to see it.
-pub(super) fn tell_of_image(status: &mut Status, changed: Timespec) {
+pub(super) fn adjust_for_image(status: &mut Status, changed: Timespec) {
     (status.device, status.read, status.changed, status.touched) = (DEVICE, changed, changed, changed);
-    tell_size(status);
+    adjust_size(status);
 }
 
-fn tell_size(status: &mut Status) {
+fn adjust_size(status: &mut Status) {
     status.block = 4_096;
     // Each real file system has its own idea of a folder's size.
     if status.is(crate::abi::S_IFDIR) {

@@ -3,9 +3,9 @@
 
 use super::paths::is_in;
 use crate::{
-    held::{Held, HeldText},
     life::{self, Life},
     raw, runtime,
+    turn_cell::{TurnCell, TurnText},
 };
 
 /// The most mounts of a host.
@@ -28,9 +28,9 @@ pub struct Options {
 
 #[repr(C)]
 pub(super) struct Mount {
-    pub(super) options: Held<Options>,
-    target: HeldText<PATH_BYTES_MAX>,
-    source: HeldText<PATH_BYTES_MAX>,
+    pub(super) options: TurnCell<Options>,
+    target: TurnText<PATH_BYTES_MAX>,
+    source: TurnText<PATH_BYTES_MAX>,
 }
 
 impl Mount {
@@ -49,7 +49,7 @@ impl Mount {
 
 #[repr(C)]
 pub(crate) struct Mounts {
-    count: Held<usize>,
+    count: TurnCell<usize>,
     all: [Mount; MOUNTS_MAX],
 }
 

@@ -13,9 +13,9 @@ use super::{
 use crate::{
     abi::{self, errno},
     family::users,
-    held::Held,
     life::own,
     linux,
+    turn_cell::TurnCell,
 };
 
 /// Later files of a run belong to [`ANYBODY`]. Only the pages that are used take room.
@@ -30,7 +30,7 @@ pub(crate) const SET_GROUP: u32 = 0o2_000;
 /// The inode numbers of an image begin here, behind those of the disk.
 const FIRST_OF_IMAGE: u64 = 1 << 30;
 
-pub(super) type Owners = [Held<Owner>; FILES_MAX];
+pub(super) type Owners = [TurnCell<Owner>; FILES_MAX];
 
 /// An entry of the table. The supervisor reads and writes it as four numbers.
 #[derive(Clone, Copy)]
@@ -53,14 +53,14 @@ pub(super) fn are_kept() -> bool {
     lower::is_image() || matches!(linux::rules().user, Some([0, _]))
 }
 
-fn entry(file: u32) -> Option<&'static Held<Owner>> {
+fn entry(file: u32) -> Option<&'static TurnCell<Owner>> {
     machine::owners()?.get(file as usize)
 }
 
 /// Returns what is kept of the file with this real status.
 pub(super) fn kept(status: &Status) -> Option<Owner> {
     match marks::number(status) {
-        Some(file) => entry(file).map(Held::get).filter(|owner| owner.mode != 0),
+        Some(file) => entry(file).map(TurnCell::get).filter(|owner| owner.mode != 0),
         None => lower::entry(status).map(|(owner, _)| owner),
     }
 }

@@ -10,12 +10,12 @@ pub(crate) use super::translation::to_name;
 use super::{known, lower, pending, permissions, processes, system, translation::KernelPath, visible::is_visible};
 use crate::{
     abi::{self, errno},
-    held::Held,
     life::{life, own},
     linux,
     message::{Message, Refusal},
     process::decimal,
     threads,
+    turn_cell::TurnCell,
 };
 
 /// The longest path, with the zero at its end.
@@ -39,7 +39,7 @@ const UTC: &[u8] = b"/usr/share/zoneinfo/Etc/UTC";
 const NAME_OF_TIME_ZONE: &[u8] = b"/etc/timezone";
 
 /// The first program of the life is being loaded: it and its libraries may be in any folder.
-static IS_LOADING: Held<bool> = Held::new(false);
+static IS_LOADING: TurnCell<bool> = TurnCell::new(false);
 
 pub(crate) fn set_loading(is_loading: bool) {
     IS_LOADING.set(is_loading);
@@ -213,7 +213,7 @@ impl Place {
         self.descend(name, |inside| work(inside))
     }
 
-    /// The same for work that goes further down.
+    /// As [`inside`](Self::inside), for work that goes further down.
     pub(super) fn descend<T: Default>(&mut self, name: &[u8], work: impl FnOnce(&mut Self) -> T) -> T {
         let length = self.path.length;
         let is_there = self.path.push(b"/").and_then(|()| self.path.push(name)).is_ok();
@@ -346,7 +346,7 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
     walk(folder, path, last, makes.then_some(true))
 }
 
-/// The same for a new folder. Nothing is said of those that are missing above it: libraries try the last one first, and make
+/// Finds a new folder's place. Nothing is said of those that are missing above it: libraries try the last one first, and make
 /// the others if that fails.
 pub(super) fn find_for_folder(folder: i32, path: &[u8]) -> Result<Place, i32> {
     walk(folder, path, Last::Kept, Some(false))

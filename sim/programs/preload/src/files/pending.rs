@@ -16,28 +16,29 @@ use super::{
 };
 use crate::{
     abi,
-    held::{Held, HeldText},
     life::{Life, life},
     raw,
+    turn_cell::{TurnCell, TurnText},
 };
 
 /// A byte for each file's number, which the supervisor sets to 1 while the file is pending. The first byte is 1 if any has been.
-pub(super) type Pending = [Held<u8>; FILES_MAX];
+pub(super) type Pending = [TurnCell<u8>; FILES_MAX];
 
 /// What the process with the turn waits for.
 #[repr(C)]
-pub(crate) struct Wanted {
+pub(crate) struct FillRequest {
     is_waiting: AtomicU32,
-    path: HeldText<PATH_MAX>,
+    path: TurnText<PATH_MAX>,
 }
 
 impl Life {
     /// If a process waits for a pending file, calls `fill` with its real path. The process goes on if that returns true.
     pub fn serve_pending(&self, fill: impl FnOnce(&[u8]) -> bool) -> Option<bool> {
-        let is_filled = (self.wanted.is_waiting.load(SeqCst) != 0).then(|| fill(&self.wanted.path.get()))?;
+        let is_filled =
+            (self.fill_request.is_waiting.load(SeqCst) != 0).then(|| fill(&self.fill_request.path.get()))?;
         if is_filled {
-            self.wanted.is_waiting.store(0, SeqCst);
-            raw::futex_wake(&self.wanted.is_waiting);
+            self.fill_request.is_waiting.store(0, SeqCst);
+            raw::futex_wake(&self.fill_request.is_waiting);
         }
         Some(is_filled)
     }
@@ -48,12 +49,12 @@ pub(crate) fn fill(path: &CStr) {
     fill_if(path, |_| true);
 }
 
-/// The same only for a folder.
+/// Has the folder at a real path filled, if it is pending.
 pub(super) fn fill_folder(path: &CStr) {
     fill_if(path, |status| status.is(abi::S_IFDIR));
 }
 
-/// The same for all that is right in a folder.
+/// Has all filled that is pending right in a folder.
 pub(super) fn fill_inside(place: &mut Place) {
     listing::each_own(place, |inside| fill(&inside.upper()));
 }
@@ -72,12 +73,12 @@ fn fill_if(path: &CStr, is_due: fn(&Status) -> bool) {
     if !is_set(0) || !system::status(path, abi::AT_SYMLINK_NOFOLLOW).is_ok_and(|it| is_due(&it) && is_pending(&it)) {
         return;
     }
-    let (wanted, rests) = (&life().wanted, &life().page.rests);
-    wanted.path.set(path.to_bytes());
-    wanted.is_waiting.store(1, SeqCst);
+    let (request, rests) = (&life().fill_request, &life().page.rests);
+    request.path.set(path.to_bytes());
+    request.is_waiting.store(1, SeqCst);
     rests.store(1, SeqCst);
     raw::futex_wake(rests);
-    while wanted.is_waiting.load(SeqCst) != 0 {
-        raw::futex_wait(&wanted.is_waiting, 1, None);
+    while request.is_waiting.load(SeqCst) != 0 {
+        raw::futex_wait(&request.is_waiting, 1, None);
     }
 }

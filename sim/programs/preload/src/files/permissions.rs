@@ -86,7 +86,7 @@ pub(super) fn is_writable(name: &[u8]) -> Result<(), i32> {
     if mounts::options_at(name).is_read_only { Err(errno::EROFS) } else { Ok(()) }
 }
 
-/// The same for an open file of the host.
+/// Fails if an open file of the host is on a read-only mount.
 #[inline(never)]
 pub(super) fn is_open_writable(fd: i32) -> Result<(), i32> {
     if mounts::all().iter().all(|mount| !mount.options.get().is_read_only) || crate::raw::flags(fd) & 3 != 0 {

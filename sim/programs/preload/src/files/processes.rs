@@ -6,10 +6,10 @@ use super::{
     paths::is_in,
 };
 use crate::{
-    held::TextCopy,
     life::{self, Member, own},
     process::decimal,
     scheduling, threads,
+    turn_cell::TextCopy,
 };
 
 /// What the kernel tells of another process, each with all that is in it.

@@ -20,7 +20,7 @@ pub fn behind<'a>(link: &CStr, room: &'a mut [u8; PATH_MAX]) -> Option<&'a [u8]>
     Some(&room[..length])
 }
 
-/// The same for an open file.
+/// The path of the real file that a descriptor has open.
 pub fn path_of(fd: i32, room: &mut [u8; PATH_MAX]) -> Option<&[u8]> {
     if open::get(fd).is_some_and(|open| open.is(open::OWN)) { None } else { behind(paths::link_of(fd).as_text(), room) }
 }

@@ -8,9 +8,9 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
-    held::Held,
     message::Message,
     raw,
+    turn_cell::TurnCell,
 };
 
 const EDQUOT: i32 = 122;
@@ -25,7 +25,7 @@ pub(crate) const fn is_lacking(result: isize) -> bool {
 pub(crate) fn has_lacked(number: usize, first: usize) {
     let is_dev_full = system::status_of(first as i32).is_ok_and(|status| status.is(abi::S_IFCHR));
     if !is_dev_full && !matches!(number, nr::INOTIFY_ADD_WATCH | nr::EPOLL_CTL) {
-        tell();
+        warn_once();
     }
 }
 
@@ -41,13 +41,13 @@ pub(crate) fn check() {
     unsafe { raw::call(nr::STATFS, [path.as_ptr() as usize, &raw mut found as usize, 0, 0, 0, 0]) };
     let [_, _, blocks, _, available, ..] = found;
     if blocks > 0 && available < FEW_BLOCKS {
-        tell();
+        warn_once();
     }
 }
 
-fn tell() {
-    static IS_TOLD: Held<bool> = Held::new(false);
-    if !paths::root().is_empty() && !IS_TOLD.replace(true) {
+fn warn_once() {
+    static HAS_WARNED: TurnCell<bool> = TurnCell::new(false);
+    if !paths::root().is_empty() && !HAS_WARNED.replace(true) {
         Message::DiskFailed(errno::ENOSPC as u32).send();
     }
 }

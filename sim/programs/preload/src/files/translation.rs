@@ -107,7 +107,7 @@ pub(crate) fn to_name(text: &mut [u8], length: usize) -> usize {
     to_name_of(crate::abi::AT_FDCWD, text, length)
 }
 
-/// The same for the path of an open file. The kernel cannot say through which mount it was opened.
+/// As [`to_name`], for the path of an open file. The kernel cannot say through which mount it was opened.
 pub(super) fn to_name_of(fd: i32, text: &mut [u8], length: usize) -> usize {
     let mount = super::open::get(fd).map_or(own().mount.get(), super::open::Open::mount);
     let digits = &mut [0; 20];

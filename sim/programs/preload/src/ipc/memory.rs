@@ -4,10 +4,10 @@ use super::{OBJECTS_MAX, Object, REMOVE, SET, STATUS, find_or_make, place_of};
 use crate::{
     abi::{self, errno, nr},
     files::system::{self, done},
-    held::Held,
     life::{Life, life},
     raw::{self, Arguments},
     shared_page::SHARED_PAGE_FD,
+    turn_cell::TurnCell,
 };
 
 /// The largest segment. Each has this much room in the file, of which only what is written takes memory.
@@ -16,13 +16,13 @@ const BYTES_MAX: usize = 64 << 30;
 #[repr(C)]
 pub(crate) struct Segments {
     objects: [Object; OBJECTS_MAX],
-    attached: [Held<u32>; OBJECTS_MAX],
+    attached: [TurnCell<u32>; OBJECTS_MAX],
     /// It is gone as soon as nobody has it attached.
-    is_removed: [Held<bool>; OBJECTS_MAX],
+    is_removed: [TurnCell<bool>; OBJECTS_MAX],
 }
 
 /// Where this process has which; 0: nowhere.
-static ATTACHED: [Held<(usize, usize)>; OBJECTS_MAX] = [const { Held::new((0, 0)) }; OBJECTS_MAX];
+static ATTACHED: [TurnCell<(usize, usize)>; OBJECTS_MAX] = [const { TurnCell::new((0, 0)) }; OBJECTS_MAX];
 
 const fn offset(place: usize) -> usize {
     const { assert!(size_of::<Life>() < BYTES_MAX) };
@@ -68,7 +68,7 @@ pub(crate) unsafe fn detach(address: usize) -> Result<isize, i32> {
     Ok(0)
 }
 
-fn give_up(attached: &Held<(usize, usize)>) {
+fn give_up(attached: &TurnCell<(usize, usize)>) {
     let (_, place) = attached.replace((0, 0));
     life().segments.attached[place].change(|count| count - 1);
     free_if_unused(place);
@@ -84,7 +84,7 @@ fn free_if_unused(place: usize) {
     }
 }
 
-fn all_attached() -> impl Iterator<Item = &'static Held<(usize, usize)>> {
+fn all_attached() -> impl Iterator<Item = &'static TurnCell<(usize, usize)>> {
     ATTACHED.iter().filter(|attached| attached.get().0 != 0)
 }
 

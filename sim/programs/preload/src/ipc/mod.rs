@@ -4,7 +4,7 @@
 pub(crate) mod memory;
 pub(crate) mod semaphores;
 
-use crate::{abi::errno, held::Held, life::own};
+use crate::{abi::errno, life::own, turn_cell::TurnCell};
 
 /// Of each kind at once.
 const OBJECTS_MAX: usize = 128;
@@ -17,10 +17,10 @@ const STATUS: u32 = 2;
 #[repr(C)]
 struct Object {
     /// 0: no key leads to it.
-    key: Held<u32>,
-    mode: Held<u32>,
+    key: TurnCell<u32>,
+    mode: TurnCell<u32>,
     /// Bytes or semaphores; 0: this place is free.
-    size: Held<usize>,
+    size: TurnCell<usize>,
 }
 
 impl Object {

@@ -3,11 +3,11 @@
 use super::{OBJECTS_MAX, Object, REMOVE, SET, STATUS, find_or_make, place_of};
 use crate::{
     abi::{Timespec, errno},
-    held::Held,
     life::life,
     raw::Arguments,
     threads::{self, Wait, Woken},
     time,
+    turn_cell::TurnCell,
 };
 
 /// In one set.
@@ -17,9 +17,9 @@ const VALUE_MAX: i32 = 32_767;
 #[repr(C)]
 pub(crate) struct Semaphores {
     objects: [Object; OBJECTS_MAX],
-    values: [Held<[u16; SEMAPHORES_MAX]>; OBJECTS_MAX],
+    values: [TurnCell<[u16; SEMAPHORES_MAX]>; OBJECTS_MAX],
     /// When each was last operated on; programs tell by that whether it is ready.
-    used_s: [Held<u32>; OBJECTS_MAX],
+    used_s: [TurnCell<u32>; OBJECTS_MAX],
 }
 
 /// `struct sembuf`
@@ -32,9 +32,9 @@ struct Operation {
 }
 
 /// What is added to each at this process's end.
-static UNDO: [[Held<i16>; SEMAPHORES_MAX]; OBJECTS_MAX] =
-    [const { [const { Held::new(0) }; SEMAPHORES_MAX] }; OBJECTS_MAX];
-static HAS_UNDO: Held<bool> = Held::new(false);
+static UNDO: [[TurnCell<i16>; SEMAPHORES_MAX]; OBJECTS_MAX] =
+    [const { [const { TurnCell::new(0) }; SEMAPHORES_MAX] }; OBJECTS_MAX];
+static HAS_UNDO: TurnCell<bool> = TurnCell::new(false);
 
 /// `semget`
 pub(crate) fn get([key, count, flags, ..]: Arguments) -> Result<isize, i32> {

@@ -2,13 +2,13 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-use super::{Verb, parts, tell, tell_at, text};
+use super::{Verb, parts, report, report_at, text};
 use crate::{
     abi::{self, errno, nr},
     files::{open, paths, system},
-    held::Held,
     message::Text,
     raw::Arguments,
+    turn_cell::TurnCell,
 };
 
 /// Longer paths are cut.
@@ -19,12 +19,12 @@ const DATA_BYTES_MAX: usize = 256;
 const DEFAULT_PAGE_BYTES: usize = 4_096;
 
 /// This process has read or written the header of a database. Only then are pages of other sizes SQLite's.
-static USES_SQLITE: Held<bool> = Held::new(false);
+static USES_SQLITE: TurnCell<bool> = TurnCell::new(false);
 
 pub(super) const HERE: usize = abi::AT_FDCWD as usize;
 
 /// The file that the running `open` has made.
-static CREATED: Held<u32> = Held::new(0);
+static CREATED: TurnCell<u32> = TurnCell::new(0);
 
 /// An `open` makes the file with this number.
 pub(crate) fn creates(file: u32) {
@@ -33,7 +33,7 @@ pub(crate) fn creates(file: u32) {
 
 pub(super) fn closes(fd: i32) {
     if let Some(open) = open::get(fd) {
-        tell(Verb::Close, open.file.load(Relaxed), 0, &[], &[]);
+        report(Verb::Close, open.file.load(Relaxed), 0, &[], &[]);
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     // SAFETY: each arm takes the arguments as Linux does for `number`, and the caller guarantees their pointers.
     unsafe {
         let offset = if matches!(number, nr::PREAD64 | nr::PWRITE64) { d as i64 } else { -1 };
-        let data = || told_part(parts(number, arguments, result).next().unwrap_or_default(), offset);
+        let data = || reported_part(parts(number, arguments, result).next().unwrap_or_default(), offset);
         match number {
             nr::READ | nr::READV | nr::PREAD64 | nr::PREADV | nr::PREADV2 => {
                 of_open_at(offset, Verb::Read, a, result, data());
@@ -60,7 +60,7 @@ pub(super) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
             nr::FTRUNCATE => of_open(Verb::Truncate, a, if result < 0 { result } else { b as isize }),
             nr::TRUNCATE if result == 0 => of_path(Verb::Truncate, (HERE, text(a)), None, b as isize),
             nr::FSYNC | nr::FDATASYNC => of_open(Verb::Sync, a, result),
-            nr::SYNC | nr::SYNCFS => tell(Verb::Sync, 0, result, &[], &[]),
+            nr::SYNC | nr::SYNCFS => report(Verb::Sync, 0, result, &[], &[]),
             // `LOCK_SH` is 1, `LOCK_EX` is 2, and `LOCK_UN` has neither bit.
             nr::FLOCK => of_open([Verb::Unlock, Verb::LockShared, Verb::Lock, Verb::Lock][b & 3], a, result),
             nr::FCNTL if matches!(b as i32, abi::F_SETLK | abi::F_SETLKW | abi::F_OFD_SETLK | abi::F_OFD_SETLKW) => {
@@ -84,7 +84,7 @@ pub(super) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
 }
 
 /// What is told of the bytes at this offset, which is negative if the call has none.
-fn told_part(bytes: &[u8], offset: i64) -> &[u8] {
+fn reported_part(bytes: &[u8], offset: i64) -> &[u8] {
     if offset == 0 && bytes.starts_with(b"SQLite format 3\0") {
         USES_SQLITE.set(true);
     }
@@ -122,17 +122,17 @@ fn of_open(verb: Verb, fd: usize, result: isize) {
 fn of_open_at(offset: i64, verb: Verb, fd: usize, result: isize, data: &[u8]) {
     match open::get(fd as i32) {
         Some(open) if open.is(open::OWN) => {
-            tell_at(offset, verb, open.file.load(Relaxed), result, &whole((fd, &[])), data);
+            report_at(offset, verb, open.file.load(Relaxed), result, &whole((fd, &[])), data);
         }
         // A folder that the real machine has too.
-        None if verb == Verb::Sync && result == 0 => tell(verb, 0, 0, &whole((fd, &[])), &[]),
+        None if verb == Verb::Sync && result == 0 => report(verb, 0, 0, &whole((fd, &[])), &[]),
         _ => {}
     }
 }
 
 #[inline(never)]
 fn of_path(verb: Verb, path: (usize, &[u8]), other: Option<(usize, &[u8])>, result: isize) {
-    tell(verb, 0, result, &whole(path), other.map(whole).as_deref().unwrap_or_default());
+    report(verb, 0, result, &whole(path), other.map(whole).as_deref().unwrap_or_default());
 }
 
 /// The absolute path of a name in an open folder; without a name, that of the open file.

@@ -15,17 +15,17 @@ pub(crate) use self::files::creates;
 use self::{stacks::Occasion, waits::Waits};
 use crate::{
     abi::{self, IoVec, MsgHdr, errno, nr},
-    held::Held,
     life::{Life, life, own},
     message::{Message, Text},
     raw::Arguments,
     sockets::{self, Socket},
     threads,
+    turn_cell::TurnCell,
 };
 
 /// Of more bytes on one socket, or in one life, only the sizes are told.
 const SOCKET_BYTES_MAX: usize = 8 << 20;
-const LIFE_BYTES_MAX: usize = 64 << 20;
+const HOST_BYTES_MAX: usize = 64 << 20;
 
 /// Defines [`Verb`], and the list by which its numbers are read.
 macro_rules! verbs {
@@ -63,7 +63,7 @@ verbs! {
     Wake: "Its event loop has woken, perhaps for a timer.",
 }
 
-/// The content of a [`Message::Observed`].
+/// The content of a [`Message::ObserverState`].
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Call<'a> {
@@ -110,9 +110,9 @@ impl<'a> Call<'a> {
 
 /// The part of a life that this module keeps.
 #[repr(C)]
-pub(crate) struct Observed {
-    is_on: Held<bool>,
-    sent_bytes: Held<usize>,
+pub(crate) struct ObserverState {
+    is_on: TurnCell<bool>,
+    sent_bytes: TurnCell<usize>,
     waits: Waits,
     steps: steps::Steps,
     stacks: stacks::Stacks,
@@ -135,10 +135,10 @@ pub(crate) fn before(number: usize, [first, second, ..]: Arguments) {
     let socket = stream(first as i32).map(Socket::number);
     match (number, socket) {
         (nr::CONNECT, Some(socket)) => {
-            tell_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[]);
+            report_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[]);
         }
-        (nr::SHUTDOWN, Some(socket)) if second as i32 != 0 => tell(Verb::Hangup, socket, 0, &[], &[]),
-        (nr::WRITE | nr::WRITEV, None) if matches!(first as i32, 1 | 2) => tell(Verb::Print, 0, 0, &[], &[]),
+        (nr::SHUTDOWN, Some(socket)) if second as i32 != 0 => report(Verb::Hangup, socket, 0, &[], &[]),
+        (nr::WRITE | nr::WRITEV, None) if matches!(first as i32, 1 | 2) => report(Verb::Print, 0, 0, &[], &[]),
         (nr::CLOSE, None) => files::closes(first as i32),
         _ => {}
     }
@@ -148,7 +148,7 @@ pub(crate) fn before(number: usize, [first, second, ..]: Arguments) {
 /// The last descriptor of a socket is closed.
 pub(crate) fn closes(socket: &Socket) {
     if is_on() {
-        tell(Verb::Hangup, socket.number(), 0, &[], &[]);
+        report(Verb::Hangup, socket.number(), 0, &[], &[]);
     }
 }
 
@@ -165,11 +165,11 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     match (number, result) {
         (nr::EPOLL_WAIT | nr::EPOLL_PWAIT | nr::EPOLL_PWAIT2, _) => {
             stacks::read(Occasion::Loop);
-            return tell(Verb::Wake, 0, 0, &[], &[]);
+            return report(Verb::Wake, 0, 0, &[], &[]);
         }
         (nr::ACCEPT | nr::ACCEPT4, 0..) => _ = stacks::read(Occasion::Accept),
         (nr::POLL | nr::PPOLL | nr::SELECT | nr::PSELECT6, 0) => {
-            return tell(Verb::Wake, 0, 0, &[], &[]);
+            return report(Verb::Wake, 0, 0, &[], &[]);
         }
         _ => {}
     }
@@ -188,13 +188,14 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     };
     let stack = if verb == Verb::Receive { 0 } else { stacks::read(Occasion::Send(fd as i32)) };
     if verb != Verb::Send || result < 0 {
-        return tell_with(stack, -1, verb, socket.number(), result, &[], &[]);
+        return report_with(stack, -1, verb, socket.number(), result, &[], &[]);
     }
     // SAFETY: the call has just sent these bytes.
     for part in unsafe { parts(number, arguments, result) } {
-        let fits = |sum: &Held<usize>, most: usize| sum.change(|sum| sum + part.len()) + part.len() <= most;
-        let is_told = fits(&socket.sent_bytes, SOCKET_BYTES_MAX) && fits(&life().observed.sent_bytes, LIFE_BYTES_MAX);
-        tell_with(stack, -1, verb, socket.number(), part.len() as isize, &[], if is_told { part } else { &[] });
+        let fits = |sum: &TurnCell<usize>, most: usize| sum.change(|sum| sum + part.len()) + part.len() <= most;
+        let is_reported =
+            fits(&socket.sent_bytes, SOCKET_BYTES_MAX) && fits(&life().observed.sent_bytes, HOST_BYTES_MAX);
+        report_with(stack, -1, verb, socket.number(), part.len() as isize, &[], if is_reported { part } else { &[] });
     }
 }
 
@@ -236,18 +237,18 @@ unsafe fn text<'a>(text: usize) -> &'a [u8] {
     if text == 0 { &[] } else { unsafe { CStr::from_ptr(text as *const _).to_bytes() } }
 }
 
-fn tell(verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
-    tell_at(-1, verb, object, result, path, data);
+fn report(verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
+    report_at(-1, verb, object, result, path, data);
 }
 
 /// A call that has a path gets its stack.
-fn tell_at(offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
+fn report_at(offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
     let stack = if path.is_empty() { 0 } else { stacks::read(Occasion::File) };
-    tell_with(stack, offset, verb, object, result, path, data);
+    report_with(stack, offset, verb, object, result, path, data);
 }
 
 #[inline(never)]
-fn tell_with(stack: u32, offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
+fn report_with(stack: u32, offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
     let (process, thread) = (own().number.get().into(), threads::running().number.get().into());
     let path = &path[..path.len().min(files::PATH_BYTES_MAX)];
     let numbers = [verb as i64, process, thread, object.into(), result as i64, offset, stack.into(), path.len() as i64]

@@ -5,7 +5,7 @@
 
 use super::{
     parts,
-    steps::{StepKind, tell},
+    steps::{StepKind, report},
 };
 use crate::{abi::nr, raw::Arguments, sockets, threads::mix};
 
@@ -55,6 +55,6 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     };
     let fd = arguments[0] as i32;
     if sockets::is_stream(fd) {
-        tell(kind, mark as isize, fd.into(), &[], &[]);
+        report(kind, mark as isize, fd.into(), &[], &[]);
     }
 }

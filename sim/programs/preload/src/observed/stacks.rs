@@ -10,9 +10,9 @@ use core::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use crate::{
     abi::nr,
     attended,
-    held::Held,
     life::{Life, life},
     processor, raw,
+    turn_cell::TurnCell,
 };
 
 /// So many methods can get a wrapper in one process. uvloop has twelve.
@@ -22,15 +22,15 @@ pub const METHODS_MAX: usize = 16;
 const STOPS_MAX: u32 = 100_000;
 
 /// The last answer's. A child inherits it with the memory that it describes, and `exec` resets it.
-static RUNTIME: Held<u32> = Held::new(0);
-static WANTS_LOOPS: Held<bool> = Held::new(true);
+static RUNTIME: TurnCell<u32> = TurnCell::new(0);
+static WANTS_LOOPS: TurnCell<bool> = TurnCell::new(true);
 /// How many calls on files, and how many others, this process has made without a known runtime.
-static UNKNOWN_CALLS: [Held<u64>; 2] = [const { Held::new(0) }; 2];
+static UNKNOWN_CALLS: [TurnCell<u64>; 2] = [const { TurnCell::new(0) }; 2];
 
 /// A method of Python that is written in C. It takes at most so many words, of which the first is its object.
 type Method = unsafe extern "C" fn(usize, usize, usize, usize, usize) -> usize;
 
-static WRAPPED: [Held<Option<Method>>; METHODS_MAX] = [const { Held::none() }; METHODS_MAX];
+static WRAPPED: [TurnCell<Option<Method>>; METHODS_MAX] = [const { TurnCell::none() }; METHODS_MAX];
 const WRAPPERS: [Method; METHODS_MAX] = [
     wrapper::<0>,
     wrapper::<1>,
@@ -100,11 +100,11 @@ pub struct Answer {
 /// The part of a life that this module keeps.
 #[repr(C)]
 pub(super) struct Stacks {
-    is_on: Held<bool>,
-    stops: Held<u32>,
+    is_on: TurnCell<bool>,
+    stops: TurnCell<u32>,
     is_stopped: AtomicU32,
-    stop: Held<Stop>,
-    answer: Held<Answer>,
+    stop: TurnCell<Stop>,
+    answer: TurnCell<Answer>,
 }
 
 impl Life {

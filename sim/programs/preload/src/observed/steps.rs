@@ -15,11 +15,11 @@ use super::{
 use crate::{
     abi::{self, nr},
     files::{open, paths},
-    held::Held,
     life::{Life, life, own},
     message::{Message, Text},
     raw::Arguments,
     threads::{self, turns},
+    turn_cell::TurnCell,
 };
 
 /// So often a held thread looks whether it may go on.
@@ -40,7 +40,7 @@ const HEAD_BYTES: usize = 8;
 const EXTENSION_BYTES_MAX: usize = 8;
 
 /// The thread that is to wait once it has left SQLite's mutex; 0: none.
-static LEAVING: Held<i32> = Held::new(0);
+static LEAVING: TurnCell<i32> = TurnCell::new(0);
 
 /// What a call does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,15 +123,15 @@ pub enum Telling {
 /// The part of a life that this module keeps.
 #[repr(C)]
 pub(super) struct Steps {
-    telling: Held<Telling>,
-    is_holding: Held<bool>,
+    level: TurnCell<Telling>,
+    is_holding: TurnCell<bool>,
     /// The kind and the extension of the call that is to be held, and how many such calls are still to come.
-    awaited: Held<(StepKind, u64)>,
-    left: Held<u64>,
-    is_in_race: Held<bool>,
-    is_test: Held<bool>,
+    awaited: TurnCell<(StepKind, u64)>,
+    left: TurnCell<u64>,
+    is_in_race: TurnCell<bool>,
+    is_test: TurnCell<bool>,
     /// So many more times, a thread that wakes another lets it go first.
-    handovers: Held<u32>,
+    handovers: TurnCell<u32>,
 }
 
 impl StepKind {
@@ -196,7 +196,7 @@ impl<'a> StepCall<'a> {
 impl Life {
     /// From now on these calls are sent in messages.
     pub fn tell_steps(&self, telling: Telling) {
-        self.observed.steps.telling.set(telling);
+        self.observed.steps.level.set(telling);
     }
 
     /// From now on requests and responses are told too.
@@ -236,7 +236,7 @@ pub(crate) fn is_holding() -> bool {
 }
 
 pub(crate) fn is_on() -> bool {
-    life().observed.steps.telling.get() != Telling::Nothing
+    life().observed.steps.level.get() != Telling::Nothing
 }
 
 pub(crate) fn is_in_race() -> bool {
@@ -244,9 +244,9 @@ pub(crate) fn is_in_race() -> bool {
 }
 
 /// Tells which thread makes this call, if the life is that of a recorded test.
-pub(crate) fn tell_actor(kind: StepKind, port: u32) {
+pub(crate) fn report_actor(kind: StepKind, port: u32) {
     if life().observed.steps.is_test.get() {
-        tell(kind, port as isize, -1, &[], &[]);
+        report(kind, port as isize, -1, &[], &[]);
     }
 }
 
@@ -284,13 +284,13 @@ pub(crate) unsafe fn before(number: usize, arguments: Arguments) -> Option<StepK
 #[inline(never)]
 pub(crate) unsafe fn after(kind: StepKind, number: usize, arguments: Arguments, result: isize) {
     // A wait may have begun long before steps were counted.
-    let is_counted = life().observed.steps.telling.get() == Telling::Steps;
+    let is_counted = life().observed.steps.level.get() == Telling::Steps;
     if (kind == StepKind::Wake && !is_counted) || (kind == StepKind::Transfer && (result <= 0 || !is_counted)) {
         return;
     }
     // SAFETY: the caller guarantees the pointers.
     let (path, data) = unsafe { (path_of(kind, number, arguments), data_of(kind, number, arguments, result)) };
-    tell(kind, result, if number == nr::PWRITE64 { arguments[3] as i64 } else { -1 }, &path, &data);
+    report(kind, result, if number == nr::PWRITE64 { arguments[3] as i64 } else { -1 }, &path, &data);
     if kind.is_held_afterwards() && is_awaited(kind, || path) {
         if kind == StepKind::Unlock { LEAVING.set(threads::running().number.get()) } else { hold() }
     }
@@ -308,7 +308,7 @@ pub(crate) fn has_left_mutex() {
 fn hold() {
     threads::is_active();
     life().observed.steps.is_holding.set(true);
-    tell(StepKind::Held, 0, -1, &[], &[]);
+    report(StepKind::Held, 0, -1, &[], &[]);
     while is_holding() {
         turns::stall(threads::running_place(), LOOK_EVERY_NS);
     }
@@ -326,7 +326,7 @@ fn is_awaited(kind: StepKind, path: impl FnOnce() -> Text) -> bool {
 /// As for [`before`].
 unsafe fn kind_of(number: usize, [fd, second, third, ..]: Arguments) -> Option<StepKind> {
     const FUTEX_WAITS: [usize; 2] = [0, 9];
-    static LAST_READ: Held<(u32, u64)> = Held::new((0, 0));
+    static LAST_READ: TurnCell<(u32, u64)> = TurnCell::new((0, 0));
     let file = |fd: usize| open::get(fd as i32).filter(|open| open.is(open::OWN));
     match number {
         nr::READ | nr::READV | nr::RECVFROM | nr::RECVMSG | nr::WRITE | nr::WRITEV | nr::SENDTO | nr::SENDMSG
@@ -373,7 +373,7 @@ fn kind_of_lock([lock_type, start, length]: [i64; 3]) -> Option<StepKind> {
     const SHARED: i16 = 0;
     const UNLOCKED: i16 = 2;
     /// A bit for each reader's byte that this process shares. SQLite also locks them alone for a moment.
-    static SHARED_BYTES: Held<u8> = Held::new(0);
+    static SHARED_BYTES: TurnCell<u8> = TurnCell::new(0);
     let bit = if READER_BYTES.contains(&start) && length == 1 { 1 << (start - READER_BYTES.start) } else { 0 };
     match lock_type as i16 {
         SHARED if start == PENDING_BYTE || bit != 0 => {
@@ -437,7 +437,7 @@ fn number_of(extension: &[u8]) -> u64 {
 }
 
 #[inline(never)]
-pub(super) fn tell(kind: StepKind, result: isize, offset: i64, path: &[u8], data: &[u8]) {
+pub(super) fn report(kind: StepKind, result: isize, offset: i64, path: &[u8], data: &[u8]) {
     let (process, thread) = (own().number.get().into(), threads::running().number.get().into());
     let path = &path[path.len().saturating_sub(PATH_BYTES_MAX)..];
     let numbers = [kind as i64, process, thread, threads::now_ns() as i64, result as i64, offset, path.len() as i64];

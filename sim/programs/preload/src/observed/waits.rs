@@ -2,9 +2,9 @@
 
 use crate::{
     abi::nr,
-    held::Held,
     life::{Life, life, own},
     threads,
+    turn_cell::TurnCell,
 };
 
 /// Further blocked threads are not told.
@@ -13,8 +13,8 @@ const WAITS_MAX: usize = 256;
 #[repr(C)]
 pub(super) struct Waits {
     /// All are at lower places.
-    used: Held<usize>,
-    all: [Held<Wait>; WAITS_MAX],
+    used: TurnCell<usize>,
+    all: [TurnCell<Wait>; WAITS_MAX],
 }
 
 #[derive(Clone, Copy, Default)]
@@ -59,7 +59,7 @@ impl Wait {
 impl Life {
     /// Returns for each blocked thread the name of its call, the number of its socket or 0, and when the call began.
     pub fn waits(&self) -> impl Iterator<Item = (&'static str, u32, u64)> {
-        let all = self.observed.waits.all.iter().map(Held::get).filter(|it| it.thread != 0 && it.is_alive(self));
+        let all = self.observed.waits.all.iter().map(TurnCell::get).filter(|it| it.thread != 0 && it.is_alive(self));
         all.filter_map(|it| Some((nr::call(it.call as usize)?.0, it.socket, it.since_ns)))
     }
 }

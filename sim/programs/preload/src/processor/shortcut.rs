@@ -11,9 +11,9 @@ use crate::{
     abi::{self, nr},
     calls,
     files::system,
-    held::Held,
     raw::{self, Arguments},
     signals, threads,
+    turn_cell::TurnCell,
 };
 
 /// None of them needs the registers of its thread.
@@ -28,16 +28,16 @@ const STUBS_BYTES: usize = 4_096;
 const STUB_BYTES: usize = 32;
 const JUMP_BYTES: usize = 5;
 
-static TRAPPED: Held<u32> = Held::new(0);
-static USED_BYTES: Held<usize> = Held::new(0);
+static TRAPPED: TurnCell<u32> = TurnCell::new(0);
+static USED_BYTES: TurnCell<usize> = TurnCell::new(0);
 /// That of the running thread in the library.
-static STACK: Held<usize> = Held::new(0);
-static VECTOR_PARTS: Held<u32> = Held::new(0);
-static VECTOR_BYTES: Held<usize> = Held::new(0);
+static STACK: TurnCell<usize> = TurnCell::new(0);
+static VECTOR_PARTS: TurnCell<u32> = TurnCell::new(0);
+static VECTOR_BYTES: TurnCell<usize> = TurnCell::new(0);
 
 /// The registers as `enter` has pushed them.
 #[repr(C)]
-struct Saved {
+struct Registers {
     arguments: Arguments,
     /// The call's number, and then its result.
     number: usize,
@@ -131,7 +131,7 @@ unsafe extern "C" fn enter() {
     )
 }
 
-extern "C" fn answer(saved: &mut Saved) {
+extern "C" fn answer(saved: &mut Registers) {
     // SAFETY: number and arguments are those of a system call of the program, whose thread stays in it until this returns.
     match unsafe { calls::answer(saved.number, saved.arguments) } {
         signals::RESTART => saved.place -= CALL.len(),

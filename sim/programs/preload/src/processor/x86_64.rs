@@ -3,7 +3,7 @@
 use core::arch::{asm, naked_asm};
 
 use super::Frame;
-use crate::{abi::nr, held::Held, raw, raw::Arguments};
+use crate::{abi::nr, raw, raw::Arguments, turn_cell::TurnCell};
 
 /// `syscall`
 pub(crate) const CALL: [u8; 2] = [0x0f, 0x05];
@@ -91,7 +91,7 @@ pub(crate) unsafe extern "C" fn system_call() {
     naked_asm!("syscall", "ret", ".fill 5, 1, 0xcc")
 }
 
-/// The same, but it comes to `trap`, whether there is a filter or not.
+/// Makes a system call that comes to `trap`, whether there is a filter or not.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn trapped_call() {
     naked_asm!(".byte 0x0f, 0x04", "ret")
@@ -163,7 +163,7 @@ pub(crate) unsafe extern "C" fn enter(place: usize, stack: *mut usize) -> ! {
 }
 
 /// Whether the kernel lets programs read and write the thread pointer by themselves.
-static HAS_INSTRUCTIONS: Held<bool> = Held::new(false);
+static HAS_INSTRUCTIONS: TurnCell<bool> = TurnCell::new(false);
 
 /// Takes `AT_HWCAP2`.
 pub(crate) fn has_abilities(more: usize) {

@@ -3,12 +3,12 @@
 use super::{STOPS, UNBLOCKABLE, bit, each};
 use crate::{
     abi::{self, errno},
-    held::Held,
     life::own,
     processor::SignalStack,
     raw::{Arguments, failed},
     runtime,
     threads::{self, Thread},
+    turn_cell::TurnCell,
 };
 
 /// A `sigaction`, as the kernel has it.
@@ -42,7 +42,7 @@ pub(super) enum Effect {
     Handler(Action),
 }
 
-static ACTIONS: [Held<Action>; 64] = [const { Held::new(Action::DEFAULT) }; 64];
+static ACTIONS: [TurnCell<Action>; 64] = [const { TurnCell::new(Action::DEFAULT) }; 64];
 
 pub(super) fn effect(signal: i32) -> Effect {
     match usual_effect(signal) {

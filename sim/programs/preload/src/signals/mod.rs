@@ -80,7 +80,7 @@ pub(crate) fn post(member: &Member, signal: i32, origin: Origin) {
     }
     member.origins[signal as usize - 1].set(origin);
     member.pending.change(|pending| pending | bit(signal));
-    member.tell(news::OTHER);
+    member.notify(news::OTHER);
 }
 
 /// A process gets a signal from this one.
@@ -101,7 +101,7 @@ pub(crate) fn direct(thread: &Thread, signal: i32) {
     }
 }
 
-/// The same, with another origin than `tgkill`.
+/// Sends a signal to a thread, with another origin than `tgkill`.
 pub(crate) fn direct_from(thread: &Thread, signal: i32, origin: Origin) {
     direct(thread, signal);
     thread.directed.change(|directed| directed & !bit(signal));

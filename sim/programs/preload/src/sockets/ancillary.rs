@@ -91,7 +91,7 @@ pub(crate) unsafe fn each(message: &MsgHdr) -> impl Iterator<Item = (i32, i32, &
 ///
 /// # Safety
 /// `message.control` is null or has `control_len` writable bytes.
-pub(crate) unsafe fn tell(socket: &Socket, stamp: &mut Stamp, message: &mut MsgHdr) {
+pub(crate) unsafe fn write(socket: &Socket, stamp: &mut Stamp, message: &mut MsgHdr) {
     let (hops, class) = (stamp.families >> HOPS_AT & 0xff, stamp.families >> CLASS_AT & 0xff);
     stamp.families &= 0xff;
     let (address, interface) =

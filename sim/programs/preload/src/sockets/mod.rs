@@ -24,14 +24,15 @@ use crate::{
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
     datagrams,
     descriptors::kind::netlink,
-    held::Held,
     linux,
     observed::steps::{self, StepKind},
     raw::{self, Arguments, WOULD_WAIT, failed},
     shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, TUNED, Tell, Told, WANTS_PORT},
     signals, threads,
     threads::{Wait, Woken},
-    time, waiting,
+    time,
+    turn_cell::TurnCell,
+    waiting,
 };
 
 /// Room for what is sent and not yet taken, as on any system.
@@ -62,22 +63,22 @@ pub struct Socket {
     domain: AtomicU32,
     /// `SOCK_STREAM` or `SOCK_DGRAM`.
     kind: AtomicU32,
-    options: Held<Options>,
+    options: TurnCell<Options>,
     /// Why its call has failed, until the program has heard of it.
-    error: Held<i32>,
+    error: TurnCell<i32>,
     /// A call has failed, and the supervisor has closed its end of the pair.
-    is_spent: Held<bool>,
+    is_spent: TurnCell<bool>,
     /// The connections that were taken from it.
-    accepted: Held<u64>,
+    accepted: TurnCell<u64>,
     /// The inode of its end of the real pair, by which other processes recognise it.
-    real_inode: Held<u64>,
+    real_inode: TurnCell<u64>,
     /// What was sent on it while calls were observed.
-    pub(crate) sent_bytes: Held<usize>,
+    pub(crate) sent_bytes: TurnCell<usize>,
     /// The family of its peer's address.
     speaks: AtomicU32,
     /// Address and port.
     pub own: [AtomicU32; 2],
-    /// The same of the other side.
+    /// Address and port of the other side.
     pub peer: [AtomicU32; 2],
 }
 
@@ -162,9 +163,9 @@ fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
 }
 
 /// Tells the supervisor; if its ears are full, it has its turn first.
-fn tell(me: usize, told: Told, beside: Option<i32>) {
+fn report(me: usize, notice: Told, beside: Option<i32>) {
     threads::is_active();
-    while raw::send_with(CONTROL_SOCKET_FD, told.as_bytes(), beside) == WOULD_WAIT {
+    while raw::send_with(CONTROL_SOCKET_FD, notice.as_bytes(), beside) == WOULD_WAIT {
         threads::let_supervisor_work(me);
     }
 }
@@ -172,15 +173,15 @@ fn tell(me: usize, told: Told, beside: Option<i32>) {
 /// Tells the supervisor something of a socket.
 pub fn tell_of(me: usize, fd: i32, what: Tell, [address, port]: [u32; 2], local: [u32; 2], families: u32) {
     let number = socket(fd).map_or(0, |socket| socket.number.load(Relaxed));
-    tell(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
+    report(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
 }
 
 /// The options that the network obeys have changed.
-fn tell_tuning(me: usize, fd: i32, socket: &Socket) {
+fn report_tuning(me: usize, fd: i32, socket: &Socket) {
     if socket.is(State::Connected) {
         make_room(fd, socket);
     }
-    tell(me, Told { what: TUNED, socket: socket.number.load(Relaxed), ..Told::default() }, None);
+    report(me, Told { what: TUNED, socket: socket.number.load(Relaxed), ..Told::default() }, None);
 }
 
 /// Gives the real socket its room for what is sent.
@@ -214,8 +215,8 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
                 fate.store(0, Relaxed);
             }
             let what = if plain == abi::SOCK_STREAM { Tell::Socket } else { Tell::Datagrams };
-            let told = Told { what: what as u32, socket: number, fd: fd as u32, ..Told::default() };
-            tell(me, told, Some(inner));
+            let notice = Told { what: what as u32, socket: number, fd: fd as u32, ..Told::default() };
+            report(me, notice, Some(inner));
             raw::close(inner);
             fd as isize
         }
@@ -264,7 +265,7 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
 fn is_lingering(me: usize, socket: &Socket, port: u32) -> bool {
     let may_matter = linux::rules().is_on && !socket.has_datagrams() && !socket.has(REUSES_ADDRESS | SHARES_PORT);
     fate(socket).filter(|_| may_matter).is_some_and(|fate| {
-        tell(me, Told { what: WANTS_PORT, socket: socket.number.load(Relaxed), port, ..Told::default() }, None);
+        report(me, Told { what: WANTS_PORT, socket: socket.number.load(Relaxed), port, ..Told::default() }, None);
         threads::let_supervisor_work(me);
         fate.swap(0, Relaxed) == errno::EADDRINUSE as u32
     })
@@ -322,8 +323,8 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     let mut options = socket.options.get();
     options.backlog = (arguments[1] as u32).min(BACKLOG_MAX);
     socket.options.set(options);
-    tell_tuning(me, fd, socket);
-    steps::tell_actor(StepKind::Listens, own[1]);
+    report_tuning(me, fd, socket);
+    steps::report_actor(StepKind::Listens, own[1]);
     tell_of(me, fd, Tell::Listen, own, [0; 2], socket.families());
     0
 }
@@ -365,11 +366,11 @@ fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
     }
     socket.is_spent.set(false);
     listing::note_inode(fd);
-    let told =
+    let notice =
         Told { what: Tell::Socket as u32, socket: socket.number.load(Relaxed), fd: fd as u32, ..Told::default() };
-    tell(me, told, Some(inner));
+    report(me, notice, Some(inner));
     raw::close(inner);
-    tell_tuning(me, fd, socket);
+    report_tuning(me, fd, socket);
     Ok(())
 }
 
@@ -413,7 +414,7 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     raw::set_option(fd, abi::SO_SNDBUF, 1);
     while raw::send(fd, &[0; 2048]) > 0 {}
     let local = [socket.own[0].load(Relaxed), socket.own[1].load(Relaxed)];
-    steps::tell_actor(StepKind::Connects, local[1]);
+    steps::report_actor(StepKind::Connects, local[1]);
     tell_of(me, fd, Tell::Connect, peer.place, local, peer.families);
     if waiting::blocks(fd) { await_answer(me, fd, socket) } else { failed(errno::EINPROGRESS) }
 }
@@ -459,7 +460,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         // SAFETY: the caller guarantees null or room for the peer's address, and the kernel writes to the room that it is given.
         let new = unsafe {
             let accept = |room, used| raw::call(nr::ACCEPT4, [arguments[0], room, used, flags as usize, 0, 0]);
-            crate::files::local::telling_name(arguments[1], arguments[2], accept)
+            crate::files::local::with_socket_name(arguments[1], arguments[2], accept)
         };
         waiting::forget(new as i32);
         return new;

@@ -51,7 +51,7 @@ pub struct Tuning {
     pub timeout_ms: u32,
     /// The buffer for sending, as the program has named it; 0: the system chooses.
     pub send_bytes: u32,
-    /// The same for receiving.
+    /// The buffer for receiving, as the program has named it; 0: the system chooses.
     pub receive_bytes: u32,
     /// One more connection than this can wait to be accepted.
     pub backlog: u32,
@@ -145,7 +145,7 @@ pub unsafe fn set_option(arguments @ [fd, level, option, value, length, _]: Argu
     }
     let before = socket.options.replace(options);
     if before.tuning() != options.tuning() && !socket.has_datagrams() {
-        super::tell_tuning(threads::running_place(), fd as i32, socket);
+        super::report_tuning(threads::running_place(), fd as i32, socket);
     }
     0
 }

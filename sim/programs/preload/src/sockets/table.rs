@@ -6,11 +6,11 @@ use super::{Socket, State, Tuning, tell_of};
 use crate::{
     abi::errno,
     descriptors::{self, Kind},
-    held::Held,
     life::{Life, life},
     raw,
     shared_page::{ABORTS, FDS_MAX, Tell},
     threads,
+    turn_cell::TurnCell,
 };
 
 /// The first port that a socket gets that names none.
@@ -19,10 +19,10 @@ const PORTS_FROM: u32 = 32_768;
 /// All sockets of a life.
 #[repr(C)]
 pub(crate) struct Sockets {
-    made: Held<u32>,
-    ports: Held<u32>,
+    made: TurnCell<u32>,
+    ports: TurnCell<u32>,
     /// All are at lower places.
-    used: Held<usize>,
+    used: TurnCell<usize>,
     all: [Socket; FDS_MAX],
 }
 

@@ -3,13 +3,13 @@
 use core::mem::offset_of;
 
 use super::{RUNNING, THREADS, THREADS_MAX, Thread, USED};
-use crate::{attended, held::Held};
+use crate::{attended, turn_cell::TurnCell};
 
 #[repr(C)]
 pub(crate) struct Layout {
     threads: &'static [Thread; THREADS_MAX],
-    used: &'static Held<usize>,
-    running: &'static Held<usize>,
+    used: &'static TurnCell<usize>,
+    running: &'static TurnCell<usize>,
     crashes: extern "C" fn(),
     thread_bytes: usize,
     offsets: [usize; 7],

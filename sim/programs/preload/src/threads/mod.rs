@@ -18,10 +18,10 @@ pub use crate::former::{
 };
 use crate::{
     abi::PollFd,
-    held::Held,
     life::{self, life, news, own},
     processor::{Frame, SignalStack},
     shared_page::SharedPage,
+    turn_cell::TurnCell,
 };
 
 /// Threads that a process can have at once.
@@ -101,73 +101,73 @@ pub enum Wait<'a> {
 }
 
 pub(crate) struct Thread {
-    state: Held<State>,
+    state: TurnCell<State>,
     /// When it gives up; 0: never.
-    due_ns: Held<u64>,
-    cause: Held<Cause>,
-    pub(crate) number: Held<i32>,
+    due_ns: TurnCell<u64>,
+    cause: TurnCell<Cause>,
+    pub(crate) number: TurnCell<i32>,
     /// How often it had its turn.
-    runs: Held<u64>,
+    runs: TurnCell<u64>,
     /// Its priority from when it gets the turn until it waits; the lowest number is first. 0: it has none.
-    rank: Held<u64>,
+    rank: TurnCell<u64>,
     /// Its last calls since it has waited, as one number.
-    pub(crate) place: Held<u64>,
-    pub(crate) search: Held<crate::variations::Search>,
+    pub(crate) place: TurnCell<u64>,
+    pub(crate) search: TurnCell<crate::variations::Search>,
     /// The id of a variation, the call after which it came, and a thread that has run because of it.
-    pub(crate) overtaken: Held<Option<(u32, usize, u64)>>,
+    pub(crate) overtaken: TurnCell<Option<(u32, usize, u64)>>,
     /// How often it has given its turn away since it last waited.
-    yields: Held<u32>,
+    yields: TurnCell<u32>,
     /// Its calls since then.
-    calls: Held<u32>,
+    calls: TurnCell<u32>,
     /// Where `switch` has left it; 0 before its first turn.
-    saved: Held<usize>,
-    pointer: Held<usize>,
+    saved: TurnCell<usize>,
+    pointer: TurnCell<usize>,
     /// The word that is cleared at its end.
-    end_word: Held<usize>,
+    end_word: TurnCell<usize>,
     /// The top of its stack in the library.
-    pub(crate) library_stack: Held<usize>,
+    pub(crate) library_stack: TurnCell<usize>,
     /// What it was doing when a real signal brought it to that stack.
-    pub(crate) frame: Held<Option<Frame>>,
+    pub(crate) frame: TurnCell<Option<Frame>>,
     /// The stack pointer with which it goes on after a fault at a bad pointer; 0 outside of a system call.
-    pub(crate) fixup: Held<usize>,
-    pub(crate) name: Held<[u8; 16]>,
+    pub(crate) fixup: TurnCell<usize>,
+    pub(crate) name: TurnCell<[u8; 16]>,
 
     /// The signals that it blocks.
-    pub(crate) mask: Held<u64>,
+    pub(crate) mask: TurnCell<u64>,
     /// Those that it blocks again after a wait with another mask, once the handlers have run.
-    pub(crate) usual_mask: Held<Option<u64>>,
+    pub(crate) usual_mask: TurnCell<Option<u64>>,
     /// Those that it has to handle, and which of them were sent to it alone.
-    pub(crate) pending: Held<u64>,
-    pub(crate) directed: Held<u64>,
-    pub(crate) signal_stack: Held<SignalStack>,
+    pub(crate) pending: TurnCell<u64>,
+    pub(crate) directed: TurnCell<u64>,
+    pub(crate) signal_stack: TurnCell<SignalStack>,
 }
 
 impl Thread {
     const fn new() -> Self {
         Self {
-            state: Held::new(State::Free),
-            due_ns: Held::new(0),
-            cause: Held::new(Cause::Other),
-            number: Held::new(0),
-            runs: Held::new(0),
-            rank: Held::new(0),
-            place: Held::new(0),
-            search: Held::new(crate::variations::Search::None),
-            overtaken: Held::new(None),
-            yields: Held::new(0),
-            calls: Held::new(0),
-            saved: Held::new(0),
-            pointer: Held::new(0),
-            end_word: Held::new(0),
-            library_stack: Held::new(0),
-            frame: Held::new(None),
-            fixup: Held::new(0),
-            name: Held::new([0; 16]),
-            mask: Held::new(0),
-            usual_mask: Held::new(None),
-            pending: Held::new(0),
-            directed: Held::new(0),
-            signal_stack: Held::new([0; 3]),
+            state: TurnCell::new(State::Free),
+            due_ns: TurnCell::new(0),
+            cause: TurnCell::new(Cause::Other),
+            number: TurnCell::new(0),
+            runs: TurnCell::new(0),
+            rank: TurnCell::new(0),
+            place: TurnCell::new(0),
+            search: TurnCell::new(crate::variations::Search::None),
+            overtaken: TurnCell::new(None),
+            yields: TurnCell::new(0),
+            calls: TurnCell::new(0),
+            saved: TurnCell::new(0),
+            pointer: TurnCell::new(0),
+            end_word: TurnCell::new(0),
+            library_stack: TurnCell::new(0),
+            frame: TurnCell::new(None),
+            fixup: TurnCell::new(0),
+            name: TurnCell::new([0; 16]),
+            mask: TurnCell::new(0),
+            usual_mask: TurnCell::new(None),
+            pending: TurnCell::new(0),
+            directed: TurnCell::new(0),
+            signal_stack: TurnCell::new([0; 3]),
         }
     }
 
@@ -200,18 +200,18 @@ impl Thread {
 
 static THREADS: [Thread; THREADS_MAX] = [const { Thread::new() }; THREADS_MAX];
 /// All threads are at lower places.
-static USED: Held<usize> = Held::new(0);
-static RUNNING: Held<usize> = Held::new(0);
+static USED: TurnCell<usize> = TurnCell::new(0);
+static RUNNING: TurnCell<usize> = TurnCell::new(0);
 /// Something was written or closed, or has arrived: files may be ready.
-static TOUCHED: Held<bool> = Held::new(false);
+static TOUCHED: TurnCell<bool> = TurnCell::new(false);
 /// A thread has become ready, or the running one has lost its priority.
-static MAY_BE_OUTRANKED: Held<bool> = Held::new(false);
+static MAY_BE_OUTRANKED: TurnCell<bool> = TurnCell::new(false);
 
 /// Drawn priorities are below this, and those of demoted threads above.
 const DEMOTED: u64 = 1 << 63;
 
 /// The priority of a thread or a process: the one that it has, or the one for its next turn.
-pub(crate) fn rank(page: &SharedPage, kept: &Held<u64>, number: i32, turns: u64) -> u64 {
+pub(crate) fn rank(page: &SharedPage, kept: &TurnCell<u64>, number: i32, turns: u64) -> u64 {
     match kept.get() {
         0 => draw(page.seed.load(Relaxed), number as u64, turns) >> 1 | 1,
         rank => rank,
@@ -267,7 +267,7 @@ pub fn touch() {
     TOUCHED.set(true);
 }
 
-/// The same for something that other processes may have open, too.
+/// As [`touch`], for something that other processes may have open, too.
 pub(crate) fn touch_all() {
     touch();
     life().neighbours.has_touched.set(true);
@@ -282,7 +282,7 @@ pub fn now_ns() -> u64 {
 /// The run's time, asked by a program: whoever asks in a loop until it is late enough will see it pass, the faster the
 /// longer it asks.
 pub fn clock_ns(me: usize) -> u64 {
-    static PAUSE_NS: Held<u64> = Held::new(1_000);
+    static PAUSE_NS: TurnCell<u64> = TurnCell::new(1_000);
     let reads = &life().page.clock_reads;
     let count = reads.load(Relaxed);
     reads.store(count + 1, Relaxed);

@@ -9,9 +9,9 @@ use super::{
 use crate::{
     abi::CLOCK_MONOTONIC,
     attended, descriptors,
-    held::Held,
     life::{Member, life, news, own},
     linux, processor, raw, signals, time, timers,
+    turn_cell::TurnCell,
 };
 
 /// The longest pause of a thread that gives its turn away again and again.
@@ -32,7 +32,7 @@ pub fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
     attended::reading(is_for_input, || wait_in(me, state, due_ns))
 }
 
-/// The same for a word that other processes may wake.
+/// Waits for a word that other processes may wake.
 pub(crate) fn wait_shared(me: usize, word: usize, bits: u32, due_ns: Option<u64>) -> Woken {
     wait_in(me, State::Futex { word, bits, is_lock: false, is_shared: true }, due_ns)
 }
@@ -72,7 +72,7 @@ pub(crate) fn delay(me: usize, ns: u64) {
     suspend(me, State::Delayed, Some(now_ns() + ns));
 }
 
-/// The same, although the thread does not wait: a loop that reads the clock goes on as it would have.
+/// Delays a thread that does not wait: a loop that reads the clock goes on as it would have.
 pub(crate) fn stall(me: usize, ns: u64) {
     let reads = life().page.clock_reads.load(Relaxed);
     delay(me, ns);
@@ -103,7 +103,7 @@ fn is_process_outranked() -> bool {
 pub(crate) fn give_way(me: usize) {
     has_run();
     if is_process_outranked() {
-        own().tell(news::OTHER);
+        own().notify(news::OTHER);
         leave_turn();
     }
     THREADS[me].state.set(State::Ready);
@@ -116,7 +116,7 @@ pub(crate) fn give_way(me: usize) {
 pub(crate) fn has_called(me: usize) {
     const CALLS: u32 = 10_000;
     const PAUSE_NS_MAX: u64 = 20_000_000;
-    static AT_INSTANT: Held<(u64, u32)> = Held::new((0, 0));
+    static AT_INSTANT: TurnCell<(u64, u32)> = TurnCell::new((0, 0));
     let calls = THREADS[me].calls.change(|calls| calls.wrapping_add(1)).wrapping_add(1);
     if calls.is_multiple_of(CALLS) && has_company() {
         delay(me, (10_000 << (calls / CALLS).min(16)).min(PAUSE_NS_MAX));
@@ -196,7 +196,7 @@ pub(crate) fn wake_elsewhere(word: usize) -> usize {
     let waiting = life().living().filter(|member| member.awaited_words.get() & kind_of(word) != 0);
     let woken = waiting.inspect(|member| {
         member.woken_words.change(|words| words | kind_of(word));
-        member.tell(news::OTHER);
+        member.notify(news::OTHER);
     });
     woken.count()
 }
@@ -233,7 +233,7 @@ pub(super) fn take_turns(me: usize) {
         saved => (saved, None),
     };
     // SAFETY: the new thread's code runs next, on the stack on which it was switched away, or on its own in the library.
-    // `Held` is laid out as its value, and nothing else uses `saved` of a thread that runs.
+    // `TurnCell` is laid out as its value, and nothing else uses `saved` of a thread that runs.
     unsafe {
         processor::set_thread_pointer(new.pointer.get());
         processor::switch(core::ptr::from_ref(&old.saved).cast_mut().cast(), stack, first);
@@ -299,15 +299,15 @@ fn leave_turn() {
     member.wake_ns.set(wake_ns.max(member.sleepers.not_before_ns.get()));
     member.sleepers.note(now_ns(), all().map(|thread| thread.due_ns.get()));
     match life().choose_runner().or_else(|| life().runs_ahead().then(|| life().choose_runner())?) {
-        Some(next) if core::ptr::eq(next, member) => return hear(member.news.replace(0)),
+        Some(next) if core::ptr::eq(next, member) => return take_news(member.news.replace(0)),
         Some(next) => next.wake(),
         None => life().wake_supervisor(),
     }
-    hear(member.await_turn());
+    take_news(member.await_turn());
 }
 
 /// The process has got the turn.
-pub(crate) fn hear(news: u32) {
+pub(crate) fn take_news(news: u32) {
     own().awaited_words.set(0);
     if news & (news::FILES | news::NETWORK | news::OTHER) != 0 {
         touch();

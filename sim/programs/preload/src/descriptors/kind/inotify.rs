@@ -14,7 +14,7 @@ use crate::{
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Cookie {
     real: u32,
-    told: u32,
+    simulated: u32,
 }
 
 /// `inotify_add_watch`. Before the first, there is nothing to know of the descriptor.
@@ -45,9 +45,9 @@ pub(super) unsafe fn read(me: usize, arguments @ [fd, buffer, ..]: Arguments) ->
         // SAFETY: the kernel has written whole events: these four numbers, and a name.
         let [watch, mask, real, name_bytes] = unsafe { event.read_unaligned() };
         if real != 0 {
-            last = Cookie { real, told: last.told + u32::from(real != last.real) };
+            last = Cookie { real, simulated: last.simulated + u32::from(real != last.real) };
             // SAFETY: these are the bytes that were just read, and the buffer is writable.
-            unsafe { event.write_unaligned([watch, mask, last.told, name_bytes]) };
+            unsafe { event.write_unaligned([watch, mask, last.simulated, name_bytes]) };
         }
         at += size_of::<[u32; 4]>() + name_bytes as usize;
     }

@@ -72,7 +72,7 @@ pub(super) unsafe fn answer(
     // SAFETY: each arm takes the arguments as Linux does for that call, and the caller guarantees their pointers.
     unsafe {
         Some(match number {
-            nr::GETSOCKNAME => tell_name(own().number.get() as u32, second, third as *mut u32, 0),
+            nr::GETSOCKNAME => write_name(own().number.get() as u32, second, third as *mut u32, 0),
             nr::WRITEV => ask(fd as i32, parts(second, third)),
             nr::SENDTO | nr::WRITE => ask(fd as i32, &[IoVec { base: second as *mut u8, len: third }]),
             nr::SENDMSG => {
@@ -80,14 +80,14 @@ pub(super) unsafe fn answer(
                 ask(fd as i32, parts(message.iov as usize, message.iov_len))
             }
             nr::RECVFROM => {
-                tell_name(0, name, length as *mut u32, waiting::message(me, number, [fd, second, third, flags, 0, 0]))
+                write_name(0, name, length as *mut u32, waiting::message(me, number, [fd, second, third, flags, 0, 0]))
             }
             nr::RECVMSG => {
                 let message = &mut *(second as *mut MsgHdr);
                 let mut nameless = MsgHdr { name: core::ptr::null_mut(), name_len: 0, ..*message };
                 let result = waiting::message(me, number, [fd, &raw mut nameless as usize, third, 0, 0, 0]);
                 (message.flags, message.control_len) = (nameless.flags, 0);
-                tell_name(0, message.name as usize, &raw mut message.name_len, result)
+                write_name(0, message.name as usize, &raw mut message.name_len, result)
             }
             nr::BIND | nr::SETSOCKOPT => 0,
             _ => return None,
@@ -99,7 +99,7 @@ pub(super) unsafe fn answer(
 ///
 /// # Safety
 /// `out` is null, or has as many writable bytes as `length` says.
-unsafe fn tell_name(port: u32, out: usize, length: *mut u32, result: isize) -> isize {
+unsafe fn write_name(port: u32, out: usize, length: *mut u32, result: isize) -> isize {
     let name = [AF_NETLINK as u32, port, 0].map(u32::to_le_bytes);
     if out != 0 && result >= 0 {
         // SAFETY: the caller guarantees both, and no more is copied than there is room for.

@@ -52,25 +52,25 @@ fn refresh(fd: i32, mask: u64) {
 /// # Safety
 /// `out` points to `length` writable bytes.
 pub(super) unsafe fn read(me: usize, [fd, out, length, ..]: Arguments) -> isize {
-    type Told = [i32; 32];
-    let (signals, room) = (mask_of(fd as i32).unwrap_or(0), length / size_of::<Told>());
+    type SignalInfo = [i32; 32];
+    let (signals, room) = (mask_of(fd as i32).unwrap_or(0), length / size_of::<SignalInfo>());
     loop {
         let mut count = 0;
         while count < room
             && let Some((signal, origin)) = take_one(signals)
         {
-            let mut told: Told = [0; 32];
-            told[..5].copy_from_slice(&[signal, 0, origin.code, origin.process, origin.user as i32]);
-            told[10] = origin.value as i32;
+            let mut info: SignalInfo = [0; 32];
+            info[..5].copy_from_slice(&[signal, 0, origin.code, origin.process, origin.user as i32]);
+            info[10] = origin.value as i32;
             // SAFETY: the caller guarantees room for more than `count` of them.
-            unsafe { (out as *mut Told).add(count).write_unaligned(told) };
+            unsafe { (out as *mut SignalInfo).add(count).write_unaligned(info) };
             count += 1;
         }
         match count {
             0 if room == 0 => return failed(errno::EINVAL),
             0 if !waiting::blocks(fd as i32) => return raw::WOULD_WAIT,
             0 => {}
-            _ => return (count * size_of::<Told>()) as isize,
+            _ => return (count * size_of::<SignalInfo>()) as isize,
         }
         if let Woken::Interrupted { restarts } = threads::wait(me, Wait::Anything, None) {
             return interrupted(restarts);

@@ -10,11 +10,11 @@ use crate::{
         paths,
         system::{self, Status, done},
     },
-    held::Held,
     life::{self, life, own},
     output,
     process::SAID_FD,
     raw::{self, Arguments, failed},
+    turn_cell::TurnCell,
 };
 
 pub(crate) const PATH: &str = "/dev/pts/0";
@@ -43,11 +43,11 @@ const COOKED: Settings = [0x500, 0x5, 0xbf, 0x8a3b, 0x7f1c_0300, 0x0100_0415, 0x
 
 #[repr(C)]
 pub(crate) struct Terminal {
-    settings: Held<Settings>,
+    settings: TurnCell<Settings>,
     /// Rows, columns, and two counts of pixels.
-    size: Held<[u16; 4]>,
+    size: TurnCell<[u16; 4]>,
     /// The process group in the foreground.
-    foreground: Held<i32>,
+    foreground: TurnCell<i32>,
 }
 
 /// Gives the first process of a life its standard descriptors.

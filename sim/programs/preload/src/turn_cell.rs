@@ -7,13 +7,13 @@ use core::{cell::UnsafeCell, ops::Deref};
 /// A simulated process has one thread in the kernel, one process of a run works at a time, and passing the turn orders
 /// their accesses. Nothing but the holder of the turn touches such a value.
 #[repr(transparent)]
-pub(crate) struct Held<T>(UnsafeCell<T>);
+pub(crate) struct TurnCell<T>(UnsafeCell<T>);
 
 // SAFETY: only the holder of the turn uses the value, as the type says, and no reference to it leaves a safe method.
 // As in a mutex, the value passes from one holder to the next, which `Send` allows.
-unsafe impl<T: Send> Sync for Held<T> {}
+unsafe impl<T: Send> Sync for TurnCell<T> {}
 
-impl<T: Copy> Held<T> {
+impl<T: Copy> TurnCell<T> {
     pub(crate) const fn new(value: T) -> Self {
         Self(UnsafeCell::new(value))
     }
@@ -41,7 +41,7 @@ impl<T: Copy> Held<T> {
     }
 }
 
-impl<T> Held<Option<T>> {
+impl<T> TurnCell<Option<T>> {
     pub(crate) const fn none() -> Self {
         Self(UnsafeCell::new(None))
     }
@@ -55,14 +55,14 @@ impl<T> Held<Option<T>> {
 
 /// A path, or another short text, that is held in this way.
 #[repr(C)]
-pub(crate) struct HeldText<const N: usize> {
-    length: Held<usize>,
-    bytes: Held<[u8; N]>,
+pub(crate) struct TurnText<const N: usize> {
+    length: TurnCell<usize>,
+    bytes: TurnCell<[u8; N]>,
 }
 
-impl<const N: usize> HeldText<N> {
+impl<const N: usize> TurnText<N> {
     pub(crate) const fn new() -> Self {
-        Self { length: Held::new(0), bytes: Held::new([0; N]) }
+        Self { length: TurnCell::new(0), bytes: TurnCell::new([0; N]) }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_text_that_was_read_does_not_change_when_another_is_set() {
-        let held = HeldText::<4>::new();
+        let held = TurnText::<4>::new();
         held.set(b"one");
         let first = held.get();
         held.set(b"another");
