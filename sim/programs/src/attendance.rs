@@ -31,7 +31,7 @@ pub(crate) enum Target {
 /// Why the supervisor waits for an [`Order`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Stop {
-    Held(Held),
+    Held(HoldState),
     /// pdb wants a command, after this output of its host.
     Prompt {
         host: String,
@@ -41,7 +41,7 @@ pub(crate) enum Stop {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Held {
+pub(crate) struct HoldState {
     pub(crate) step: u64,
     pub(crate) at_us: u64,
     /// What has just happened; it may be empty.

@@ -12,7 +12,7 @@ pub(crate) mod engine {
     use crate::{
         error::ForkServerError,
         run_request::Listener,
-        script::{ParsedPlan, Played, Receipt, Script},
+        script::{ParsedPlan, Receipt, Script, ScriptRun},
         system::{HostSpec, SystemSpec},
     };
 
@@ -72,7 +72,7 @@ pub(crate) mod engine {
             unreachable!("there is no engine here, so nobody has one")
         }
 
-        pub(crate) fn play(&self, _: ParsedPlan, _: Script) -> Result<Played, String> {
+        pub(crate) fn play(&self, _: ParsedPlan, _: Script) -> Result<ScriptRun, String> {
             unreachable!("there is no engine here, so nobody has one")
         }
     }
@@ -141,7 +141,7 @@ pub(crate) mod refusals {
     pub(crate) struct Refusals;
 }
 
-impl crate::hosted::Hosted {
+impl crate::host_message::HostMessage {
     pub(crate) fn send(&self) {
         unreachable!("no host runs here, so none sends {self:?}")
     }

@@ -39,7 +39,7 @@ use crate::{
     prepared::Variant,
     refusals::Refusals,
     run_request::{Audit, Ending, Exit, Line, Listener, RunRequest, SecondStart, Task, can_lose_power, fold_report},
-    script::{ParsedPlan, Played, REST_US, Script, Way, trunk},
+    script::{ParsedPlan, REST_US, Script, ScriptRun, Way, trunk},
     supervisor::supervise,
     system::SystemSpec,
     tables::fixtures::{Dump, RawReading},
@@ -112,9 +112,9 @@ impl<S: Scenario> Engine<S> {
         if let Some(trial) = &mut details.trial {
             trial.aim = None;
         }
-        let mut calm = Plan { faults: Vec::new(), ..Plan::clone(plan) };
-        calm.set_details(&details);
-        let run = self.run_unjudged(&self.request(ParsedPlan::new(calm), &RunOptions::default()), None)?;
+        let mut faultless = Plan { faults: Vec::new(), ..Plan::clone(plan) };
+        faultless.set_details(&details);
+        let run = self.run_unjudged(&self.request(ParsedPlan::new(faultless), &RunOptions::default()), None)?;
         Ok(if let Some(Ending::Exited(exit)) = run.ending { Some(exit) } else { None })
     }
 
@@ -128,7 +128,7 @@ impl<S: Scenario> Engine<S> {
     fn carry_out(&self, request: &RunRequest, receivers: Receivers<'_, '_>) -> Result<Run, ForkServerError> {
         if let Some((lines, receipt)) = self.branches.run(request) {
             let mut run = self.follow(request, &mut lines.as_bytes(), None, receivers)?;
-            run.played.receipt = receipt;
+            run.evidence.receipt = receipt;
             self.finish_readings(&request.plan, &mut run);
             return Ok(run);
         }
@@ -156,7 +156,7 @@ impl<S: Scenario> Engine<S> {
         let (hosts, plan) = (&request.system.hosts, &request.plan);
         let mut observer =
             (request.audit == Audit::Detail).then(|| Observer::new(hosts, plan, masking::given_secrets(hosts, plan)));
-        let mut reported = crate::sources::invocations::Reported::default();
+        let mut reports = crate::sources::invocations::Invocations::default();
         let (mut line, mut without_faults) = (String::new(), None);
         let secrets = match request.task {
             Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),
@@ -164,7 +164,7 @@ impl<S: Scenario> Engine<S> {
         };
         let keeps_output = matches!(&request.task, Task::Play(script) if script.is_traced());
         let beyond_trunk = trunk::split(request).and_then(|_| request.plan.trial());
-        let mut tell = |line| listener.as_mut().map_or(Ok(()), |listener| listener(line));
+        let mut forward = |line| listener.as_mut().map_or(Ok(()), |listener| listener(line));
         while !recorder.is_closed() {
             line.clear();
             if lines.read_line(&mut line)? == 0 {
@@ -176,14 +176,14 @@ impl<S: Scenario> Engine<S> {
                         trunk::complete(&mut what, trial);
                     }
                     if request.is_of_test() {
-                        run.played.see(Moment { step: recorder.step() + 1, at }, &mut what, &secrets);
+                        run.evidence.see(Moment { step: recorder.step() + 1, at }, &mut what, &secrets);
                     }
                     if keeps_output {
-                        run.played.output.see(at.0, &node, &what);
+                        run.evidence.output.see(at.0, &node, &what);
                     }
                     if let (Task::Record, What::Said { .. }) = (&request.task, &what) {
                         let output = Record { step, at, node: node.clone(), what: what.clone() };
-                        tell(Line::Record(output)).map_err(io::Error::other)?;
+                        forward(Line::Record(output)).map_err(io::Error::other)?;
                     }
                     run.now_us = at.0;
                     run.count(&what, node.as_str());
@@ -203,11 +203,11 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Step(at_us, host, text) => {
-                    reported.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
+                    reports.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                 }
                 Line::Fold(at_us, host, text) => {
                     if observer.is_some() {
-                        reported.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
+                        reports.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                     }
                     let Some(folds) = &mut folds else { continue };
                     let (host, report) = (&request.system.hosts[host], fold_report(&text).map_err(io::Error::from)?);
@@ -229,7 +229,7 @@ impl<S: Scenario> Engine<S> {
                         folds.set_release(&hosts[host].name, is_former);
                     }
                 }
-                Line::Advice(sentence) => crate::prepared::tell_once(&sentence),
+                Line::Advice(sentence) => crate::prepared::announce_once(&sentence),
                 Line::Refused(sentence) => run.refusals.suspect(sentence),
                 line @ (Line::Packet(..)
                 | Line::Activity(_)
@@ -239,33 +239,33 @@ impl<S: Scenario> Engine<S> {
                 | Line::NoteOnRows(_)
                 | Line::Store(..)
                 | Line::ServiceDisk(_)) => {
-                    if let Err(why) = tell(line) {
+                    if let Err(why) = forward(line) {
                         run.ending = Some(Ending::Unusable(why));
                         break;
                     }
                 }
-                Line::Probed(probed) => run.played.take(probed),
-                Line::Hosts(reports) => run.played.hosts = reports,
+                Line::Probed(probed) => run.evidence.take(probed),
+                Line::Hosts(reports) => run.evidence.hosts = reports,
                 Line::ReadModelBegun => run.read_models += 1,
-                Line::Struck => run.played.struck = Some(recorder.step()),
-                Line::Heard(mut heard) => {
+                Line::FaultBegun => run.evidence.fault_step = Some(recorder.step()),
+                Line::Response(mut response) => {
                     if let Some(trial) = beyond_trunk {
-                        trunk::mask(&mut heard.line, trial);
-                        trunk::mask(&mut heard.sent, trial);
+                        trunk::mask(&mut response.line, trial);
+                        trunk::mask(&mut response.sent, trial);
                     }
-                    run.played.heard.push(heard);
+                    run.evidence.responses.push(response);
                 }
-                Line::Moment(moment) => run.played.moments.push(moment),
-                Line::Seen(at_us, seen) => {
+                Line::Moment(moment) => run.evidence.moments.push(moment),
+                Line::Seen(at_us, observation) => {
                     if let Some(observer) = &mut observer {
-                        observer.see(at_us, seen);
+                        observer.see(at_us, observation);
                     }
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
-                Line::Report(report) => run.played.reports.push(report),
+                Line::Report(report) => run.evidence.reports.push(report),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
                 Line::SecondStart(found) => run.second_start = Some(found),
-                Line::Unloaded(id, why) => drop(run.played.unloaded.insert(id, why)),
+                Line::Unloaded(id, why) => drop(run.evidence.unloaded.insert(id, why)),
                 Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
                 Line::Frozen(_) | Line::BranchPoint(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),
@@ -291,7 +291,7 @@ impl<S: Scenario> Engine<S> {
         }
         if let Some(observer) = observer {
             let mut detail = observer.finish();
-            detail.invocations = reported.invocations;
+            detail.invocations = reports.invocations;
             calls.set_detail(detail);
         }
         Ok(run)
@@ -328,7 +328,7 @@ pub(crate) struct Run {
     folds: Folds,
     /// How many read models have begun.
     read_models: u64,
-    pub(crate) played: Played,
+    pub(crate) evidence: ScriptRun,
     raw_readings: Vec<RawReading>,
     fixtures: Option<Dump>,
     second_start: Option<SecondStart>,

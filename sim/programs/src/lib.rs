@@ -43,7 +43,7 @@ mod cache;
 mod checkers;
 mod compose;
 mod error;
-mod hosted;
+mod host_message;
 mod images;
 mod left_out;
 mod observe;

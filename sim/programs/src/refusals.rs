@@ -63,8 +63,8 @@ impl Refusals {
     }
 
     /// No longer suspects what a run without a failure was refused too.
-    pub(crate) fn clear_those_of(&mut self, calm: &Self) {
-        self.0.retain(|sentence| !calm.has(sentence));
+    pub(crate) fn clear_those_of(&mut self, baseline: &Self) {
+        self.0.retain(|sentence| !baseline.has(sentence));
     }
 
     /// Why this failure decides nothing, if that is so.
@@ -84,12 +84,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_no_calm_run_was_refused_excuses_a_failure() {
-        let calm = Refusals(vec!["app-0 was refused /run/7".to_owned()]);
+    fn only_what_no_baseline_was_refused_excuses_a_failure() {
+        let baseline = Refusals(vec!["app-0 was refused /run/7".to_owned()]);
         let mut run = Refusals::default();
         run.suspect("app-1 was refused /run/12".to_owned());
         run.suspect("app-1 was refused /recovery".to_owned());
-        run.clear_those_of(&calm);
+        run.clear_those_of(&baseline);
         assert!(run.excuse("lost").is_some_and(|excuse| excuse.starts_with("app-1 was refused /recovery.")));
     }
 }

@@ -18,14 +18,16 @@ use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
 use dacapo_properties::{Operation, of_programs::folds::Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-pub(crate) use crate::observe::{Packet, Seen};
+pub(crate) use crate::observe::{Observation, Packet};
 use crate::{
     attendance::{Attendance, Stop},
-    script::{Access, Call, Encounter, Heard, Hit, HostReport, Moment, ParsedPlan, Script, Unloaded, databases},
+    script::{
+        Access, Call, Encounter, Hit, HostReport, LoadFailure, Moment, ParsedPlan, RunResponse, Script, databases,
+    },
     system::{HostSpec, SystemSpec},
     tables::{
         copying::{ServiceDisk, activity::Activity},
-        fixtures::{Dump, RawReading, Wanted},
+        fixtures::{Dump, FixtureQuery, RawReading},
         redis,
     },
 };
@@ -100,7 +102,7 @@ pub(crate) enum Task {
     /// The customers, with requests of the plan's trial.
     Play(Script),
     /// The supervisor, which starts only the server of one database.
-    ReadFixtures(Wanted),
+    ReadFixtures(FixtureQuery),
     /// Nobody. The prepared services start and stop, to show what a [`SecondStart`] does.
     StartAgain,
 }
@@ -114,7 +116,7 @@ pub(crate) enum Audit {
     Hash,
     /// Their hashes, and each call.
     List,
-    /// Their hashes, and what is [`Seen`].
+    /// Their hashes, and what is [`Observation`].
     Detail,
 }
 
@@ -211,7 +213,7 @@ pub(crate) type Listener<'a> = &'a mut dyn FnMut(Line) -> Result<(), String>;
 /// How the text of a [`Line::Hook`] begins.
 pub(crate) const HOOK_LINE: &str = r#"{"dacapo_test":"#;
 
-/// How the text of a [`Seen::Announced`] begins.
+/// How the text of a [`Observation::Announced`] begins.
 pub(crate) const STACK_LINE: &str = r#"{"dacapo_stack":"#;
 
 /// What the supervisor tells.
@@ -261,19 +263,19 @@ pub(crate) enum Line {
     /// What a recorded test keeps outside of SQL, with the time in microseconds.
     Store(u64, StoreNews),
     /// The fixture of this request was not loaded whole.
-    Unloaded(u32, Unloaded),
+    Unloaded(u32, LoadFailure),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
     /// The hook of a test has written this line at this time, in microseconds.
     Hook(u64, String),
-    Probed(Probed),
+    Probed(ProbeReport),
     /// The last record is that of a call to a provider which is made to fail.
-    Struck,
+    FaultBegun,
     Hosts(Vec<HostReport>),
-    Heard(Heard),
+    Response(RunResponse),
     Moment(Moment),
     /// Something for the detail of a report, with its time in microseconds.
-    Seen(u64, Seen),
+    Seen(u64, Observation),
 }
 
 /// See [`Line::Store`]. Files are those of the test's host.
@@ -298,10 +300,10 @@ pub(crate) struct SecondStart {
     pub(crate) readings: Vec<(Vec<usize>, RawReading)>,
 }
 
-/// What is known only at the end of a trial's run. See [`Played`](crate::script::Played).
+/// What is known only at the end of a trial's run. See [`ScriptRun`](crate::script::ScriptRun).
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Probed {
-    pub(crate) waited: crate::script::Waited,
+pub(crate) struct ProbeReport {
+    pub(crate) waited: crate::script::WaitReport,
     pub(crate) accesses: Vec<Access>,
     pub(crate) frames: Vec<crate::script::RequestFrames>,
     pub(crate) moments: Vec<Moment>,

@@ -36,7 +36,7 @@ pub fn can_meet(family: Family) -> bool {
 /// Carries out the plans of a scenario whose hosts are programs. Tests use [`Simulation`](crate::Simulation).
 pub struct ProgramRunner<S>(TrialRunner<S>);
 
-// Released programs may rely on these. The scenario of the calm runs would take them away, although no run changes it.
+// Released programs may rely on these. The scenario of the baselines would take them away, although no run changes it.
 impl<S: UnwindSafe> UnwindSafe for ProgramRunner<S> {}
 impl<S: RefUnwindSafe> RefUnwindSafe for ProgramRunner<S> {}
 
@@ -47,7 +47,7 @@ impl<S: Scenario> ProgramRunner<S> {
         Self::start_recovering(scenario, programs, settling, Duration::ZERO)
     }
 
-    /// The same, with the time of [`recover_within`](crate::Simulation::recover_within).
+    /// As [`start`](Self::start), with the time of [`recover_within`](crate::Simulation::recover_within).
     #[doc(hidden)]
     pub fn start_recovering(
         scenario: S,
@@ -58,7 +58,7 @@ impl<S: Scenario> ProgramRunner<S> {
         TrialRunner::start(scenario, SystemSpec::of(programs, settling, recovery)).map(Self)
     }
 
-    /// Lets its trials share their calm runs with those of other runners.
+    /// Lets its trials share their baselines with those of other runners.
     #[doc(hidden)]
     #[must_use]
     pub fn sharing(self, runs: Arc<Runs>) -> Self {
@@ -86,7 +86,7 @@ pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Pla
     try_draw(scenario, &[], seed, profile).map(|drawn| drawn.unwrap_or_else(|mistake| panic!("{mistake}")))
 }
 
-/// The same for these programs: faults are aimed at their links, and are of no kind that they are [without](Program::without).
+/// Draws a plan for these programs: faults aim at their links, and are of no kind that they are [without](Program::without).
 /// The error is that of the workload's script.
 #[doc(hidden)]
 pub fn try_draw(

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::{
     checkers::Checker,
     program::{self, Program},
-    warning::{Forbidden, Warning},
+    warning::{NoWarning, Warning},
 };
 
 /// See the module. Tests use [`Simulation`](crate::Simulation).
@@ -151,7 +151,7 @@ impl Scenario for ProgramScenario {
             properties.extend(outside::properties());
         }
         properties.extend(self.checkers.iter().map(|checker| checker.property()));
-        properties.extend(self.forbidden.iter().map(|it| Box::new(Forbidden(*it)) as Box<dyn Property>));
+        properties.extend(self.forbidden.iter().map(|it| Box::new(NoWarning(*it)) as Box<dyn Property>));
         properties
     }
 

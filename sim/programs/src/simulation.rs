@@ -153,7 +153,7 @@ impl Simulation {
     }
 
     /// A passing test in the place of a workload and of clients: `"pytest e2e"`, or a [`Test`]. It needs no property, since each
-    /// race and each crash of its requests must end as some calm run does. Seeds are the numbers of these trials, the likeliest
+    /// race and each crash of its requests must end as some baseline does. Seeds are the numbers of these trials, the likeliest
     /// first; `seeds(1_000)` runs all, if there are fewer.
     ///
     /// # Panics
@@ -373,7 +373,7 @@ impl Simulation {
     pub fn try_check(&self, which: Which) -> Result<Checked, CheckError> {
         let environment = Environment::read()?;
         if let Which::Plan(file) = &which {
-            self.tell_of_other_images(file);
+            self.warn_of_other_images(file);
         }
         let cast: Vec<_> =
             self.programs.iter().map(|program| (&program.spec.service, program.spec.instances)).collect();
@@ -395,7 +395,7 @@ impl Simulation {
         definition.validate(&cast, of_bus.map(|promise| promise.name).collect())?;
         let programs: Vec<Program> = self.programs.iter().map(|it| it.clone().without(self.without.clone())).collect();
         let system = SystemSpec { client: self.client, ..SystemSpec::of(&programs, self.settle, self.recovery) };
-        let runner = match TrialRunner::start(Composed(self.clone()), system.clone()) {
+        let runner = match TrialRunner::start(HarnessAdapter(self.clone()), system.clone()) {
             Ok(runner) => runner,
             Err(ForkServerError::Unsupported) => {
                 #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
@@ -439,9 +439,9 @@ impl Simulation {
 }
 
 /// A simulation as what the harness takes.
-struct Composed(Simulation);
+struct HarnessAdapter(Simulation);
 
-impl Scenario for Composed {
+impl Scenario for HarnessAdapter {
     fn name(&self) -> &'static str {
         self.0.definition.name
     }

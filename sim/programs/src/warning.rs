@@ -96,14 +96,14 @@ impl Warning {
 
 impl From<Warning> for Always {
     fn from(warning: Warning) -> Self {
-        (move || Forbidden(warning)).into()
+        (move || NoWarning(warning)).into()
     }
 }
 
 /// The property that a run has no such warning.
-pub(crate) struct Forbidden(pub(crate) Warning);
+pub(crate) struct NoWarning(pub(crate) Warning);
 
-impl Property for Forbidden {
+impl Property for NoWarning {
     fn name(&self) -> &'static str {
         self.0.words().0
     }

@@ -37,10 +37,10 @@ use tokio::{
 };
 
 pub use self::mock::serve_mock;
-use self::port::Witnessed;
+use self::port::WitnessedStore;
 use crate::{
     Program,
-    hosted::{Hosted, OfBus},
+    host_message::{HostMessage, OfBus},
     program,
     system::{
         BUG_VARIABLE, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE,
@@ -97,7 +97,7 @@ fn serve() -> Result<(), Box<dyn Error>> {
         tokio::spawn(administer(Client::builder(&format!("http://127.0.0.1:{PORT}")).build()?, parked));
         let parts = Parts {
             listener: server::tcp(TcpListener::bind(("0.0.0.0", PORT)).await?),
-            port: Arc::new(Witnessed::new(store, doubtful, parks)),
+            port: Arc::new(WitnessedStore::new(store, doubtful, parks)),
             world: World { hooks: Arc::new(Printing), ..system::world(cast::bus()) },
             config: ServerConfig { planted: bug.map_or(Planted::NONE, Planted::bug), ..ServerConfig::default() },
             shutdown,
@@ -151,11 +151,11 @@ impl Hooks for Printing {
         {
             note_hello(&mut probed(), hello);
         }
-        tell(OfBus::Record(record(what)));
+        report(OfBus::Record(record(what)));
     }
 
     fn connects(&self, connection: u64, peer: std::net::SocketAddr) {
-        tell(OfBus::Peer(connection, peer));
+        report(OfBus::Peer(connection, peer));
     }
 
     fn allows_least_commit_wait(&self) -> bool {
@@ -180,6 +180,6 @@ fn record(what: What) -> Record {
     Record { step: 0, at: dacapo_core::Timestamp(0), node: cast::bus(), what }
 }
 
-fn tell(message: OfBus) {
-    Hosted::Bus(message).send();
+fn report(message: OfBus) {
+    HostMessage::Bus(message).send();
 }

@@ -21,11 +21,11 @@ use dacapo_core::{
 };
 use tokio::sync::{mpsc, watch};
 
-use super::{record, tell};
-use crate::hosted::OfBus;
+use super::{record, report};
+use crate::host_message::OfBus;
 
 /// See the module.
-pub(super) struct Witnessed(Arc<Witness>);
+pub(super) struct WitnessedStore(Arc<Witness>);
 
 struct Witness {
     store: ThreadedStore,
@@ -33,19 +33,19 @@ struct Witness {
     doubtful: Mutex<Option<Arc<Commit>>>,
     /// How many commits were given to the store, and of how many the outcome was told.
     begun: AtomicU64,
-    told: watch::Sender<u64>,
+    reported: watch::Sender<u64>,
     parks: mpsc::UnboundedSender<LaneRecord>,
 }
 
-impl Witnessed {
+impl WitnessedStore {
     /// `parks` is told of each lane that is parked.
     pub(super) fn new(
         store: ThreadedStore,
         doubtful: Option<Arc<Commit>>,
         parks: mpsc::UnboundedSender<LaneRecord>,
     ) -> Self {
-        let (doubtful, begun, told) = (Mutex::new(doubtful), AtomicU64::new(0), watch::Sender::new(0));
-        Self(Arc::new(Witness { store, doubtful, begun, told, parks }))
+        let (doubtful, begun, reported) = (Mutex::new(doubtful), AtomicU64::new(0), watch::Sender::new(0));
+        Self(Arc::new(Witness { store, doubtful, begun, reported, parks }))
     }
 
     /// A reader can see a durable commit before the writer's thread has said so. Its answer waits for that.
@@ -54,7 +54,7 @@ impl Witnessed {
         Box::pin(async move {
             let (answer, begun) = (answer.await, witness.begun.load(Relaxed));
             // The sender lives as long as `witness`.
-            let _ = witness.told.subscribe().wait_for(|told| *told >= begun).await;
+            let _ = witness.reported.subscribe().wait_for(|reported| *reported >= begun).await;
             answer
         })
     }
@@ -75,21 +75,21 @@ impl Witness {
     fn ended(&self, commit: &Commit, result: &Result<(), StoreError>) {
         if let Err(error) = result {
             let failed = What::CommitFailed { sequence: commit.sequence, error: error.to_string() };
-            tell(OfBus::Record(record(failed)));
+            report(OfBus::Record(record(failed)));
         } else {
             *self.doubtful() = None;
-            tell(OfBus::Durable);
+            report(OfBus::Durable);
             for change in &commit.lanes {
                 if let LaneChange::Put(lane) = change {
                     self.look_at(lane);
                 }
             }
         }
-        self.told.send_modify(|told| *told += 1);
+        self.reported.send_modify(|reported| *reported += 1);
     }
 }
 
-impl StorePort for Witnessed {
+impl StorePort for WitnessedStore {
     fn recover(&self) -> Pending<Recovered> {
         let (witness, recovered) = (Arc::clone(&self.0), self.after_commits(self.0.store.recover()));
         Box::pin(async move {
@@ -101,7 +101,7 @@ impl StorePort for Witnessed {
                     None => None,
                 };
                 if is_in(&commit, &recovered, proof) {
-                    tell(OfBus::Durable);
+                    report(OfBus::Durable);
                 }
                 *witness.doubtful() = None;
             }
@@ -112,17 +112,17 @@ impl StorePort for Witnessed {
 
     fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
         let witness = Arc::clone(&self.0);
-        tell(OfBus::Committing(record(What::CommitDurable { commit: Arc::clone(&commit) })));
+        report(OfBus::Committing(record(What::CommitDurable { commit: Arc::clone(&commit) })));
         *witness.doubtful() = Some(Arc::clone(&commit));
         witness.begun.fetch_add(1, Relaxed);
         let committed = witness.store.commit(Arc::clone(&commit));
         // A task of its own, since a bus that stops drops what it waits for.
-        let told = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             let result = committed.await;
             witness.ended(&commit, &result);
             result
         });
-        Box::pin(async move { told.await.unwrap_or_else(|error| Err(StoreError::Io(error.to_string()))) })
+        Box::pin(async move { task.await.unwrap_or_else(|error| Err(StoreError::Io(error.to_string()))) })
     }
 
     fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {

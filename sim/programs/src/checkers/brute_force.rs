@@ -217,7 +217,7 @@ fn a_bank_is_correct_if_some_transfers_lead_from_each_read_to_the_next() {
         };
         let is_correct =
             reads.as_flattened().iter().all(|it| *it >= 0) && reads.windows(2).all(|it| leads(it[0], it[1]));
-        let told = reads.map(|[a, b, c]| format!("read = [{a}{unit},\"{b}{unit}\",{c}{unit}]"));
-        (told.join("; transfer 1; "), is_correct)
+        let lines = reads.map(|[a, b, c]| format!("read = [{a}{unit},\"{b}{unit}\",{c}{unit}]"));
+        (lines.join("; transfer 1; "), is_correct)
     });
 }

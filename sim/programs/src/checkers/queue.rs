@@ -7,7 +7,7 @@ use dacapo_core::trace::history::{EntryType, NULL, Operation, told};
 use super::{Flaw, Key, items};
 
 /// An element that came out, with the operation that returned it.
-type Taken<'a> = (&'a str, &'a Operation);
+type Dequeue<'a> = (&'a str, &'a Operation);
 
 pub(super) fn loses_nothing(key: &Key<'_>) -> Result<u64, Flaw> {
     let (of, taken) = (&key.of, taken(key)?);
@@ -104,7 +104,7 @@ pub(super) fn keeps_order(key: &Key<'_>) -> Result<u64, Flaw> {
 }
 
 /// All that came out, in the order in which the operations began.
-fn taken<'a>(key: &Key<'a>) -> Result<Vec<Taken<'a>>, Flaw> {
+fn taken<'a>(key: &Key<'a>) -> Result<Vec<Dequeue<'a>>, Flaw> {
     let mut taken = Vec::new();
     for operation in key.operations.iter().copied().filter(|operation| operation.succeeded().is_some()) {
         if operation.is("drain") {
@@ -117,7 +117,7 @@ fn taken<'a>(key: &Key<'a>) -> Result<Vec<Taken<'a>>, Flaw> {
 }
 
 /// The operations that have returned each element, in the order in which they ended.
-fn by_element<'a>(taken: &[Taken<'a>]) -> BTreeMap<&'a str, Vec<&'a Operation>> {
+fn by_element<'a>(taken: &[Dequeue<'a>]) -> BTreeMap<&'a str, Vec<&'a Operation>> {
     let (mut taken, mut all) = (taken.to_vec(), BTreeMap::<_, Vec<_>>::new());
     taken.sort_by_key(|(_, operation)| operation.succeeded());
     for (element, operation) in taken {

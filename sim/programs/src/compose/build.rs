@@ -7,13 +7,14 @@
 use std::time::Duration;
 
 use super::{
-    ComposeError, Project, built,
+    ComposeError, Project,
     dockerfile::Stage,
     fields::{Field, Fields},
+    image_settings,
     service::Service,
 };
 use crate::images::{
-    Pull, Wanted,
+    ImageSpec, Pull,
     binds::Binds,
     name,
     tool::{Base, Build},
@@ -23,21 +24,21 @@ use crate::images::{
 const BUILDS_MAX: usize = 256;
 
 /// A service that names the image which another builds gets that build. `defined` also has the services that do not run.
-pub(super) fn wanted(
+pub(super) fn image_spec(
     service: &Service,
     all: &[&Service],
     defined: &Fields,
     project: &mut Project,
-) -> Result<Wanted, ComposeError> {
+) -> Result<ImageSpec, ComposeError> {
     let name = service.image.clone().unwrap_or_else(|| default_image(service.name.as_str(), project));
     let namesakes = all.iter().copied().filter(|it| is_built_as(it.name.as_str(), &it.field, &name, project));
     let running = [service].into_iter().chain(namesakes).find(|it| it.context.is_some());
     let builder = running.map(|it| (it.name.as_str(), &it.field)).or_else(|| idle_builder(&name, defined, project));
     let Some((builder, field)) = builder else {
-        return Ok(Wanted { name, build: None, pull: pull(service, project)? });
+        return Ok(ImageSpec { name, build: None, pull: pull(service, project)? });
     };
     let mut builds = Builds { defined, project, waiting: Vec::new(), count: 0 };
-    Ok(Wanted { name, build: Some(builds.with_bases(builder, field)?), pull: Pull::Never })
+    Ok(ImageSpec { name, build: Some(builds.with_bases(builder, field)?), pull: Pull::Never })
 }
 
 /// The service that builds an image although it is skipped or has no replicas. Compose builds none of a profile that is off.
@@ -180,7 +181,7 @@ impl<'a> Builds<'a> {
     /// What the Dockerfile of a service says, if there is one.
     fn stage(&mut self, field: &Field) -> Result<Stage, ComposeError> {
         let folder = self.project.path(&field.fields()?.map("build")?.text("context")?.unwrap_or_default());
-        Ok(built::stage(field, &folder, self.project)?.unwrap_or_default())
+        Ok(image_settings::stage(field, &folder, self.project)?.unwrap_or_default())
     }
 }
 
@@ -196,7 +197,9 @@ fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, Co
     } else if inline.is_none() {
         // Where there is a `Containerfile`, the tools do not agree on which file they take.
         let is_named = file.is_some() || folder.join("Containerfile").exists();
-        options.extend(is_named.then(|| format!("--file={}", built::dockerfile(&folder, file.as_deref()).display())));
+        options.extend(
+            is_named.then(|| format!("--file={}", image_settings::dockerfile(&folder, file.as_deref()).display())),
+        );
     }
     for key in ["target", "network"] {
         options.extend(fields.text(key)?.filter(|it| !it.is_empty()).map(|value| format!("--{key}={value}")));
@@ -286,9 +289,9 @@ mod tests {
         let text = "FROM a\nRUN --mount=type=cache,target=/c \\\n --mount=source=/lock,target=/l make\n\
                     RUN --mount=type=bind,target=/all --mount=from=b,target=/b make --mount=nothing";
         let all = Stage::read(text, None, &[].into()).unwrap().binds.all;
-        let told: Vec<_> = all.iter().map(|it| (it.offset, it.source.as_ref().and_then(|it| it.to_str()))).collect();
+        let found: Vec<_> = all.iter().map(|it| (it.offset, it.source.as_ref().and_then(|it| it.to_str()))).collect();
         let second = text.rfind("RUN").unwrap();
-        assert_eq!(told, [(7, Some("lock")), (second, Some("")), (second, None)]);
+        assert_eq!(found, [(7, Some("lock")), (second, Some("")), (second, None)]);
     }
 
     #[test]

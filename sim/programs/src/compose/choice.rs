@@ -17,14 +17,14 @@ use super::{
     service::Service,
 };
 use crate::{
-    images::{self, Found, Lack, Places, Sources, Wanted, tool},
+    images::{self, ImageSpec, Lack, Places, ResolvedImage, Sources, tool},
     program::{Program, ProgramSpec},
     system::CodeSpec,
 };
 
 /// What is known of the choice afterwards.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Chosen {
+pub(super) struct ChoiceReport {
     /// What each service runs.
     pub(super) lines: Vec<String>,
     /// A sentence for each substitute.
@@ -34,7 +34,7 @@ pub(super) struct Chosen {
 
 /// What a service can run without an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Otherwise {
+enum Fallback {
     Command,
     StandIn,
     /// The program that would stand in is not installed.
@@ -42,7 +42,7 @@ enum Otherwise {
     Nothing,
 }
 
-impl Otherwise {
+impl Fallback {
     fn of(service: &Service, project: &Project) -> Self {
         if service.ours.command.is_some() || service.ours.entrypoint.is_some() || !has_image(service) {
             return Self::Command;
@@ -68,27 +68,27 @@ pub(super) fn programs(
     ours: &mut Fields,
     options: &ComposeOptions,
     project: &mut Project,
-) -> Result<(Vec<Program>, Chosen), ComposeError> {
+) -> Result<(Vec<Program>, ChoiceReport), ComposeError> {
     let are_asked_for = ours.read("images", Field::flag)? == Some(true) || options.images;
     let places = places(ours, options, project)?;
-    let otherwise: Vec<_> = services.iter().map(|it| Otherwise::of(it, project)).collect();
-    let are_used = !places.archives.is_empty() || !otherwise.iter().all(|it| it.runs());
+    let fallbacks: Vec<_> = services.iter().map(|it| Fallback::of(it, project)).collect();
+    let are_used = !places.archives.is_empty() || !fallbacks.iter().all(|it| it.runs());
     let mut finder = Finder { options, places: &places, sources: None, known: Vec::new() };
     let (mut programs, mut lines, mut missing) = (Vec::new(), Vec::new(), Vec::new());
     let mut substitutes = Vec::new();
-    for (&service, otherwise) in services.iter().zip(otherwise) {
+    for (&service, fallback) in services.iter().zip(fallbacks) {
         let is_wanted = match &options.pins {
-            Some(pins) => pins.contains_key(service.name.as_str()) || !otherwise.runs(),
-            None => are_asked_for && has_image(service) || are_used && otherwise != Otherwise::Command,
+            Some(pins) => pins.contains_key(service.name.as_str()) || !fallback.runs(),
+            None => are_asked_for && has_image(service) || are_used && fallback != Fallback::Command,
         };
-        let wanted = is_wanted.then(|| build::wanted(service, services, defined, project)).transpose()?;
+        let image_spec = is_wanted.then(|| build::image_spec(service, services, defined, project)).transpose()?;
         // Other systems simulate nothing, and need no image for that.
         if is_wanted && (options.is_outline || cfg!(not(target_os = "linux"))) {
             programs.push(container::outline(service, project));
             continue;
         }
-        match wanted.map(|wanted| (finder.find(service, &wanted), wanted)) {
-            Some((Ok(Found { image, origin, failed_pull }), Wanted { name, .. })) => {
+        match image_spec.map(|image_spec| (finder.find(service, &image_spec), image_spec)) {
+            Some((Ok(ResolvedImage { image, origin, failed_pull }), ImageSpec { name, .. })) => {
                 if let Some(why) = failed_pull {
                     substitutes.push(substitute(service, &format!("an earlier {name}"), &why));
                 }
@@ -104,17 +104,19 @@ pub(super) fn programs(
             Some((Err(Lack::Broken(why)), _)) => {
                 return Err(service.field.error(format!("has no usable image: {why}")));
             }
-            Some((Err(Lack::Missing(why)), wanted)) if are_asked_for || options.pins.is_some() || !otherwise.runs() => {
-                missing.push(Missing { service, otherwise, wanted, why });
+            Some((Err(Lack::Missing(why)), image_spec))
+                if are_asked_for || options.pins.is_some() || !fallback.runs() =>
+            {
+                missing.push(Missing { service, fallback, image_spec, why });
                 continue;
             }
-            Some((Err(Lack::Missing(why)), Wanted { name, .. })) => {
+            Some((Err(Lack::Missing(why)), ImageSpec { name, .. })) => {
                 substitutes.push(substitute(service, &format!("an installed program in place of {name}"), &why));
             }
             None => {}
         }
         let program = installed::program(service, project)?;
-        lines.push(installed_line(service, &program.spec, otherwise));
+        lines.push(installed_line(service, &program.spec, fallback));
         programs.push(program);
     }
     finder.sources.iter().for_each(Sources::trim);
@@ -128,7 +130,7 @@ pub(super) fn programs(
     }
     first_start::choose(services, &mut programs, project)?;
     project.notes.extend(substitutes.iter().cloned());
-    Ok((programs, Chosen { lines, substitutes, places }))
+    Ok((programs, ChoiceReport { lines, substitutes, places }))
 }
 
 /// Says in one line what a service runs, and why. A tool gives its reason last, after its progress.
@@ -158,11 +160,11 @@ struct Finder<'a> {
     options: &'a ComposeOptions,
     places: &'a Places,
     sources: Option<Sources>,
-    known: Vec<(Wanted, Found)>,
+    known: Vec<(ImageSpec, ResolvedImage)>,
 }
 
 impl Finder<'_> {
-    fn find(&mut self, service: &Service, wanted: &Wanted) -> Result<Found, Lack> {
+    fn find(&mut self, service: &Service, image_spec: &ImageSpec) -> Result<ResolvedImage, Lack> {
         let sources = match &mut self.sources {
             Some(sources) => sources,
             none => none.insert(Sources::new(self.places.clone()).map_err(|error| Lack::Broken(error.to_string()))?),
@@ -171,17 +173,17 @@ impl Finder<'_> {
             let unpinned = || Lack::Missing("the plan was found without it".to_owned());
             return sources.pinned(pins.get(service.name.as_str()).ok_or_else(unpinned)?);
         }
-        if let Some((_, found)) = self.known.iter().find(|(other, _)| other == wanted) {
+        if let Some((_, found)) = self.known.iter().find(|(other, _)| other == image_spec) {
             return Ok(found.clone());
         }
-        sources.current(wanted).inspect(|found| self.known.push((wanted.clone(), found.clone())))
+        sources.current(image_spec).inspect(|found| self.known.push((image_spec.clone(), found.clone())))
     }
 }
 
 /// Names only the program, since its arguments may hold secrets.
-fn installed_line(service: &Service, spec: &ProgramSpec, otherwise: Otherwise) -> String {
+fn installed_line(service: &Service, spec: &ProgramSpec, fallback: Fallback) -> String {
     let what = match (&service.image, &spec.code) {
-        (Some(image), _) if otherwise == Otherwise::StandIn => format!("program in place of {image}"),
+        (Some(image), _) if fallback == Fallback::StandIn => format!("program in place of {image}"),
         (_, CodeSpec::Command(words)) => words.iter().find(|word| !word.contains('=')).cloned().unwrap_or_default(),
         (_, code) => code.to_string(),
     };
@@ -190,8 +192,8 @@ fn installed_line(service: &Service, spec: &ProgramSpec, otherwise: Otherwise) -
 
 struct Missing<'a> {
     service: &'a Service,
-    otherwise: Otherwise,
-    wanted: Wanted,
+    fallback: Fallback,
+    image_spec: ImageSpec,
     why: String,
 }
 
@@ -200,15 +202,15 @@ fn ways_on(missing: &[Missing<'_>], offered: &[String]) -> String {
     let mut reasons: Vec<&str> = missing.iter().map(|it| it.why.as_str()).collect();
     reasons.dedup();
     let (mut text, mut lines) = (format!("images are missing, and {}", reasons.join("\n")), String::new());
-    for Missing { service, otherwise, wanted, .. } in missing {
-        let what = if wanted.build.is_some() { "is built as the image" } else { "has the image" };
-        let _ = write!(text, "\n  {}", service.field.error(format!("{what} {}", wanted.name)));
-        let _ = match otherwise {
-            Otherwise::Lacks(program) => write!(text, "; {program} could run in its place, but is not installed"),
-            Otherwise::Nothing => {
+    for Missing { service, fallback, image_spec, .. } in missing {
+        let what = if image_spec.build.is_some() { "is built as the image" } else { "has the image" };
+        let _ = write!(text, "\n  {}", service.field.error(format!("{what} {}", image_spec.name)));
+        let _ = match fallback {
+            Fallback::Lacks(program) => write!(text, "; {program} could run in its place, but is not installed"),
+            Fallback::Nothing => {
                 write!(lines, "\n    {}:\n      x-dacapo:\n        {}", service.name, installed::suggested(service))
             }
-            Otherwise::Command | Otherwise::StandIn => write!(text, "; it does without, unless images are asked for"),
+            Fallback::Command | Fallback::StandIn => write!(text, "; it does without, unless images are asked for"),
         };
     }
     if !offered.is_empty() {
@@ -226,10 +228,10 @@ fn ways_on(missing: &[Missing<'_>], offered: &[String]) -> String {
 }
 
 fn not_as_pinned(missing: &[Missing<'_>], options: &ComposeOptions) -> String {
-    let line = |Missing { service, wanted, why, .. }: &Missing<'_>| {
+    let line = |Missing { service, image_spec, why, .. }: &Missing<'_>| {
         let pin = options.pins.as_ref().and_then(|pins| pins.get(service.name.as_str()));
         let image =
-            pin.map_or(wanted.name.clone(), |pin| format!("{} ({:.12})", readable(&pin.name), images::key(pin)));
+            pin.map_or(image_spec.name.clone(), |pin| format!("{} ({:.12})", readable(&pin.name), images::key(pin)));
         format!("{} needs {image}: {why}", service.name)
     };
     format!(

@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The keys that are ignored, each with the services that have it.
-pub(super) type Ignored = BTreeMap<String, BTreeSet<String>>;
+pub(super) type IgnoredKeys = BTreeMap<String, BTreeSet<String>>;
 
 /// A value, with its path for messages.
 #[derive(Debug, Clone)]
@@ -29,7 +29,7 @@ impl Field {
         Self { path: path.to_owned(), node }
     }
 
-    /// The same with all scalars as texts.
+    /// The field as JSON, with all scalars as texts.
     pub(super) fn to_json(&self) -> serde_json::Value {
         self.node.to_json()
     }
@@ -165,7 +165,7 @@ impl Fields {
     }
 
     /// Takes these entries, and notes that they have no effect.
-    pub(super) fn ignore(&mut self, keys: &[&str], of: &str, ignored: &mut Ignored) {
+    pub(super) fn ignore(&mut self, keys: &[&str], of: &str, ignored: &mut IgnoredKeys) {
         for key in keys.iter().filter(|key| self.take(key).is_some()) {
             ignored.entry((*key).to_owned()).or_default().insert(of.to_owned());
         }

@@ -4,7 +4,7 @@ use std::{fs, path::PathBuf};
 
 use super::{
     ComposeError, Project,
-    built::Built,
+    image_settings::ImageSettings,
     images::{StandIn, find},
     service::Service,
 };
@@ -19,9 +19,9 @@ const SOME_USER: u32 = 1_000;
 pub(super) fn program(service: &Service, project: &mut Project) -> Result<Program, ComposeError> {
     let stand_in = stand_in(service, project);
     let words = words(service, stand_in.as_ref())?;
-    let built = Built::of(service, &[words.clone(), service.ours.steps.concat()].concat(), project)?;
+    let settings = ImageSettings::of(service, &[words.clone(), service.ours.steps.concat()].concat(), project)?;
     let usual = || stand_in.as_ref().map_or_else(|| project.folder.clone(), |it| it.directory().into());
-    let directory = built.directory.or(service.directory.clone()).unwrap_or_else(usual);
+    let directory = settings.directory.or(service.directory.clone()).unwrap_or_else(usual);
     let own = service.variables.get("PATH").into_iter().flat_map(std::env::split_paths);
     let folders: Vec<PathBuf> =
         stand_in.iter().flat_map(|it| it.folders.clone()).chain(own).chain(project.search.clone()).collect();
@@ -39,7 +39,7 @@ pub(super) fn program(service: &Service, project: &mut Project) -> Result<Progra
     let (code, steps) = (CodeSpec::Command(words), steps.into_iter().map(CodeSpec::Command).collect());
     let mut program = Program { spec: ProgramSpec { code, steps, ..service.spec.clone() } }.directory(directory);
     program.spec.user = service.user.as_deref().and_then(|name| user(name, service, stand_in.is_some(), project));
-    let mut variables = built.variables;
+    let mut variables = settings.variables;
     variables.extend(service.variables.clone());
     variables.insert("PATH".to_owned(), folders.iter().map(|it| it.to_string_lossy()).collect::<Vec<_>>().join(":"));
     if let Some(stand_in) = &stand_in {

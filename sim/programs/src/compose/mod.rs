@@ -11,7 +11,7 @@
 //! | `health` | its health check |
 //! | `drivers` | volumes that are binds or in memory |
 //! | `keys`, `names`, `networks` | its variables and dependencies; its names; its network |
-//! | `dockerfile`, `built` | what its Dockerfile says, and what an installed command takes of that |
+//! | `dockerfile`, `image_settings` | what its Dockerfile says, and what an installed command takes of that |
 //! | `test` | a test to record, and published ports |
 //! | `accept` | accepted findings |
 //! | `options`, `choice` | what is asked of images; whether a service runs its image |
@@ -22,7 +22,6 @@
 
 mod accept;
 mod build;
-mod built;
 mod choice;
 mod container;
 mod dockerfile;
@@ -30,6 +29,7 @@ mod drivers;
 mod fields;
 mod first_start;
 mod health;
+mod image_settings;
 mod images;
 mod installed;
 mod keys;
@@ -66,7 +66,7 @@ use dacapo_harness::{Family, plan::parse_date, simulation::Acceptance};
 pub use self::options::ComposeOptions;
 pub(crate) use self::options::{Origin, pins_in};
 use self::{
-    fields::{Field, Fields, Ignored},
+    fields::{Field, Fields, IgnoredKeys},
     images::StandIn,
     service::Service,
     variables::Variables,
@@ -88,7 +88,7 @@ const SEARCHED: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "
 const ENV_FILES: &str = "COMPOSE_ENV_FILES";
 
 /// A note names so many paths.
-const PATHS_TOLD_MAX: usize = 5;
+const PATHS_SHOWN_MAX: usize = 5;
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -130,7 +130,7 @@ pub struct Compose {
     accepted: Vec<Acceptance>,
     test: Test,
     has_own_keys: bool,
-    chosen: choice::Chosen,
+    choice_report: choice::ChoiceReport,
     pub(crate) origin: Origin,
 }
 
@@ -141,7 +141,7 @@ impl Compose {
         Self::read_with(files, &[])
     }
 
-    /// The same with further variables, which count before all others.
+    /// Reads compose files with further variables, which count before all others.
     pub fn read_with(
         files: impl IntoIterator<Item = impl AsRef<Path>>,
         variables: &[(&str, &str)],
@@ -149,7 +149,7 @@ impl Compose {
         Self::read_as(files, variables, &ComposeOptions::default())
     }
 
-    /// The same with options.
+    /// Reads compose files with further variables and options.
     #[doc(hidden)]
     pub fn read_as(
         files: impl IntoIterator<Item = impl AsRef<Path>>,
@@ -180,7 +180,7 @@ impl Compose {
         let tester = test::service(&test, &mut services, &mut project)?.filter(|_| options.pins.is_none());
         let services = project.services(&services, &clients)?;
         let all: Vec<&Service> = services.iter().chain(&tester).collect();
-        let (mut programs, chosen) =
+        let (mut programs, choice_report) =
             choice::programs(&all, &whole.fields()?.map("services")?, &mut ours, options, &mut project)?;
         let mut own = programs.split_off(services.len());
         sharing::join(tester.as_slice(), &mut own, &mut project)?;
@@ -188,10 +188,10 @@ impl Compose {
         check_health(&services, &programs)?;
 
         let mut compose = Self::of(programs, test, ours)?;
-        (compose.chosen, compose.origin) = (chosen, Origin::of(&files, variables, options));
+        (compose.choice_report, compose.origin) = (choice_report, Origin::of(&files, variables, options));
         compose.has_own_keys = has_own_keys(&whole);
         sharing::join(&services, &mut compose.programs, &mut project)?;
-        names::tell_apart(&mut compose.programs, &mut project);
+        names::make_unique(&mut compose.programs, &mut project);
         (compose.links, compose.name) = (project.links.take(), project.name.clone());
         compose.notes_on_values = project.notes_on_values().collect();
         (compose.notes, compose.stand_ins, compose.files) = (project.all_notes(), project.stand_ins, project.files);
@@ -224,7 +224,7 @@ impl Compose {
             ours.read("date", |it| parse_date(it.text()?).map_err(|why| it.error(format!("cannot be used: {why}"))))?;
         let accepted = ours.items("accept")?.iter().map(accept::read).collect::<Result<_, _>>()?;
         ours.finish_ours("test, clients, checks, faults, without, lasting, operations, recover_within, date, accept, images, images_from")?;
-        let (notes, notes_on_values, stand_ins, files, contexts, variables, chosen, origin) = Default::default();
+        let (notes, notes_on_values, stand_ins, files, contexts, variables, choice_report, origin) = Default::default();
         Ok(Self {
             has_own_keys: false,
             programs,
@@ -246,7 +246,7 @@ impl Compose {
             variables,
             accepted,
             test,
-            chosen,
+            choice_report,
             origin,
         })
     }
@@ -266,8 +266,8 @@ impl Compose {
         let all = bound::left_out(&self.files, &self.programs.first()?.spec.uncopied);
         let here = std::env::current_dir().unwrap_or_default();
         let shown = |path: &PathBuf| path.strip_prefix(&here).unwrap_or(path).display().to_string();
-        let mut list: Vec<String> = all.iter().take(PATHS_TOLD_MAX).map(shown).collect();
-        list.extend((all.len() > PATHS_TOLD_MAX).then(|| "and more".to_owned()));
+        let mut list: Vec<String> = all.iter().take(PATHS_SHOWN_MAX).map(shown).collect();
+        list.extend((all.len() > PATHS_SHOWN_MAX).then(|| "and more".to_owned()));
         (!all.is_empty()).then(|| format!("runs begin without the data that you may not read: {}", list.join(", ")))
     }
 
@@ -396,13 +396,13 @@ struct Project {
     variables: Variables,
     /// Where commands are looked for.
     search: Vec<PathBuf>,
-    defined: mounts::Defined,
+    defined: mounts::FileDefinitions,
     devices: drivers::Devices,
     /// The names that binds leave out.
     uncopied: Vec<String>,
     /// The symbolic links that lead to binds.
     links: RefCell<BTreeSet<PathBuf>>,
-    ignored: Ignored,
+    ignored: IgnoredKeys,
     notes: Vec<String>,
     stand_ins: BTreeMap<String, StandIn>,
     files: Vec<PathBuf>,

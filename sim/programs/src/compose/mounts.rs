@@ -41,11 +41,11 @@ pub(super) const UNCOPIED: [&str; 3] = [".git", ".dacapo", crate::CARRIED_IMAGES
 const FILES: [(&str, &str); 2] = [("secrets", "/run/secrets"), ("configs", "/")];
 
 /// Secrets and configs, by their key and their name. Each is read only if a service has it.
-pub(super) type Defined = BTreeMap<(&'static str, String), Field>;
+pub(super) type FileDefinitions = BTreeMap<(&'static str, String), Field>;
 
 /// Takes them from the top of a file.
-pub(super) fn defined(top: &mut Fields) -> Result<Defined, ComposeError> {
-    let mut all = Defined::new();
+pub(super) fn defined(top: &mut Fields) -> Result<FileDefinitions, ComposeError> {
+    let mut all = FileDefinitions::new();
     for (key, _) in FILES {
         all.extend(top.map(key)?.0.into_iter().map(|(name, field)| ((key, name), field)));
     }

@@ -58,7 +58,7 @@ pub(super) fn of_machine(program: &Program) -> String {
 }
 
 /// Renames the programs whose hosts would have the names of customers, or of other services.
-pub(super) fn tell_apart(programs: &mut [Program], project: &mut Project) {
+pub(super) fn make_unique(programs: &mut [Program], project: &mut Project) {
     for n in 0..programs.len() {
         let (written, instances) = (programs[n].spec.service.clone(), programs[n].spec.instances);
         let is_service = |name: &str| programs.iter().any(|it| it.written_name().eq_ignore_ascii_case(name));

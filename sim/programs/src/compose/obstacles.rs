@@ -46,7 +46,7 @@ const WATCHERS: [&str; 14] = [
 ];
 
 #[derive(Default)]
-struct Found {
+struct Obstacles {
     sentences: Vec<String>,
     /// The lines of the second file.
     lines: Vec<String>,
@@ -56,7 +56,7 @@ struct Found {
 
 /// Looks at all services that run.
 pub(super) fn check(services: &Fields, files: &[PathBuf], project: &mut Project) -> Result<(), ComposeError> {
-    let mut found = Found::default();
+    let mut found = Obstacles::default();
     for (name, field) in &services.0 {
         found.look_at(name, field, services, project)?;
     }
@@ -77,7 +77,7 @@ pub(super) fn check(services: &Fields, files: &[PathBuf], project: &mut Project)
     )))
 }
 
-impl Found {
+impl Obstacles {
     fn look_at(&mut self, name: &str, field: &Field, all: &Fields, project: &Project) -> Result<(), ComposeError> {
         let mut fields = field.fields()?;
         let mut ours = fields.map("x-dacapo")?;

@@ -78,13 +78,13 @@ impl Compose {
     /// What each service runs, in a line.
     #[doc(hidden)]
     pub fn runs(&self) -> &[String] {
-        &self.chosen.lines
+        &self.choice_report.lines
     }
 
     /// A sentence for each service that runs something else, because its image failed to come.
     #[doc(hidden)]
     pub fn substitutes(&self) -> &[String] {
-        &self.chosen.substitutes
+        &self.choice_report.substitutes
     }
 
     /// The images of its services.
@@ -96,7 +96,7 @@ impl Compose {
     /// Writes them into a folder.
     #[doc(hidden)]
     pub fn export_images(&self, folder: &Path) -> io::Result<()> {
-        Sources::new(self.chosen.places.clone())?.export(self.images().values(), folder)
+        Sources::new(self.choice_report.places.clone())?.export(self.images().values(), folder)
     }
 }
 

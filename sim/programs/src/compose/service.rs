@@ -46,12 +46,12 @@ pub(super) struct Service {
     pub(super) needs: Vec<(String, Condition, bool, Field)>,
     /// What goes to its program as it is. The code is still empty.
     pub(super) spec: ProgramSpec,
-    pub(super) ours: Ours,
+    pub(super) ours: DacapoKeys,
 }
 
 /// What stands under its `x-dacapo`.
 #[derive(Debug, Default)]
-pub(super) struct Ours {
+pub(super) struct DacapoKeys {
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) command: Option<Vec<String>>,
     pub(super) steps: Vec<Vec<String>>,
@@ -106,7 +106,7 @@ impl Service {
             stop_signal: fields.take("stop_signal"),
             mounts: Mount::read_all(&mut fields, project)?,
             needs: needs(&mut fields)?,
-            ours: Ours::read(ours, &mut spec)?,
+            ours: DacapoKeys::read(ours, &mut spec)?,
             spec,
         };
         keys::finish(fields, name, project)?;
@@ -119,7 +119,7 @@ impl Service {
     }
 }
 
-impl Ours {
+impl DacapoKeys {
     fn read(mut fields: Fields, spec: &mut ProgramSpec) -> Result<Self, ComposeError> {
         spec.is_spared = fields.read("spared", Field::flag)?.unwrap_or_default();
         spec.without = fields.kinds("without")?;

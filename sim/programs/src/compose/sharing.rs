@@ -14,11 +14,11 @@ use crate::{
 };
 
 /// A mount, and the place of its service.
-type Mounted<'a> = (usize, &'a Mount);
+type ServiceMount<'a> = (usize, &'a Mount);
 
 /// Gives the programs of these services their machines, and the installed ones their mounts.
 pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut Project) -> Result<(), ComposeError> {
-    let all: Vec<Mounted<'_>> =
+    let all: Vec<ServiceMount<'_>> =
         services.iter().enumerate().flat_map(|(n, service)| service.mounts.iter().map(move |it| (n, it))).collect();
     set_machines(&all, programs, project);
     let installed: Vec<_> = all.into_iter().filter(|(n, _)| programs[*n].spec.root.is_none()).collect();
@@ -48,7 +48,7 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
     Ok(())
 }
 
-fn set_machines(all: &[Mounted<'_>], programs: &mut [Program], project: &mut Project) {
+fn set_machines(all: &[ServiceMount<'_>], programs: &mut [Program], project: &mut Project) {
     let (mut machines, mut is_shared) = ((0..programs.len()).collect::<Vec<_>>(), vec![false; programs.len()]);
     let (mut copied, mut joined) = (BTreeSet::new(), BTreeSet::new());
     for (place, &(n, mount)) in all.iter().enumerate().filter(|(_, (_, mount))| !mount.is_secret) {
@@ -91,7 +91,7 @@ fn note(project: &mut Project, what: &str, list: BTreeSet<String>) {
 }
 
 /// Installed programs of one machine cannot have different things at one path.
-fn check_targets(installed: &[Mounted<'_>], programs: &[Program]) -> Result<(), ComposeError> {
+fn check_targets(installed: &[ServiceMount<'_>], programs: &[Program]) -> Result<(), ComposeError> {
     let mut first = BTreeMap::new();
     for &(n, mount) in installed.iter().filter(|(_, mount)| !needs_table(mount)) {
         let Some(machine) = &programs[n].spec.shared_machine else { continue };

@@ -1,6 +1,6 @@
 //! Files as people write them, read into hosts. `cli/tests/suite/compose.rs` runs some.
 
-mod built;
+mod image_settings;
 mod keys;
 mod loading;
 

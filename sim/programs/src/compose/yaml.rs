@@ -104,7 +104,7 @@ impl Node {
         }
     }
 
-    /// The same as a further file would write it.
+    /// The node as JSON, as a further file would write it.
     pub(super) fn to_written(&self) -> serde_json::Value {
         match &self.value {
             Value::Text(text) => self.written.clone().unwrap_or_else(|| text.replace('$', "$$")).into(),

@@ -6,7 +6,7 @@ use dacapo_harness::plan::Hold;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    hosted::Hosted,
+    host_message::HostMessage,
     script::{LONG_REST_US, REST_US},
 };
 
@@ -23,8 +23,8 @@ pub(super) async fn meet<T>(hold: &Hold, first: impl Future<Output = T>, rival: 
     };
     let rival = async {
         let patience = Duration::from_micros(if hold.is_in_background { LONG_REST_US + REST_US } else { REST_US });
-        until(|| Hosted::is_holding() || answered.get().is_some_and(|at| at.elapsed() >= patience)).await;
-        if Hosted::is_holding() {
+        until(|| HostMessage::is_holding() || answered.get().is_some_and(|at| at.elapsed() >= patience)).await;
+        if HostMessage::is_holding() {
             sleep(Duration::from_micros(hold.lead_us)).await;
         }
         if hold.is_in_background {
@@ -40,12 +40,12 @@ pub(super) async fn meet<T>(hold: &Hold, first: impl Future<Output = T>, rival: 
 /// Returns when a step is held, and after so long at the latest.
 pub(super) async fn held_within(patience: Duration) {
     let began = Instant::now();
-    until(|| Hosted::is_holding() || began.elapsed() >= patience).await;
+    until(|| HostMessage::is_holding() || began.elapsed() >= patience).await;
 }
 
 /// Returns when nothing is held.
 pub(super) async fn released() {
-    until(|| !Hosted::is_holding()).await;
+    until(|| !HostMessage::is_holding()).await;
 }
 
 async fn until(holds: impl Fn() -> bool) {

@@ -55,7 +55,7 @@ use self::{
 pub(crate) use self::{memory::Memory, patience::Patience, player::Player};
 use crate::{
     entry,
-    hosted::{FailedRequest, Hosted, Note},
+    host_message::{FailedRequest, HostMessage, Note},
     run_request::{Ending, RunRequest},
 };
 
@@ -198,11 +198,11 @@ fn now() -> SystemTime {
 
 /// Puts a record of a customer into the trace. The supervisor gives it its step and its time.
 fn record(customer: u32, what: What) {
-    Hosted::Record(Record { step: 0, at: Timestamp(0), node: cast::customer(customer), what }).send();
+    HostMessage::Record(Record { step: 0, at: Timestamp(0), node: cast::customer(customer), what }).send();
 }
 
 fn note(note: Note) {
-    Hosted::Note(note).send();
+    HostMessage::Note(note).send();
 }
 
 /// What the attempts at one request have met so far.

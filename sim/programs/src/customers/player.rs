@@ -24,14 +24,14 @@ use super::{
     spelling::Spelling,
 };
 use crate::{
-    hosted::Note,
+    host_message::Note,
     observe::protocols::{
         multipart,
         secrets::{is_secret, masked},
     },
     run_request::RunRequest,
     script::{
-        Answer, Heard, Move, Part, Script, Stage,
+        Answer, Move, Part, RunResponse, Script, Stage,
         places::{self, Places},
         request::{called_in, filled, fixed_ids, secrets_in},
         text_of,
@@ -51,7 +51,7 @@ const REPEATS: u32 = 3;
 
 /// How much of a body the records and the stories have.
 const RECORDED_CHARS_MAX: usize = 2_000;
-const TOLD_CHARS_MAX: usize = 100;
+const SHOWN_CHARS_MAX: usize = 100;
 
 pub(crate) struct Player {
     trial: Trial,
@@ -68,7 +68,7 @@ pub(crate) struct Player {
 #[derive(Default)]
 struct State {
     /// The answer of each request that later ones use.
-    kept: BTreeMap<u32, Kept>,
+    kept: BTreeMap<u32, BestAnswer>,
     /// How often each was sent.
     sent: BTreeMap<u32, u64>,
     /// The instance that gets the next request.
@@ -76,13 +76,13 @@ struct State {
     shares_response: bool,
     secrets: BTreeSet<String>,
     cookies: Cookies,
-    /// The response to the tried request in a calm run.
+    /// The response to the tried request in a baseline.
     confirmation: Option<Answer>,
     /// When the background work of the test's last request has ended.
     settled: Option<Instant>,
 }
 
-struct Kept {
+struct BestAnswer {
     /// A good answer comes before any other, and then that of the first racer.
     rank: (bool, Part),
     answer: Answer,
@@ -90,7 +90,7 @@ struct Kept {
 }
 
 /// A request with the values of this run.
-struct Filled {
+struct FilledRequest {
     path: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
@@ -151,29 +151,29 @@ impl Player {
             match *step {
                 Move::Send(Part::LogIn, _) if !self.repeats_log_ins => {}
                 Move::Send(part, id) => {
-                    let mut heard = self.send(part, id, usize::from(part == Part::Tried(1)), 0).await;
+                    let mut response = self.send(part, id, usize::from(part == Part::Tried(1)), 0).await;
                     // A page may show a message once. What stays is what counts, unless the page itself is shown only once.
-                    if matches!(part, Part::Look | Part::LookAgain) && heard.answer.is_page() {
+                    if matches!(part, Part::Look | Part::LookAgain) && response.answer.is_page() {
                         let again = self.send(part, id, 0, 0).await;
                         if again.answer.is_page() || again.answer.has_failed() || self.trial.revision == 0 {
-                            heard = again;
+                            response = again;
                         }
                     }
-                    note(Note::Heard(heard));
+                    note(Note::Response(response));
                 }
                 Move::Together([(part, id), (other_part, other)], gap_us) => {
                     let [first_us, second_us] = [gap_us.min(0), gap_us.max(0)].map(|us| us.unsigned_abs().into());
                     let both =
                         tokio::join!(self.send(part, id, 0, first_us), self.send(other_part, other, 1, second_us));
-                    note(Note::Heard(both.0));
-                    note(Note::Heard(both.1));
+                    note(Note::Response(both.0));
+                    note(Note::Response(both.1));
                 }
                 Move::Meet([(part, id), (other_part, other)]) => {
                     let hold = hold.expect("a script names its hold first");
-                    for heard in
+                    for response in
                         meeting::meet(hold, self.send(part, id, 0, 0), self.send(other_part, other, 1, 0)).await
                     {
-                        note(Note::Heard(heard));
+                        note(Note::Response(response));
                     }
                     note(Note::Stage(Stage::Idle));
                 }
@@ -228,14 +228,14 @@ impl Player {
     /// The first copy is the tried request.
     async fn send_at_once(&self, id: u32, copies: usize) {
         if copies == 1 {
-            return note(Note::Heard(self.send(Part::Tried(0), id, 0, 0).await));
+            return note(Note::Response(self.send(Part::Tried(0), id, 0, 0).await));
         }
         tokio::join!(Box::pin(self.send_at_once(id, copies - 1)), self.send(Part::Unheard, id, 0, 0));
     }
 
     /// Ends at the first copy that gets no response.
     async fn send_in_turn(&self, id: u32, copies: usize) {
-        note(Note::Heard(self.send(Part::Tried(0), id, 0, 0).await));
+        note(Note::Response(self.send(Part::Tried(0), id, 0, 0).await));
         for _ in 1..copies {
             if self.send(Part::Unheard, id, 0, 0).await.answer.status == 0 {
                 break;
@@ -264,10 +264,10 @@ impl Player {
     }
 
     /// The second of two requests has the `lane` 1: it asks another instance if there is one, from the same address.
-    async fn send(&self, part: Part, id: u32, lane: usize, delay_us: u64) -> Heard {
+    async fn send(&self, part: Part, id: u32, lane: usize, delay_us: u64) -> RunResponse {
         let request = self.trial.request(id).expect("scripts are made of their trial");
         let TrialRequest { service, port, method, is_read, .. } = request;
-        let Filled { path, headers, body, is_guessed } = self.fill(request, part);
+        let FilledRequest { path, headers, body, is_guessed } = self.fill(request, part);
         let pause_us = if matches!(part, Part::Before | Part::After) { self.pause_us(request) } else { delay_us };
         if pause_us > 0 {
             sleep(Duration::from_micros(pause_us)).await;
@@ -334,9 +334,19 @@ impl Player {
         if !matches!(part, Part::Unheard | Part::Look | Part::LookAgain) {
             self.keep(part, request, &path, &answer);
         }
-        let sent = clipped(&shown_body.split_whitespace().collect::<Vec<_>>().join(" "), TOLD_CHARS_MAX);
-        let line = format!("{method} {}{}", clipped(&shown_path, TOLD_CHARS_MAX), called_in(body));
-        Heard { part, id, operation, line, sent, is_read: *is_read, is_guessed, fixed_ids: fixed_ids(request), answer }
+        let sent = clipped(&shown_body.split_whitespace().collect::<Vec<_>>().join(" "), SHOWN_CHARS_MAX);
+        let line = format!("{method} {}{}", clipped(&shown_path, SHOWN_CHARS_MAX), called_in(body));
+        RunResponse {
+            part,
+            id,
+            operation,
+            line,
+            sent,
+            is_read: *is_read,
+            is_guessed,
+            fixed_ids: fixed_ids(request),
+            answer,
+        }
     }
 
     fn spelling(&self, request: &TrialRequest, path: &str) -> Spelling {
@@ -347,18 +357,19 @@ impl Player {
         spelling
     }
 
-    fn fill(&self, request: &TrialRequest, part: Part) -> Filled {
+    fn fill(&self, request: &TrialRequest, part: Part) -> FilledRequest {
         let (State { kept, secrets, cookies, shares_response, .. }, mut is_guessed) =
             (&mut *self.state.borrow_mut(), false);
-        // No racer knows the other's answer, so it does not in a calm run either.
+        // No racer knows the other's answer, so it does not in a baseline either.
         let may_know = *shares_response && part == Part::Tried(1);
-        let is_known = |kept: &&mut Kept| may_know || !matches!((part, kept.rank.1), (Part::Tried(_), Part::Tried(_)));
+        let is_known =
+            |kept: &&mut BestAnswer| may_know || !matches!((part, kept.rank.1), (Part::Tried(_), Part::Tried(_)));
         let value = &mut |from: &[u32], place: &str| {
             // A new session counts before the renewals of the old one.
             let mut from = from.to_vec();
             from.sort_by_key(|id| kept.get(id).is_none_or(|kept| kept.rank.1 < Part::LogIn));
             let found = from.iter().find_map(|id| {
-                let Kept { answer, places, .. } = kept.get_mut(id).filter(is_known)?;
+                let BestAnswer { answer, places, .. } = kept.get_mut(id).filter(is_known)?;
                 places.get_or_insert_with(|| Places::of(answer)).at(place)
             });
             is_guessed |= found.is_none();
@@ -375,7 +386,7 @@ impl Player {
         }
         let jar = cookies.of(Visit { customer: 0, service: &request.service, path: &path, now: now() });
         headers.extend((!jar.is_empty()).then(|| ("cookie".to_owned(), jar.join("; "))));
-        Filled { path, headers, body, is_guessed }
+        FilledRequest { path, headers, body, is_guessed }
     }
 
     fn keep(&self, part: Part, request: &TrialRequest, path: &str, answer: &Answer) {
@@ -394,7 +405,7 @@ impl Player {
         if !answer.has_failed()
             && state.kept.get(&request.id).is_none_or(|other| rank < other.rank || rank == (false, Part::LogIn))
         {
-            state.kept.insert(request.id, Kept { rank, answer: answer.clone(), places: None });
+            state.kept.insert(request.id, BestAnswer { rank, answer: answer.clone(), places: None });
         }
     }
 
@@ -410,8 +421,8 @@ impl Player {
             return answer.is_good();
         }
         let state = self.state.borrow();
-        let calm = state.confirmation.as_ref().filter(|_| part == Part::Tried(0));
-        answer.is_success() && calm.is_none_or(|calm| answer.has_shape_of(calm))
+        let baseline = state.confirmation.as_ref().filter(|_| part == Part::Tried(0));
+        answer.is_success() && baseline.is_none_or(|baseline| answer.has_shape_of(baseline))
     }
 
     /// Whether the response to a request that is sent twice lacks a value that others take from it, as a refusal with a 200 does.

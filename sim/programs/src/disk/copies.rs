@@ -50,7 +50,7 @@ impl Source {
 }
 
 /// The first name in a copy of each file that has several.
-type Linked = BTreeMap<u32, (PathBuf, Inode)>;
+type HardLinks = BTreeMap<u32, (PathBuf, Inode)>;
 
 impl Disk {
     /// Puts a file or a folder of the real machine on the disk. Links within a folder stay links.
@@ -64,7 +64,7 @@ impl Disk {
         let above = path.parent().unwrap_or(path);
         self.put_folder(above)?;
         let folder = real::number(&below(&self.root, above).metadata()?).unwrap_or(ROOT);
-        self.merge(folder, &below(&self.root, path), entry, &mut Linked::new())
+        self.merge(folder, &below(&self.root, path), entry, &mut HardLinks::new())
     }
 
     /// Fills the file or folder at a real path, if it is pending. After a failure [`check`](Self::check) tells why.
@@ -87,14 +87,14 @@ impl Disk {
         let Some((file, mut entry)) = real::number(found).zip(self.pending(found).cloned()) else { return Ok(()) };
         if entry.is_folder() {
             self.sources.remove(&file);
-            self.add_all(file, real, &entry, &mut Linked::new()).map_err(|error| failed(&entry, &error))?;
+            self.add_all(file, real, &entry, &mut HardLinks::new()).map_err(|error| failed(&entry, &error))?;
         } else {
             let original = fill_file(&entry.real, real, found.mode()).map_err(|error| failed(&entry, &error))?;
             entry.size = original.len();
             self.sources.insert(file, Source { entry, filled: Some(stamp(&original)) });
         }
         real::set_times(real, file, real::changed(found))?;
-        self.tell_pending(file, false)
+        self.mark_pending(file, false)
     }
 
     /// A file has only holes again.
@@ -102,10 +102,10 @@ impl Disk {
         if let Some(source) = self.sources.get_mut(&file) {
             source.filled = None;
         }
-        self.tell_pending(file, true)
+        self.mark_pending(file, true)
     }
 
-    fn merge(&mut self, folder: Inode, real: &Path, entry: Entry, linked: &mut Linked) -> io::Result<()> {
+    fn merge(&mut self, folder: Inode, real: &Path, entry: Entry, linked: &mut HardLinks) -> io::Result<()> {
         match real.symlink_metadata() {
             Ok(found) if found.is_dir() && entry.is_folder() => {
                 self.fill_found(real, &found)?;
@@ -122,12 +122,12 @@ impl Disk {
     }
 
     /// The order gives files their numbers, on which the power cuts of saved plans depend.
-    fn add_all(&mut self, folder: Inode, real: &Path, entry: &Entry, linked: &mut Linked) -> io::Result<()> {
+    fn add_all(&mut self, folder: Inode, real: &Path, entry: &Entry, linked: &mut HardLinks) -> io::Result<()> {
         entry.inside()?.into_iter().rev().try_for_each(|it| self.add(folder, &real.join(&it.name), it, linked))
     }
 
     /// Makes something durable where there is nothing.
-    fn add(&mut self, folder: Inode, real: &Path, entry: Entry, linked: &mut Linked) -> io::Result<()> {
+    fn add(&mut self, folder: Inode, real: &Path, entry: Entry, linked: &mut HardLinks) -> io::Result<()> {
         let (kind, name) = (entry.mode & S_IFMT, real.file_name().unwrap_or_default().as_bytes());
         if let Some((first, file)) = entry.shared.filter(|_| kind != S_IFDIR).and_then(|it| linked.get(&it)) {
             self.journal.iter_mut().for_each(|(_, tree)| tree.put(folder, name, *file, entry.mode));
@@ -162,10 +162,10 @@ impl Disk {
         self.give_facts(real, file, &entry)?;
         if kind == S_IFDIR && !is_filled || kind == S_IFREG && entry.size > 0 {
             if self.sources.is_empty() {
-                self.tell_pending(Inode(0), true)?;
+                self.mark_pending(Inode(0), true)?;
             }
             self.sources.insert(file, Source { entry, filled: None });
-            self.tell_pending(file, true)?;
+            self.mark_pending(file, true)?;
             if file.0 as usize >= FILES_MAX {
                 self.fill_found(real, &real.symlink_metadata()?)?;
             }
@@ -181,7 +181,7 @@ impl Disk {
         entry.owner.map_or(Ok(()), |owner| self.set_owner(file, owner))
     }
 
-    fn tell_pending(&self, file: Inode, is_pending: bool) -> io::Result<()> {
+    fn mark_pending(&self, file: Inode, is_pending: bool) -> io::Result<()> {
         let at = file.0 as usize;
         if at < FILES_MAX { self.state.write_all_at(&[is_pending.into()], (PENDING_AT + at) as u64) } else { Ok(()) }
     }

@@ -23,8 +23,8 @@ pub(super) enum Origin {
     /// The real machine, for an installed program, but for these names. Files keep their times. Folders do not, since
     /// theirs change with what is left out.
     Real(Vec<String>),
-    /// The same for a container. The copy has no owner and a fixed time, and is the same under the usual values of `umask`, 002
-    /// and 022. So it is the same in every checkout.
+    /// The real machine, for a container. The copy has no owner and a fixed time, and is the same under the usual values of
+    /// `umask`, 002 and 022. So it is the same in every checkout.
     Bind(Vec<String>),
     Image(Root),
     /// A saved disk.
@@ -101,7 +101,7 @@ impl Entry {
                 Some((Owner::of(ANYBODY, if is_closed { mode | 0o700 } else { mode }), PUT_AT))
             }
             Origin::Image(image) => {
-                Some(image.told(&found).map(|(owner, seconds)| (Owner { origin: 0, ..owner }, seconds))?)
+                Some(image.owner_and_time(&found).map(|(owner, seconds)| (Owner { origin: 0, ..owner }, seconds))?)
             }
         };
         let (mode, time) = match owned {

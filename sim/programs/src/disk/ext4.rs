@@ -33,7 +33,7 @@ pub(super) struct Journal {
 
 /// What ext4 has after a power cut.
 #[derive(Debug)]
-pub(super) struct Recovered {
+pub(super) struct RecoveredState {
     pub(super) names: Directory,
     /// How many operations on each file are on the disk because of a rename.
     pub(super) flushed: BTreeMap<Inode, usize>,
@@ -101,7 +101,7 @@ impl Journal {
     }
 
     /// Undoes all but the first `kept` of the pending changes, which have led to `names`.
-    pub(super) fn recover(mut self, mut names: Directory, kept: usize) -> Recovered {
+    pub(super) fn recover(mut self, mut names: Directory, kept: usize) -> RecoveredState {
         self.commit_until(self.committed + kept);
         for Change { name, before, .. } in self.pending.iter().rev() {
             match before {
@@ -110,7 +110,7 @@ impl Journal {
             }
         }
         names.sync();
-        Recovered { names, flushed: self.flushed }
+        RecoveredState { names, flushed: self.flushed }
     }
 }
 

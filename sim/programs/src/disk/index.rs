@@ -45,8 +45,8 @@ impl Root {
                 continue;
             }
             let mode = if found.is_dir() { 0o755 } else { found.mode() };
-            let told = attributes(&path).unwrap_or(Attributes { user: 0, group: 0, mode, modified: 0 });
-            let mode = found.mode() & S_IFMT | if found.is_symlink() { 0o777 } else { told.mode & 0o7777 };
+            let stated = attributes(&path).unwrap_or(Attributes { user: 0, group: 0, mode, modified: 0 });
+            let mode = found.mode() & S_IFMT | if found.is_symlink() { 0o777 } else { stated.mode & 0o7777 };
             if !found.is_symlink() {
                 fs::set_permissions(&real, fs::Permissions::from_mode(real_mode(mode) & !0o022))?;
             }
@@ -65,7 +65,7 @@ impl Root {
                 }
                 *number = entries.len() as u32;
             }
-            entries.push([told.user, told.group, mode, told.modified.clamp(0, u32::MAX.into()) as u32]);
+            entries.push([stated.user, stated.group, mode, stated.modified.clamp(0, u32::MAX.into()) as u32]);
         }
         entries[0] = [MAGIC, VERSION, entries.len() as u32, 0];
         entries.extend(places);
@@ -79,7 +79,7 @@ impl Root {
     }
 
     /// Returns the owner and the time of one of its files.
-    pub(super) fn told(&self, real: &Metadata) -> io::Result<(Owner, i64)> {
+    pub(super) fn owner_and_time(&self, real: &Metadata) -> io::Result<(Owner, i64)> {
         let changed =
             |_| io::Error::other(format!("{} has changed since it was unpacked; remove it", self.folder.display()));
         let origin = self.number((real.mtime() - FIRST_SECOND) as u32).map_err(changed)?;

@@ -6,9 +6,9 @@ use dacapo_disk::Inode;
 use dacapo_preload::abi::{S_IFDIR, S_IFMT, S_IFREG};
 
 use super::{
-    ext4::Recovered,
+    ext4::RecoveredState,
     names,
-    sparse::Copied,
+    sparse::SparseCopy,
     tree::{IN_MEMORY, Node, ROOT, Tree, find},
     view::MEMORY,
 };
@@ -20,16 +20,16 @@ const FILES_MAX: usize = 20;
 const NOT_ON_EXT4: &str = "; POSIX allows this, but ext4 would not have done it (fault `unordered-names`)";
 
 /// The files of a disk as programs saw them; the content only of those that were not synced.
-pub(super) struct Before(BTreeMap<String, (Inode, Option<Copied>)>);
+pub(super) struct Before(BTreeMap<String, (Inode, Option<SparseCopy>)>);
 
 impl Before {
     pub(super) fn of(tree: &Tree) -> Self {
-        let unsynced = |node: &Node| (!node.content.is_synced()).then(|| Copied::of(node.content.view()));
+        let unsynced = |node: &Node| (!node.content.is_synced()).then(|| SparseCopy::of(node.content.view()));
         Self(files(tree).into_iter().map(|(path, (inode, node))| (path, (inode, unsynced(node)))).collect())
     }
 
     /// Each file that differs now, with the rest of a sentence about it.
-    pub(super) fn losses(self, tree: &Tree, on_ext4: &Recovered) -> Vec<(String, String)> {
+    pub(super) fn losses(self, tree: &Tree, on_ext4: &RecoveredState) -> Vec<(String, String)> {
         let (mut after, mut losses) = (files(tree), Vec::new());
         for (path, (inode, content)) in self.0 {
             let left = after.remove(&path);
@@ -53,13 +53,14 @@ impl Before {
         // Not all are told, so those that ext4 would not have had come first.
         losses.sort_by_key(|(.., is_as_on_ext4)| *is_as_on_ext4);
         let shown = |path: String| String::from_utf8_lossy(&names::bytes(&path)).into_owned();
-        let told = losses.into_iter().take(FILES_MAX);
-        told.map(|(path, change, is_as_on_ext4)| (shown(path), change + if is_as_on_ext4 { "" } else { NOT_ON_EXT4 }))
+        let listed = losses.into_iter().take(FILES_MAX);
+        listed
+            .map(|(path, change, is_as_on_ext4)| (shown(path), change + if is_as_on_ext4 { "" } else { NOT_ON_EXT4 }))
             .collect()
     }
 }
 
-fn change(before: &Copied, after: &[u8]) -> Option<String> {
+fn change(before: &SparseCopy, after: &[u8]) -> Option<String> {
     let (was, is) = (before.size, after.len());
     let differing = before.differing(after);
     let size = match is {
@@ -97,9 +98,9 @@ mod tests {
 
     #[test]
     fn what_a_file_has_lost_is_counted() {
-        assert_eq!(change(&Copied::of(b"abc"), b"abc"), None);
-        assert_eq!(change(&Copied::of(b"abc"), b"").unwrap(), "lost all its 3 bytes: it was not synced");
+        assert_eq!(change(&SparseCopy::of(b"abc"), b"abc"), None);
+        assert_eq!(change(&SparseCopy::of(b"abc"), b"").unwrap(), "lost all its 3 bytes: it was not synced");
         let torn = "lost the last 2 of its 5 bytes, and has 2 bytes that are not what was written: it was not synced";
-        assert_eq!(change(&Copied::of(b"abcde"), b"a\0\0").unwrap(), torn);
+        assert_eq!(change(&SparseCopy::of(b"abcde"), b"a\0\0").unwrap(), torn);
     }
 }

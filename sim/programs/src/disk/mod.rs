@@ -54,7 +54,7 @@ use self::{
     copies::Source,
     entry::Entry,
     losses::Before,
-    real::{Mapped, mark},
+    real::{MappedFiles, mark},
     tree::{ROOT, Tree},
 };
 pub(crate) use self::{
@@ -73,7 +73,7 @@ const WRITTEN_BACK_EVERY_NS: u64 = 30_000_000_000;
 
 /// What is wrong with a disk at the moment. Shares are in thousandths.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct Impairment {
     /// Reads that fail.
     pub(crate) reads_fail_permille: u32,
     /// Syncs that fail: what they should have written may be lost for good.
@@ -92,7 +92,7 @@ pub(crate) struct Trouble {
     pub(crate) room_bytes: Option<u64>,
 }
 
-impl Default for Trouble {
+impl Default for Impairment {
     /// None, on a disk that syncs in half a millisecond.
     fn default() -> Self {
         Self {
@@ -118,7 +118,7 @@ pub(crate) struct Disk {
     state: File,
     /// The journal, and what it has told so far.
     journal: Option<(File, Tree)>,
-    mapped: Mapped,
+    mapped: MappedFiles,
     sources: BTreeMap<Inode, Source>,
     /// The root of the saved disk that it has begun as.
     saved: Option<Entry>,
@@ -153,7 +153,7 @@ impl Disk {
             root,
             state,
             journal,
-            mapped: Mapped::default(),
+            mapped: MappedFiles::default(),
             sources: BTreeMap::new(),
             saved: None,
             copied: Vec::new(),
@@ -168,7 +168,7 @@ impl Disk {
         disk.set(offset_of!(machine::Disk, files), &ROOT.0.to_ne_bytes())?;
         disk.set(offset_of!(machine::Disk, is_journaled), &u32::from(can_lose_power).to_ne_bytes())?;
         mark(&disk.root, ROOT)?;
-        disk.set_trouble(&Trouble::default())?;
+        disk.set_impairment(&Impairment::default())?;
         Ok(disk)
     }
 
@@ -202,9 +202,9 @@ impl Disk {
     }
 
     /// What goes wrong from now on.
-    pub(crate) fn set_trouble(&self, trouble: &Trouble) -> io::Result<()> {
-        let Trouble { reads_fail_permille, syncs_fail_permille, syncs_lie_permille, syncs_stall_permille, .. } =
-            *trouble;
+    pub(crate) fn set_impairment(&self, impairment: &Impairment) -> io::Result<()> {
+        let Impairment { reads_fail_permille, syncs_fail_permille, syncs_lie_permille, syncs_stall_permille, .. } =
+            *impairment;
         for (at, permille) in [
             (offset_of!(machine::Disk, reads_fail_permille), reads_fail_permille),
             (offset_of!(machine::Disk, syncs_fail_permille), syncs_fail_permille),
@@ -214,10 +214,10 @@ impl Disk {
             self.set(at, &permille.to_ne_bytes())?;
         }
         for (at, number) in [
-            (offset_of!(machine::Disk, stall_ns), trouble.stall_ns),
-            (offset_of!(machine::Disk, write_ns), trouble.write_ns),
-            (offset_of!(machine::Disk, sync_ns), trouble.sync_ns),
-            (offset_of!(machine::Disk, room_bytes), trouble.room_bytes.unwrap_or(u64::MAX)),
+            (offset_of!(machine::Disk, stall_ns), impairment.stall_ns),
+            (offset_of!(machine::Disk, write_ns), impairment.write_ns),
+            (offset_of!(machine::Disk, sync_ns), impairment.sync_ns),
+            (offset_of!(machine::Disk, room_bytes), impairment.room_bytes.unwrap_or(u64::MAX)),
         ] {
             self.set(at, &number.to_ne_bytes())?;
         }
@@ -234,13 +234,13 @@ impl Disk {
         self.make(path, mode_of_text(bytes), bytes)
     }
 
-    /// The same for a symbolic link. It replaces an empty folder.
+    /// Puts a symbolic link on the disk. It replaces an empty folder.
     pub(crate) fn put_link(&mut self, path: &Path, target: &Path) -> io::Result<()> {
         let _ = fs::remove_dir(below(&self.root, path));
         self.make(path, S_IFLNK | 0o777, target.as_os_str().as_bytes())
     }
 
-    /// The same for a folder in which nothing shows of the real machine's, unless the disk has that folder already.
+    /// Puts a folder on the disk in which nothing shows of the real machine's, unless the disk has it already.
     pub(crate) fn put_volume(&mut self, path: &Path) -> io::Result<()> {
         let is_new = !below(&self.root, path).exists();
         self.put_folder(path)?;
@@ -250,7 +250,7 @@ impl Disk {
         names.into_iter().try_for_each(|name| self.make(&path.join(name), S_IFLNK | 0o777, DELETED.to_bytes()))
     }
 
-    /// The same for an empty folder.
+    /// Puts an empty folder on the disk.
     pub(crate) fn put_folder(&mut self, path: &Path) -> io::Result<()> {
         self.make(path, S_IFDIR | 0o755, &[])
     }

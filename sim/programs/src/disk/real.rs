@@ -1,4 +1,4 @@
-//! The real folder of a disk: what it knows that the journal does not, and how it is mended after a power cut.
+//! The real folder of a disk: what it knows that the journal does not, and how it is repaired after a power cut.
 
 use std::{
     collections::BTreeMap,
@@ -44,7 +44,7 @@ pub(super) const fn shifted([seconds, nanoseconds]: [i64; 2]) -> Timespec {
 }
 
 /// The reverse. There is none if nobody has looked at the file since the real system has set its time.
-pub(super) fn told_time(metadata: &Metadata) -> Option<[i64; 2]> {
+pub(super) fn simulated_time(metadata: &Metadata) -> Option<[i64; 2]> {
     let seconds = metadata.mtime() - shifted([0, 0]).tv_sec;
     (seconds >= 0).then(|| [seconds, metadata.mtime_nsec()])
 }
@@ -78,9 +78,9 @@ fn all(root: &Path) -> BTreeMap<Inode, PathBuf> {
 
 /// The files that programs have mapped to write to them, each with where it was last seen.
 #[derive(Debug, Default)]
-pub(super) struct Mapped(BTreeMap<Inode, PathBuf>);
+pub(super) struct MappedFiles(BTreeMap<Inode, PathBuf>);
 
-impl Mapped {
+impl MappedFiles {
     pub(super) fn add(&mut self, file: Inode) {
         self.0.entry(file).or_default();
     }
@@ -165,7 +165,7 @@ impl Restoring<'_> {
             match (kept, self.named.get(&inode).filter(|_| kind != S_IFDIR)) {
                 (Some(_), _) if is_written => {
                     let file = File::options().read(true).write(true).custom_flags(libc::O_NOATIME).open(&path)?;
-                    sparse::mend(&file, node.content.view())?;
+                    sparse::repair(&file, node.content.view())?;
                 }
                 (Some(mode), _) if mode == node.mode && kind != S_IFDIR => continue,
                 (Some(_), _) => {}

@@ -59,7 +59,7 @@ impl Disk {
             name: path.file_name().unwrap_or_default().into(),
             mode: found.mode() | if found.is_dir() { 0o700 } else { 0 },
             size: if found.is_file() { found.len() } else { 0 },
-            time: real::told_time(&found),
+            time: real::simulated_time(&found),
             owner,
             shared: file.filter(|_| owner.is_some() && !found.is_dir() && found.nlink() > 1).map(|file| file.0),
             real: pending.map_or(real, |original| original.real.clone()),

@@ -62,7 +62,9 @@ impl<'a> Setup<'a> {
         let (host, root) = (self.host, self.own_folder("root"));
         self.is_saved = self.disk.metadata(&root).is_some();
         if !self.is_saved {
-            self.give(&image.folder, |it| it.disk.make_owned(&root, image.told(&image.folder.metadata()?)?, &[]))?;
+            self.give(&image.folder, |it| {
+                it.disk.make_owned(&root, image.owner_and_time(&image.folder.metadata()?)?, &[])
+            })?;
         }
         let is_read_only = host.mounts.iter().any(|it| it.source == MountSource::Image && it.is_read_only);
         self.view.mounts.push(layer(Path::new("/"), root, is_read_only));
@@ -236,7 +238,7 @@ impl<'a> Setup<'a> {
         if is_copied {
             self.disk.copy(&real, source, Origin::Image(image.clone()))?;
         } else {
-            let (owner, seconds) = image.told(&top)?;
+            let (owner, seconds) = image.owner_and_time(&top)?;
             self.disk.make_owned(source, (Owner { origin: 0, ..owner }, seconds), &[])?;
         }
         Ok(!is_copied)

@@ -48,7 +48,7 @@ pub(super) fn copy(original: &Path, to: &File) -> io::Result<Metadata> {
 }
 
 /// Makes a real file hold these bytes, and writes only the pieces that differ.
-pub(super) fn mend(file: &File, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn repair(file: &File, bytes: &[u8]) -> io::Result<()> {
     if file.metadata()?.len() != bytes.len() as u64 {
         file.set_len(bytes.len() as u64)?;
     }
@@ -64,12 +64,12 @@ pub(super) fn mend(file: &File, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// A copy of a file's bytes.
-pub(super) struct Copied {
+pub(super) struct SparseCopy {
     filled: Vec<u8>,
     pub(super) size: usize,
 }
 
-impl Copied {
+impl SparseCopy {
     pub(super) fn of(bytes: &[u8]) -> Self {
         Self { filled: filled(bytes).to_vec(), size: bytes.len() }
     }
@@ -108,7 +108,7 @@ mod tests {
             write(&scratch.join("file"), one).expect("can be written");
             assert!(std::fs::read(scratch.join("file")).expect("is there") == *one);
             for other in &files {
-                assert_eq!(Copied::of(one).differing(other), one.iter().zip(other).filter(|(a, b)| a != b).count());
+                assert_eq!(SparseCopy::of(one).differing(other), one.iter().zip(other).filter(|(a, b)| a != b).count());
             }
         }
     }

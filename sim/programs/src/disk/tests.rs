@@ -21,7 +21,7 @@ use super::{Disk, SharedDisk};
 use crate::{
     fork_server::{ForkServer, ForkServerError},
     supervisor::process::{Code, Process, Turn},
-    supervisor::{host, inbox::Heard},
+    supervisor::{host, inbox::InboxItem},
 };
 
 mod containers;
@@ -95,10 +95,10 @@ impl Machine {
                     continue;
                 };
                 let turn = process.run(self.now_ns, 0);
-                for heard in process.heard().expect("can be read") {
-                    match heard {
-                        Heard::Line(line) => text.push_str(&line),
-                        Heard::Message(Message::Uncompiled(_)) => text.push_str("no bytecode"),
+                for item in process.receive().expect("can be read") {
+                    match item {
+                        InboxItem::Line(line) => text.push_str(&line),
+                        InboxItem::Message(Message::Uncompiled(_)) => text.push_str("no bytecode"),
                         _ => continue,
                     }
                     text.push('\n');
@@ -157,9 +157,9 @@ fn differences(machine: &mut Machine) -> Vec<String> {
     let after = snapshot(&machine.root());
     let paths: BTreeSet<&PathBuf> = before.keys().chain(after.keys()).collect();
     let different = paths.into_iter().filter(|path| before.get(*path) != after.get(*path));
-    let told = |found: Option<&(u32, Vec<u8>)>| found.map(|(mode, bytes)| format!("{mode:o} {} bytes", bytes.len()));
+    let shown = |found: Option<&(u32, Vec<u8>)>| found.map(|(mode, bytes)| format!("{mode:o} {} bytes", bytes.len()));
     different
-        .map(|path| format!("{}: {:?} -> {:?}", path.display(), told(before.get(path)), told(after.get(path))))
+        .map(|path| format!("{}: {:?} -> {:?}", path.display(), shown(before.get(path)), shown(after.get(path))))
         .collect()
 }
 

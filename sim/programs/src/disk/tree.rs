@@ -50,7 +50,7 @@ struct Syncing {
 pub(crate) struct Tree {
     /// A name begins with the number of its folder.
     names: Directory,
-    /// The same changes of names as ext4 keeps them. Only a cut decides which of the two counts.
+    /// The changes of `names`, as ext4 keeps them. Only a cut decides which of the two counts.
     pub(super) ext4: ext4::Journal,
     nodes: BTreeMap<Inode, Node>,
     cuts: u64,
@@ -161,7 +161,7 @@ impl Tree {
 
     /// The power goes: what was not synced is kept, lost or torn, and what was in memory is gone. Returns the closest
     /// that ext4 could have left.
-    pub(super) fn cut(&mut self, cut: Cut, seed: u64) -> ext4::Recovered {
+    pub(super) fn cut(&mut self, cut: Cut, seed: u64) -> ext4::RecoveredState {
         self.cuts += 1;
         let number = self.cuts;
         let on_ext4 = self.cut_names(cut.entries_lost_permille, seed);
@@ -190,7 +190,7 @@ impl Tree {
         on_ext4
     }
 
-    fn cut_names(&mut self, lost_permille: u32, seed: u64) -> ext4::Recovered {
+    fn cut_names(&mut self, lost_permille: u32, seed: u64) -> ext4::RecoveredState {
         let (journal, seen, number) = (std::mem::take(&mut self.ext4), self.names.clone(), self.cuts);
         if !self.has_ordered_names {
             let mut namesakes = Namesakes::default();
@@ -245,7 +245,7 @@ impl Tree {
 
     fn name_in(&mut self, record: &Record, folder: Inode, name: &str) {
         let name = key(folder, name);
-        self.tell_ext4(record, &name);
+        self.update_ext4(record, &name);
         if record.file == 0 {
             self.names.delete(&name);
         } else {
@@ -266,7 +266,7 @@ impl Tree {
     }
 
     /// A name is about to change.
-    fn tell_ext4(&mut self, record: &Record, name: &str) {
+    fn update_ext4(&mut self, record: &Record, name: &str) {
         if record.at & DURABLE != 0 {
             if self.ext4.is_pending(name) {
                 self.ext4.commit();

@@ -55,7 +55,7 @@ pub(crate) struct View {
 
 impl View {
     /// Tells a new life of it.
-    pub(crate) fn tell(&self, life: &Life) {
+    pub(crate) fn apply_to(&self, life: &Life) {
         if let Some(Root { folder, index }) = &self.image {
             life.set_image(folder.as_os_str().as_bytes(), index.as_os_str().as_bytes());
         }
@@ -66,13 +66,13 @@ impl View {
 
     /// Gives a life that begins an empty tmpfs for each that it mounts. Those get new names, since the disk's tree may not
     /// have heard the last of the old ones.
-    pub(crate) fn renew_memory(&mut self, disk: &mut Disk, life: u64) -> io::Result<()> {
+    pub(crate) fn renew_memory(&mut self, disk: &mut Disk, incarnation: u64) -> io::Result<()> {
         for mut mount in std::mem::take(&mut self.mounts) {
             if mount.options.is_in_memory {
                 let old = below(&disk.root, &mount.source);
                 // A power cut has removed it already.
                 let _ = if mount.is_folder { fs::remove_dir_all(old) } else { fs::remove_file(old) };
-                mount.source.set_extension(life.to_string());
+                mount.source.set_extension(incarnation.to_string());
                 let owner = if mount.is_folder { Owner::of(0, S_IFDIR | 0o1_777) } else { FILE };
                 disk.make_owned(&mount.source, (owner, PUT_AT), &[])?;
             }
@@ -120,11 +120,11 @@ impl View {
             return Ok(());
         }
         name.parent().map_or(Ok(()), |folder| self.provide(disk, folder, true))?;
-        let told = match self.image.as_ref().zip(lower.filter(Metadata::is_dir)) {
-            Some((image, lower)) => image.told(&lower)?,
+        let stated = match self.image.as_ref().zip(lower.filter(Metadata::is_dir)) {
+            Some((image, lower)) => image.owner_and_time(&lower)?,
             None => (if is_folder { FOLDER } else { FILE }, PUT_AT),
         };
-        disk.make_owned(&path, told, &[])
+        disk.make_owned(&path, stated, &[])
     }
 
     /// Follows the links in a path as the host would. For an installed program, only those of the real machine count.
@@ -142,7 +142,7 @@ impl View {
         follow_links(path, link).ok_or_else(|| io::Error::other("its links lead in a circle; use another path"))
     }
 
-    /// The same, but a link at its end stays.
+    /// Follows the links in a path, but a link at its end stays.
     pub(super) fn resolve_folder(&self, disk: &mut Disk, path: &Path) -> io::Result<PathBuf> {
         match path.parent().zip(path.file_name()) {
             Some((folder, name)) => Ok(self.resolve(disk, folder)?.join(name)),

@@ -19,14 +19,14 @@ use dacapo_properties::Scenario;
 
 use super::Engine;
 use crate::{
-    prepared::{Prepared, Variant, tell_once},
+    prepared::{PreparedDisks, Variant, announce_once},
     run_request::{Bytecode, Ending, RunRequest, Task},
     script::{Move, ParsedPlan, REST_US, Script, blank},
     system::HostSpec,
 };
 
 /// By the preparation and the services. None if they could not be compiled.
-pub(super) type KeptBytecode = Mutex<BTreeMap<(Variant, BTreeSet<ServiceName>), Option<Prepared>>>;
+pub(super) type KeptBytecode = Mutex<BTreeMap<(Variant, BTreeSet<ServiceName>), Option<PreparedDisks>>>;
 
 impl<S: Scenario> Engine<S> {
     /// What the runs of a plan begin with. The plan has been prepared.
@@ -37,22 +37,24 @@ impl<S: Scenario> Engine<S> {
         }
         let mut kept = self.bytecode.lock().unwrap_or_else(PoisonError::into_inner);
         let made = kept.entry((self.variant(plan), services.clone())).or_insert_with(|| {
-            self.compile(plan).inspect_err(|why| tell_once(&format!("cannot compile Python for all runs: {why}"))).ok()
+            self.compile(plan)
+                .inspect_err(|why| announce_once(&format!("cannot compile Python for all runs: {why}")))
+                .ok()
         });
         made.as_ref().map_or(Bytecode::None, |made| Bytecode::Given(made.folder.clone()))
     }
 
-    fn compile(&self, plan: &ParsedPlan) -> io::Result<Prepared> {
+    fn compile(&self, plan: &ParsedPlan) -> io::Result<PreparedDisks> {
         let (system, preparation) = self.beginning(plan);
         let script = greetings(&system.hosts, &plan.details().precompiled);
         let request = RunRequest::plain(ParsedPlan::new(plan_beside(plan)), system, preparation, Task::Play(script));
         let purpose = digest_of(0, &(request.plan.to_json(), serde_json::to_vec(&request.preparation)?));
-        Prepared::of_bytecode(&request.system.hosts, purpose, |result| self.collect(request.clone(), result))
+        PreparedDisks::of_bytecode(&request.system.hosts, purpose, |result| self.collect(request.clone(), result))
     }
 
     fn collect(&self, request: RunRequest, result: &Path) -> io::Result<()> {
         let names: Vec<&str> = request.plan.details().precompiled.iter().map(ServiceName::as_str).collect();
-        tell_once(&format!("compiling the Python modules of {}, once for all runs", names.join(", ")));
+        announce_once(&format!("compiling the Python modules of {}, once for all runs", names.join(", ")));
         let request = RunRequest { bytecode: Bytecode::Collect(result.to_owned()), allows_exits: true, ..request };
         let run = self.run_unjudged(&request, None).map_err(|error| io::Error::other(error.to_string()))?;
         if run.ending == Some(Ending::Done) { Ok(()) } else { Err(io::Error::other(run.why_it_ended())) }

@@ -11,7 +11,7 @@ use dacapo_properties::Scenario;
 
 use super::Engine;
 use crate::{
-    prepared::{self, Prepared},
+    prepared::{self, PreparedDisks},
     program::ProgramSpec,
     run_request::prepared_hosts,
     script::ParsedPlan,
@@ -23,14 +23,18 @@ const SEED: u64 = u64::from_be_bytes(*b"database");
 
 impl<S: Scenario> Engine<S> {
     /// Notes in the system from which results its databases begin, and returns those. `plan` is that of the preparation.
-    pub(super) fn prepare_databases(&self, system: &mut SystemSpec, plan: &ParsedPlan) -> io::Result<Vec<Prepared>> {
+    pub(super) fn prepare_databases(
+        &self,
+        system: &mut SystemSpec,
+        plan: &ParsedPlan,
+    ) -> io::Result<Vec<PreparedDisks>> {
         let (plan, mut results) = (ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) }), Vec::new());
         for n in 0..system.hosts.len() {
             if !may_start_alone(&system.hosts[n], &system.hosts) {
                 continue;
             }
             let alone = with_only(n, system);
-            let result = Prepared::of(&alone.hosts, self.variant(&plan), |to| self.run_steps(&alone, &plan, to))?;
+            let result = PreparedDisks::of(&alone.hosts, self.variant(&plan), |to| self.run_steps(&alone, &plan, to))?;
             let disk = prepared::disk_in(&result.folder, &system.hosts[n].machine);
             if disk.exists() {
                 system.hosts[n].program.first_start.stage = Stage::After(disk);

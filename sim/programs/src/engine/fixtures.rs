@@ -13,37 +13,37 @@ use crate::{
     prepared::Variant,
     run_request::{RunRequest, Task},
     script::ParsedPlan,
-    tables::fixtures::{Fixtures, Wanted},
+    tables::fixtures::{FixtureQuery, Fixtures},
 };
 
 /// When more rows are remembered, all are forgotten.
 const KEPT_ROWS_MAX: usize = 200_000;
 
 /// By their preparation, and by what was asked for.
-pub(super) type KeptFixtures = Mutex<BTreeMap<(Variant, Wanted), Fixtures>>;
+pub(super) type KeptFixtures = Mutex<BTreeMap<(Variant, FixtureQuery), Fixtures>>;
 
 impl<S: Scenario> Engine<S> {
     pub(super) fn finish_readings(&self, plan: &ParsedPlan, run: &mut Run) {
         for raw in std::mem::take(&mut run.raw_readings) {
-            run.played.readings.push(raw.finish(&|wanted| self.fixtures(plan, &wanted)));
+            run.evidence.readings.push(raw.finish(&|query| self.fixtures(plan, &query)));
         }
     }
 
-    fn fixtures(&self, plan: &ParsedPlan, wanted: &Wanted) -> Fixtures {
+    fn fixtures(&self, plan: &ParsedPlan, query: &FixtureQuery) -> Fixtures {
         let mut kept = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.values().flatten().map(|dump| dump.row_count()).sum::<usize>() > KEPT_ROWS_MAX {
             kept.clear();
         }
         let read = || {
-            let calm = self.request(plan.clone().without_faults(), &RunOptions::default());
-            self.read_fixtures(calm, wanted).map_err(|why| format!("when it starts alone, {why}"))
+            let faultless = self.request(plan.clone().without_faults(), &RunOptions::default());
+            self.read_fixtures(faultless, query).map_err(|why| format!("when it starts alone, {why}"))
         };
-        kept.entry((self.variant(plan), wanted.clone())).or_insert_with(read).clone()
+        kept.entry((self.variant(plan), query.clone())).or_insert_with(read).clone()
     }
 
     /// Reads them from the disks with which a run without faults begins.
-    pub(super) fn read_fixtures(&self, calm: RunRequest, wanted: &Wanted) -> Fixtures {
-        let request = RunRequest { task: Task::ReadFixtures(wanted.clone()), attendance: None, ..calm };
+    pub(super) fn read_fixtures(&self, faultless: RunRequest, query: &FixtureQuery) -> Fixtures {
+        let request = RunRequest { task: Task::ReadFixtures(query.clone()), attendance: None, ..faultless };
         let mut run = self.run_unjudged(&request, None).map_err(|it| it.to_string())?;
         run.fixtures.take().map(Arc::new).ok_or_else(|| run.why_it_ended())
     }

@@ -7,7 +7,7 @@ use dacapo_properties::Scenario;
 
 use super::Engine;
 use crate::{
-    prepared::{Prepared, Variant},
+    prepared::{PreparedDisks, Variant},
     run_request::{Ending, Preparation, RunRequest, Task, prepared_hosts},
     script::ParsedPlan,
     system::SystemSpec,
@@ -20,7 +20,7 @@ const PREPARATION_SEED: u64 = u64::from_be_bytes(*b"prepared");
 pub(super) struct Basis {
     /// It says which first starts are prepared.
     pub(super) system: SystemSpec,
-    pub(super) prepared: Option<Prepared>,
+    pub(super) prepared: Option<PreparedDisks>,
 }
 
 impl<S: Scenario> Engine<S> {
@@ -67,7 +67,7 @@ impl<S: Scenario> Engine<S> {
         let databases =
             if plan.behaviour().single_start { self.prepare_databases(&mut staged, plan)? } else { Vec::new() };
         let mut prepared =
-            Prepared::of(&staged.hosts, self.variant(plan), |result| self.run_steps(&staged, plan, result))?;
+            PreparedDisks::of(&staged.hosts, self.variant(plan), |result| self.run_steps(&staged, plan, result))?;
         prepared.rests_on = databases;
         Ok(Basis { system, prepared: Some(prepared) })
     }

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::{Engine, preparing::Basis};
 use crate::{
-    prepared::{Prepared, tell_once},
+    prepared::{PreparedDisks, announce_once},
     run_request::{Preparation, RunRequest, SecondStart, Task},
     script::{ParsedPlan, Role, Table},
     system::{HostSpec, SystemSpec},
@@ -44,20 +44,20 @@ impl<S: Scenario> Engine<S> {
         while let Some(prepared) = basis.prepared.as_ref().filter(|_| basis.system.hosts.iter().any(is_by_default)) {
             let verdict = self.verdict(&basis.system, prepared, plan)?;
             let Some(system) = verdict.postponing(&basis.system) else {
-                verdict.tell(&basis.system.hosts, &basis.system.hosts);
+                verdict.announce(&basis.system.hosts, &basis.system.hosts);
                 break;
             };
             let Ok(next) = self.basis_of(system, plan) else {
-                verdict.tell(&basis.system.hosts, &basis.system.hosts);
+                verdict.announce(&basis.system.hosts, &basis.system.hosts);
                 break;
             };
-            verdict.tell(&basis.system.hosts, &next.system.hosts);
+            verdict.announce(&basis.system.hosts, &next.system.hosts);
             basis = next;
         }
         Ok(basis)
     }
 
-    fn verdict(&self, system: &SystemSpec, prepared: &Prepared, plan: &ParsedPlan) -> io::Result<Verdict> {
+    fn verdict(&self, system: &SystemSpec, prepared: &PreparedDisks, plan: &ParsedPlan) -> io::Result<Verdict> {
         let file = prepared.folder.join(VERDICT);
         if let Ok(kept) = serde_json::from_slice(&fs::read(&file).unwrap_or_default()) {
             return Ok(kept);
@@ -125,10 +125,10 @@ impl Verdict {
     }
 
     /// Tells the user what became of the services.
-    fn tell(&self, before: &[HostSpec], after: &[HostSpec]) {
+    fn announce(&self, before: &[HostSpec], after: &[HostSpec]) {
         for (&n, effect) in self.effects.iter().filter(|(n, _)| is_by_default(&before[**n])) {
             let service = &before[n].service;
-            tell_once(&if after[n].first_start.is_prepared {
+            announce_once(&if after[n].first_start.is_prepared {
                 format!(
                     "warning: runs see a second start of {service}, which {effect}. The preparation needs its first one; \
                      `first_start: once` under its `x-dacapo` accepts that"

@@ -8,8 +8,8 @@ use dacapo_properties::{Moment, Scenario};
 
 use super::{Engine, Run};
 use crate::{
-    run_request::{Ending, Exit, Listener, Probed, RunRequest, Task},
-    script::{ParsedPlan, Played, Script},
+    run_request::{Ending, Exit, Listener, ProbeReport, RunRequest, Task},
+    script::{ParsedPlan, Script, ScriptRun},
     system::HostSpec,
 };
 
@@ -22,9 +22,9 @@ impl<S: Scenario> Engine<S> {
         Ok(if let Some(Ending::TestFailed(how)) = run.ending { Some(how) } else { None })
     }
 
-    pub(crate) fn play(&self, plan: ParsedPlan, script: Script) -> Result<Played, String> {
+    pub(crate) fn play(&self, plan: ParsedPlan, script: Script) -> Result<ScriptRun, String> {
         let request = RunRequest { allows_exits: true, ..self.request_for(plan, Task::Play(script))? };
-        self.run_to_end(&request, None).map(|run| Played { refusals: run.refusals, ..run.played })
+        self.run_to_end(&request, None).map(|run| ScriptRun { refusals: run.refusals, ..run.evidence })
     }
 
     fn request_for(&self, plan: ParsedPlan, task: Task) -> Result<RunRequest, String> {
@@ -57,8 +57,11 @@ impl<S: Scenario> Engine<S> {
     }
 }
 
-impl Played {
-    pub(super) fn take(&mut self, Probed { waited, accesses, frames, moments, calls, hit, encounter, gaps }: Probed) {
+impl ScriptRun {
+    pub(super) fn take(
+        &mut self,
+        ProbeReport { waited, accesses, frames, moments, calls, hit, encounter, gaps }: ProbeReport,
+    ) {
         (self.accesses, self.calls, self.hit, self.gaps) = (accesses, calls, hit, gaps);
         self.frames = frames;
         self.encounter = encounter;
@@ -80,7 +83,7 @@ impl Played {
                 self.steps.entry(*operation).or_default().push(step);
                 self.answered_us.insert(*operation, at.0);
             }
-            What::FaultBegun { .. } => self.struck = Some(step),
+            What::FaultBegun { .. } => self.fault_step = Some(step),
             _ => {}
         }
         self.exceptions.see(at.0, what);

@@ -16,10 +16,10 @@ use dacapo_preload::attended::PDB_PROMPT;
 use super::{
     action::{Action, HELP},
     gdb::Gdb,
-    terminal::{self, Lent, ask, say},
+    terminal::{self, TerminalLoan, ask, say},
     wire,
 };
-use crate::attendance::{Held, HeldHost, Order, Reply, Stop, Target};
+use crate::attendance::{HeldHost, HoldState, Order, Reply, Stop, Target};
 
 /// The exit code for what cannot be done, as for other usage errors.
 const REFUSED: u8 = 2;
@@ -80,7 +80,7 @@ impl Console {
         ask(&format!("{output}{PDB_PROMPT}")).unwrap_or_else(|| "quit".to_owned())
     }
 
-    fn hold(&mut self, mut held: Held, socket: &UnixStream) -> io::Result<()> {
+    fn hold(&mut self, mut held: HoldState, socket: &UnixStream) -> io::Result<()> {
         let colon = if held.after.is_empty() { "" } else { ": " };
         say(format_args!("held at step {}, {}{colon}{}", held.step, Timestamp(held.at_us), readable(&held.after)));
         let (given, mut code) = (self.action.take(), 0);
@@ -118,13 +118,13 @@ impl Console {
     }
 
     /// After an error of the kind `Other`, the run still holds.
-    fn act(&mut self, action: Action, held: &mut Held, socket: &UnixStream) -> io::Result<Next> {
+    fn act(&mut self, action: Action, held: &mut HoldState, socket: &UnixStream) -> io::Result<Next> {
         const SPENT: &str = "the run cannot go on, since `exec` has changed it; replay it again";
         match action {
             Action::Exec(host, command) => {
                 let order = Order::Exec(find(&held.hosts, &host)?, with_terminal(command));
                 self.is_spent = true;
-                let _terminal = Lent::new();
+                let _terminal = TerminalLoan::new();
                 wire::send(socket, &order, &[io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()])?;
                 while !wire::is_readable(socket, INTERRUPT_EVERY) {
                     if terminal::take_interrupt() {
@@ -173,7 +173,7 @@ impl Console {
     }
 }
 
-fn is_past(target: Target, held: &Held) -> bool {
+fn is_past(target: Target, held: &HoldState) -> bool {
     matches!(target, Target::Step(step) if step <= held.step) || matches!(target, Target::Time(us) if us < held.at_us)
 }
 
@@ -184,7 +184,7 @@ fn ask_for_action() -> Result<Action, String> {
     Action::parse(&shlex::split(&line).ok_or("a quotation mark is not closed")?)
 }
 
-fn reply(socket: &UnixStream, held: &mut Held) -> io::Result<Next> {
+fn reply(socket: &UnixStream, held: &mut HoldState) -> io::Result<Next> {
     let ((result, hosts), _) = wire::receive::<Reply>(socket)?;
     held.hosts = hosts;
     result.map(Next::Stay).map_err(io::Error::other)

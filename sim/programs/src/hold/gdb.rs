@@ -8,14 +8,14 @@ use std::{
 
 use rustix::io::{FdFlags, fcntl_setfd};
 
-use super::terminal::Lent;
+use super::terminal::TerminalLoan;
 
 /// A gdb that has the terminal.
 pub(super) struct Gdb {
     child: Child,
     /// It has let its process continue, so the run has to go on.
     pub(super) has_resumed: bool,
-    _terminal: Lent,
+    _terminal: TerminalLoan,
 }
 
 impl Gdb {
@@ -25,7 +25,7 @@ impl Gdb {
         fcntl_setfd(&theirs, FdFlags::empty())?;
         let start =
             format!("python import os; exec(os.environ.pop('DACAPO_GDB')); attach({process}, {})", theirs.as_raw_fd());
-        let terminal = Lent::new();
+        let terminal = TerminalLoan::new();
         let mut gdb = Command::new("gdb");
         let child =
             gdb.env("DACAPO_GDB", include_str!("gdb_script.py")).args(["-q", "-ex", &start]).args(arguments).spawn()?;

@@ -51,7 +51,7 @@ pub(crate) fn of_plan() -> Option<Attendance> {
     CURRENT.with_borrow(|current| current.as_ref().map(|(attendance, _)| attendance.clone()))
 }
 
-/// The same for a run that the engine makes for comparison. It never holds, and passes breakpoints.
+/// How a run is attended that the engine makes for comparison. It never holds, and passes breakpoints.
 pub(crate) fn of_comparison() -> Option<Attendance> {
     of_plan().map(|attendance| Attendance { hold: None, typed: Some(Vec::new()), ..attendance })
 }

@@ -29,18 +29,18 @@ pub(super) fn ask(prompt: &str) -> Option<String> {
     (!line.is_empty()).then_some(text)
 }
 
-/// Whether Ctrl-C was pressed at a [`Lent`] terminal since this was last asked.
+/// Whether Ctrl-C was pressed at a [`TerminalLoan`] terminal since this was last asked.
 pub(super) fn take_interrupt() -> bool {
     IS_INTERRUPTED.swap(false, SeqCst)
 }
 
 /// While it exists, Ctrl-C does not end this process. Ctrl-Z is off, since the borrower would go on reading.
-pub(super) struct Lent {
+pub(super) struct TerminalLoan {
     action: libc::sigaction,
     settings: Option<libc::termios>,
 }
 
-impl Lent {
+impl TerminalLoan {
     pub(super) fn new() -> Self {
         extern "C" fn note(_: libc::c_int) {
             IS_INTERRUPTED.store(true, SeqCst);
@@ -63,7 +63,7 @@ impl Lent {
     }
 }
 
-impl Drop for Lent {
+impl Drop for TerminalLoan {
     fn drop(&mut self) {
         // SAFETY: both calls read what the same calls have returned in `new`.
         unsafe {

@@ -16,7 +16,7 @@ use super::{
     json,
     limits::Limits,
     store::{Scratch, Store},
-    streams::{Compression, HEADER_BYTES_MAX, Watched, decompressed, spend},
+    streams::{Compression, HEADER_BYTES_MAX, TeeReader, decompressed, spend},
 };
 use crate::root::normal;
 
@@ -36,16 +36,16 @@ const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.
 
 /// An image in an archive.
 #[derive(Clone)]
-pub(super) struct Packed {
+pub(super) struct ArchiveImage {
     pub(super) archive: Rc<Archive>,
-    pub(super) listed: Listed,
+    pub(super) manifest_entry: ManifestEntry,
     pub(super) config: Config,
 }
 
 /// The files of an image, as Docker lists them.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Listed {
+pub(super) struct ManifestEntry {
     pub(super) config: PathBuf,
     #[serde(default, deserialize_with = "or_default")]
     pub(super) repo_tags: Vec<String>,
@@ -93,7 +93,7 @@ pub(super) fn is_layout(folder: &Path) -> bool {
 }
 
 /// Lists the images in an archive, which may lie in `scratch`.
-pub(super) fn read(path: &Path, mut scratch: Option<Scratch>, store: &Store) -> io::Result<Vec<Packed>> {
+pub(super) fn read(path: &Path, mut scratch: Option<Scratch>, store: &Store) -> io::Result<Vec<ArchiveImage>> {
     let mut path = path.canonicalize()?;
     if path.is_file() && Compression::of(&mut BufReader::new(File::open(&path)?))? != Compression::None {
         let mut plain = decompressed(File::open(&path)?)?.take(Limits::USUAL.bytes + 1);
@@ -102,17 +102,19 @@ pub(super) fn read(path: &Path, mut scratch: Option<Scratch>, store: &Store) -> 
     }
     let members = path.is_file().then(|| members(&path)).transpose()?;
     let archive = Rc::new(Archive { path, members, _scratch: scratch });
-    let listed: Vec<Listed> = match [DOCKER_INDEX, OCI_INDEX].map(|index| archive.open(index.as_ref()).is_ok()) {
+    let entries: Vec<ManifestEntry> = match [DOCKER_INDEX, OCI_INDEX].map(|index| archive.open(index.as_ref()).is_ok())
+    {
         [true, _] => archive.json(DOCKER_INDEX.as_ref())?,
         [_, true] => archive.of_layout()?,
         _ => return Err(io::Error::other(format!("it has neither {DOCKER_INDEX} nor {OCI_INDEX}"))),
     };
-    check_count(listed.len())?;
-    let packed = |listed: Listed| {
-        let config = Config::read(archive.bytes(&listed.config)?).map_err(|error| malformed(&listed.config, &error))?;
-        Ok(Packed { config, archive: Rc::clone(&archive), listed })
+    check_count(entries.len())?;
+    let packed = |manifest_entry: ManifestEntry| {
+        let config = Config::read(archive.bytes(&manifest_entry.config)?)
+            .map_err(|error| malformed(&manifest_entry.config, &error))?;
+        Ok(ArchiveImage { config, archive: Rc::clone(&archive), manifest_entry })
     };
-    listed.into_iter().map(packed).collect()
+    entries.into_iter().map(packed).collect()
 }
 
 impl Archive {
@@ -150,7 +152,7 @@ impl Archive {
         json::read(&self.bytes(name)?).map_err(|error| malformed(name, &error))
     }
 
-    fn of_layout(&self) -> io::Result<Vec<Listed>> {
+    fn of_layout(&self) -> io::Result<Vec<ManifestEntry>> {
         let (mut open, mut found, mut count) = (vec![(PathBuf::from(OCI_INDEX), None)], Vec::new(), 0);
         while let Some((path, name)) = open.pop() {
             let manifest: Manifest = self.json(&path)?;
@@ -164,7 +166,7 @@ impl Archive {
             // Signatures and other artifacts have manifests, too.
             if let Some(config) = manifest.config.filter(|config| config.media_type.contains(".image.")) {
                 let layers = manifest.layers.iter().map(Descriptor::path).collect();
-                found.push(Listed { config: config.path(), repo_tags: name.into_iter().collect(), layers });
+                found.push(ManifestEntry { config: config.path(), repo_tags: name.into_iter().collect(), layers });
             }
         }
         Ok(found)
@@ -185,7 +187,7 @@ fn check_count(manifests: usize) -> io::Result<()> {
 
 fn members(path: &Path) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
     let left = Cell::new(HEADER_BYTES_MAX);
-    let mut tar = tar::Archive::new(Watched(File::open(path)?, |read: &[u8]| spend(&left, read)));
+    let mut tar = tar::Archive::new(TeeReader(File::open(path)?, |read: &[u8]| spend(&left, read)));
     let (mut files, mut links) = (BTreeMap::new(), Vec::new());
     for (n, entry) in tar.entries_with_seek()?.enumerate() {
         // The crate's message quotes the bytes that it has met.

@@ -13,8 +13,8 @@ use std::{
 };
 
 use super::{
+    announce,
     store::{BOUND_VARIABLE, COMPLETE, IMAGE, LAYER, NAME, SIZE, Store, config_in, root_in},
-    tell,
 };
 use crate::cache;
 
@@ -48,7 +48,10 @@ impl Store {
             if entry.exists() {
                 needed.extend(further);
             } else {
-                tell(&format!("removed an image of {} MB from the cache ({BOUND_VARIABLE})", size.div_ceil(1_000_000)));
+                announce(&format!(
+                    "removed an image of {} MB from the cache ({BOUND_VARIABLE})",
+                    size.div_ceil(1_000_000)
+                ));
             }
         }
         for layer in layers.iter().filter(|layer| !needed.contains(*layer)) {

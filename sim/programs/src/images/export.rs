@@ -9,24 +9,24 @@ use std::{
 use flate2::write::GzEncoder;
 
 use super::{
-    archive::{DOCKER_INDEX, Listed, Packed},
+    archive::{ArchiveImage, DOCKER_INDEX, ManifestEntry},
     config::digest,
     streams::Compression,
 };
 
 /// Replaces the folder. The images get no tags, so that loading them changes no name on another machine.
-pub(super) fn write(images: &[Packed], folder: &Path) -> io::Result<()> {
+pub(super) fn write(images: &[ArchiveImage], folder: &Path) -> io::Result<()> {
     // The images may come from the former folder.
     let unfinished = folder.with_extension("unfinished");
     let _ = fs::remove_dir_all(&unfinished);
     fs::create_dir_all(&unfinished)?;
-    let listed = images.iter().map(|image| add(image, &unfinished)).collect::<io::Result<Vec<_>>>()?;
-    fs::write(unfinished.join(DOCKER_INDEX), serde_json::to_vec(&listed)?)?;
+    let entries = images.iter().map(|image| add(image, &unfinished)).collect::<io::Result<Vec<_>>>()?;
+    fs::write(unfinished.join(DOCKER_INDEX), serde_json::to_vec(&entries)?)?;
     let _ = fs::remove_dir_all(folder);
     fs::rename(unfinished, folder)
 }
 
-fn add(image: &Packed, folder: &Path) -> io::Result<Listed> {
+fn add(image: &ArchiveImage, folder: &Path) -> io::Result<ManifestEntry> {
     let file = |digest: &str, ending: &str| {
         PathBuf::from(digest.trim_start_matches("sha256:").replace(|c: char| !c.is_ascii_hexdigit(), "") + ending)
     };
@@ -34,7 +34,7 @@ fn add(image: &Packed, folder: &Path) -> io::Result<Listed> {
     let config = file(&digest(text), ".json");
     fs::write(folder.join(&config), text)?;
     let layers: Vec<PathBuf> = image.config.rootfs.diff_ids.iter().map(|id| file(id, ".layer")).collect();
-    for (from, to) in image.listed.layers.iter().zip(&layers).filter(|(_, to)| !folder.join(to).exists()) {
+    for (from, to) in image.manifest_entry.layers.iter().zip(&layers).filter(|(_, to)| !folder.join(to).exists()) {
         let (mut from, mut to) = (BufReader::new(image.archive.open(from)?), File::create(folder.join(to))?);
         if Compression::of(&mut from)? == Compression::None {
             let mut to = GzEncoder::new(to, flate2::Compression::fast());
@@ -44,5 +44,5 @@ fn add(image: &Packed, folder: &Path) -> io::Result<Listed> {
             io::copy(&mut from, &mut to)?;
         }
     }
-    Ok(Listed { config, repo_tags: Vec::new(), layers })
+    Ok(ManifestEntry { config, repo_tags: Vec::new(), layers })
 }

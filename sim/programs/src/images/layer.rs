@@ -17,7 +17,7 @@ use tar::{Entry, EntryType};
 use super::{
     archive::plain,
     limits::Budget,
-    streams::{BUFFER_BYTES, HEADER_BYTES_MAX, Watched, decompressed, spend},
+    streams::{BUFFER_BYTES, HEADER_BYTES_MAX, TeeReader, decompressed, spend},
 };
 use crate::root::Attributes;
 
@@ -62,7 +62,7 @@ impl Layer {
     pub(super) fn unpack(stream: &mut dyn Read, digest: &str, folder: &Path, budget: &mut Budget) -> io::Result<Self> {
         let (number, limits) = (budget.take_layer()?, budget.limits);
         let (mut hash, header_left, length) = (Sha256::new(), Cell::new(HEADER_BYTES_MAX), Cell::new(0));
-        let hashed = Watched(decompressed(stream)?, |read: &[u8]| {
+        let hashed = TeeReader(decompressed(stream)?, |read: &[u8]| {
             hash.update(read);
             length.set(length.get() + read.len() as u64);
             limits.check_bytes(length.get()).and_then(|()| spend(&header_left, read))

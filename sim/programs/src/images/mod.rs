@@ -40,7 +40,7 @@ use dacapo_harness::plan::ImagePin;
 
 pub(crate) use self::{
     config::Settings,
-    sources::{Found, Lack, Places, Pull, Sources, Wanted},
+    sources::{ImageSpec, Lack, Places, Pull, ResolvedImage, Sources},
     store::key,
 };
 use crate::{program::Program, root::Root};
@@ -71,6 +71,6 @@ pub fn container_tool() -> Result<&'static str, String> {
 }
 
 /// Says what takes time. A test does not capture it, so nobody waits in silence.
-pub(crate) fn tell(line: &str) {
+pub(crate) fn announce(line: &str) {
     let _ = writeln!(io::stderr(), "{}", readable(line));
 }

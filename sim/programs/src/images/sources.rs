@@ -13,12 +13,11 @@ use dacapo_core::{digest::digest_of, readable::readable};
 use dacapo_harness::plan::ImagePin;
 
 use super::{
-    Image,
-    archive::{self, Packed},
+    Image, announce,
+    archive::{self, ArchiveImage},
     config::own_platform,
     export, name,
     store::{self, Store},
-    tell,
     tool::{Build, Tool},
 };
 
@@ -37,7 +36,7 @@ pub(crate) struct Places {
 
 /// An image as a compose file describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct ImageSpec {
     pub(crate) name: String,
     pub(crate) build: Option<Build>,
     pub(crate) pull: Pull,
@@ -53,7 +52,7 @@ pub(crate) enum Pull {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Found {
+pub(crate) struct ResolvedImage {
     pub(crate) image: Arc<Image>,
     /// Such as `from podman`.
     pub(crate) origin: String,
@@ -75,7 +74,7 @@ pub(crate) struct Sources {
     places: Places,
     store: Store,
     /// Each with the archive that has it.
-    packed: OnceCell<Result<Vec<(PathBuf, Packed)>, String>>,
+    packed: OnceCell<Result<Vec<(PathBuf, ArchiveImage)>, String>>,
     tool: OnceCell<Result<Tool, String>>,
     /// What was built, each with its id.
     built: RefCell<Vec<(Build, String)>>,
@@ -93,24 +92,24 @@ impl Sources {
     }
 
     /// The image that has this name now, or that is built now.
-    pub(crate) fn current(&self, wanted: &Wanted) -> Result<Found, Lack> {
-        let name = &wanted.name;
+    pub(crate) fn current(&self, spec: &ImageSpec) -> Result<ResolvedImage, Lack> {
+        let name = &spec.name;
         if !name::is_valid(name) {
             return Err(Lack::Broken(format!("{name:?} is no name of an image; use one such as postgres:17")));
         }
         if let Some((path, image)) = self.unpacked_from_archives(name)? {
-            let caveat = match wanted.build {
+            let caveat = match spec.build {
                 Some(_) => ", not built",
                 None if name.contains('@') => ", by its name alone",
                 None => "",
             };
             let origin = format!("from {}{caveat}", path.display());
-            return Ok(Found { image: image.into(), origin, failed_pull: None });
+            return Ok(ResolvedImage { image: image.into(), origin, failed_pull: None });
         }
         let tool = self.tool()?;
-        let Fetched { references, failed_pull } = match &wanted.build {
-            Some(build) => Fetched { references: vec![self.build(tool, build, name)?], failed_pull: None },
-            None => self.fetch(tool, name, wanted.pull)?,
+        let ToolImage { references, failed_pull } = match &spec.build {
+            Some(build) => ToolImage { references: vec![self.build(tool, build, name)?], failed_pull: None },
+            None => self.fetch(tool, name, spec.pull)?,
         };
         let id = &references[0];
         let mut image = match self.store.with_id(id, name) {
@@ -118,17 +117,17 @@ impl Sources {
             None => self.unpack(&self.saved(tool, id, name)?, name, Some(id))?,
         };
         image.pin.references = references;
-        let how = if wanted.build.is_some() { "built by" } else { "from" };
-        Ok(Found { image: image.into(), origin: format!("{how} {}", tool.name()), failed_pull })
+        let how = if spec.build.is_some() { "built by" } else { "from" };
+        Ok(ResolvedImage { image: image.into(), origin: format!("{how} {}", tool.name()), failed_pull })
     }
 
     /// The image with this content, whatever it is called now.
-    pub(crate) fn pinned(&self, pin: &ImagePin) -> Result<Found, Lack> {
+    pub(crate) fn pinned(&self, pin: &ImagePin) -> Result<ResolvedImage, Lack> {
         check_platform(&pin.name, &pin.platform)?;
         let mut image =
             self.store.get(pin).map_or_else(|| self.unpack(&self.with_content(pin)?, &pin.name, None), Ok)?;
         image.pin.clone_from(pin);
-        Ok(Found { image: image.into(), origin: "as the plan pins it".to_owned(), failed_pull: None })
+        Ok(ResolvedImage { image: image.into(), origin: "as the plan pins it".to_owned(), failed_pull: None })
     }
 
     /// Writes these images into a folder. The cache has no tar files, so they come from where they came before.
@@ -154,7 +153,7 @@ impl Sources {
         self.packed()
             .into_iter()
             .flatten()
-            .flat_map(|(_, it)| &it.listed.repo_tags)
+            .flat_map(|(_, it)| &it.manifest_entry.repo_tags)
             .map(|it| readable(it).to_string())
             .collect()
     }
@@ -171,7 +170,7 @@ impl Sources {
                 tool.tag(&id, &base.name).map_err(Lack::Broken)?;
             }
         }
-        tell(&format!("building {name} with {}", tool.name()));
+        announce(&format!("building {name} with {}", tool.name()));
         let scratch = self.store.scratch().map_err(|error| self.unusable(name, &error))?;
         let id = tool.build(build, &scratch.folder).map_err(Lack::Broken)?;
         self.built.borrow_mut().push((build.clone(), id.clone()));
@@ -179,7 +178,7 @@ impl Sources {
     }
 
     /// Asks the tool for an image, and has it pulled if that is due.
-    fn fetch(&self, tool: &Tool, name: &str, pull: Pull) -> Result<Fetched, Lack> {
+    fn fetch(&self, tool: &Tool, name: &str, pull: Pull) -> Result<ToolImage, Lack> {
         let (mut references, mut failed_pull, whole) = (tool.references(name), None, name::whole(name));
         let is_due = match pull {
             Pull::Never => false,
@@ -196,7 +195,7 @@ impl Sources {
             }
         }
         match references {
-            Some(references) => Ok(Fetched { references, failed_pull }),
+            Some(references) => Ok(ToolImage { references, failed_pull }),
             None => Err(Lack::Missing(failed_pull.unwrap_or_else(|| format!("{} does not have {name}", tool.name())))),
         }
     }
@@ -215,9 +214,10 @@ impl Sources {
         Ok(Some((path.clone(), self.unpack(packed, name, id(path).as_deref())?)))
     }
 
-    fn with_content(&self, pin: &ImagePin) -> Result<Packed, Lack> {
-        let difference = |packed: &Packed| pin.difference(&packed.config.pin("")).unwrap_or_default();
-        let as_pinned = |packed: &Packed| Some(Packed { config: packed.config.as_pinned(pin)?, ..packed.clone() });
+    fn with_content(&self, pin: &ImagePin) -> Result<ArchiveImage, Lack> {
+        let difference = |packed: &ArchiveImage| pin.difference(&packed.config.pin("")).unwrap_or_default();
+        let as_pinned =
+            |packed: &ArchiveImage| Some(ArchiveImage { config: packed.config.as_pinned(pin)?, ..packed.clone() });
         if let Some(packed) = self.packed()?.iter().find_map(|(_, packed)| as_pinned(packed)) {
             return Ok(packed);
         }
@@ -225,7 +225,7 @@ impl Sources {
         for reference in pin.references.iter().filter(|it| name::is_of_content(it)) {
             let Ok(tool) = self.tool() else { break };
             let pull = if reference.contains('@') { Pull::IfMissing } else { Pull::Never };
-            if let Ok(Fetched { references, .. }) = self.fetch(tool, reference, pull) {
+            if let Ok(ToolImage { references, .. }) = self.fetch(tool, reference, pull) {
                 let packed = self.saved(tool, &references[0], &pin.name)?;
                 if let Some(packed) = as_pinned(&packed) {
                     return Ok(packed);
@@ -239,19 +239,19 @@ impl Sources {
         Err(Lack::Missing(why))
     }
 
-    fn in_archives(&self, wanted: &str) -> Result<Option<&(PathBuf, Packed)>, Lack> {
-        let has_name = |(path, packed): &&(PathBuf, Packed)| {
+    fn in_archives(&self, wanted: &str) -> Result<Option<&(PathBuf, ArchiveImage)>, Lack> {
+        let has_name = |(path, packed): &&(PathBuf, ArchiveImage)| {
             // A layout often has only tags, and an archive may have no names at all. Its own name is then that of its images.
             let file = path.file_name().unwrap_or_default().to_string_lossy();
             let own = ENDINGS.iter().find_map(|ending| file.strip_suffix(ending)).unwrap_or(&file);
-            let tags = &packed.listed.repo_tags;
+            let tags = &packed.manifest_entry.repo_tags;
             tags.iter().any(|it| name::is_same(it, wanted) || name::is_same(&format!("{own}:{it}"), wanted))
                 || tags.is_empty() && name::is_same(own, wanted)
         };
         Ok(self.packed()?.iter().filter(has_name).min_by_key(|(_, it)| it.config.platform() != own_platform()))
     }
 
-    fn packed(&self) -> Result<&[(PathBuf, Packed)], Lack> {
+    fn packed(&self) -> Result<&[(PathBuf, ArchiveImage)], Lack> {
         let read = || {
             let mut all = Vec::new();
             for path in self.places.archives.iter().flat_map(|path| archives_at(path)) {
@@ -274,8 +274,8 @@ impl Sources {
         found.as_ref().map_err(|why| Lack::Missing(why.clone()))
     }
 
-    fn saved(&self, tool: &Tool, id: &str, name: &str) -> Result<Packed, Lack> {
-        tell(&format!("reading {name} from {}", tool.name()));
+    fn saved(&self, tool: &Tool, id: &str, name: &str) -> Result<ArchiveImage, Lack> {
+        announce(&format!("reading {name} from {}", tool.name()));
         let scratch = self.store.scratch().map_err(|error| self.unusable(name, &error))?;
         let file = scratch.folder.join("saved.tar");
         tool.save(id, &file).map_err(Lack::Broken)?;
@@ -284,7 +284,7 @@ impl Sources {
         best.ok_or_else(|| self.unusable(name, &io::Error::other("its archive has no image")))
     }
 
-    fn unpack(&self, packed: &Packed, name: &str, id: Option<&str>) -> Result<Image, Lack> {
+    fn unpack(&self, packed: &ArchiveImage, name: &str, id: Option<&str>) -> Result<Image, Lack> {
         check_platform(name, &packed.config.platform())?;
         self.store.put(packed, name, id).map_err(|error| self.unusable(name, &error))
     }
@@ -305,7 +305,7 @@ impl Sources {
 }
 
 /// What a tool has of an image.
-struct Fetched {
+struct ToolImage {
     /// Its id comes first.
     references: Vec<String>,
     failed_pull: Option<String>,

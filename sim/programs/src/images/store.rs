@@ -17,13 +17,12 @@ use dacapo_core::digest::digest_of;
 use dacapo_harness::plan::ImagePin;
 
 use super::{
-    Image,
-    archive::Packed,
+    Image, announce,
+    archive::ArchiveImage,
     config::{Config, digest},
     layer::Layer,
     limits::{Budget, Limits},
-    streams::Watched,
-    tell,
+    streams::TeeReader,
     tree::Tree,
 };
 use crate::{cache, root::Root};
@@ -98,7 +97,7 @@ impl Store {
     }
 
     /// Unpacks the layers of an image that the cache lacks. With an id, the image is later found without its archive.
-    pub(super) fn put(&self, packed: &Packed, name: &str, id: Option<&str>) -> io::Result<Image> {
+    pub(super) fn put(&self, packed: &ArchiveImage, name: &str, id: Option<&str>) -> io::Result<Image> {
         let image = self.image(&packed.config, name, Some(packed))?;
         if let Some(id) = id {
             fs::write(self.entry(&image.pin).join(mark(id)), &packed.config.text)?;
@@ -135,7 +134,7 @@ impl Store {
     }
 
     /// Holds an image, and makes its root if there is none.
-    fn image(&self, config: &Config, name: &str, packed: Option<&Packed>) -> io::Result<Image> {
+    fn image(&self, config: &Config, name: &str, packed: Option<&ArchiveImage>) -> io::Result<Image> {
         let pin = config.pin(name);
         let _whole = cache::hold(&self.folder)?;
         let _turn = cache::take_turn(&self.folder, digest_of(0, &key(&pin)))?;
@@ -153,7 +152,7 @@ impl Store {
         Ok(Image { pin, settings: config.settings.clone(), root, _held: held })
     }
 
-    fn assemble(&self, entry: &Path, config: &Config, name: &str, packed: Option<&Packed>) -> io::Result<()> {
+    fn assemble(&self, entry: &Path, config: &Config, name: &str, packed: Option<&ArchiveImage>) -> io::Result<()> {
         let (root, folders) = (root_in(entry), self.layers(config));
         // A killed process may have left a part.
         let _ = fs::remove_file(entry.join(COMPLETE));
@@ -228,14 +227,14 @@ fn update(file: &Path, content: &[u8]) -> io::Result<()> {
 
 /// Unpacks some layers of an archive, and shows how far it is.
 struct Unpacker<'a> {
-    packed: &'a Packed,
+    packed: &'a ArchiveImage,
     total_bytes: u64,
     read_bytes: u64,
 }
 
 impl<'a> Unpacker<'a> {
-    fn begin(packed: &'a Packed, wanted: &[usize], name: &str) -> io::Result<Self> {
-        let (layers, digests) = (&packed.listed.layers, &packed.config.rootfs.diff_ids);
+    fn begin(packed: &'a ArchiveImage, wanted: &[usize], name: &str) -> io::Result<Self> {
+        let (layers, digests) = (&packed.manifest_entry.layers, &packed.config.rootfs.diff_ids);
         if layers.len() != digests.len() {
             return Err(io::Error::other(format!("it has {} layers, and digests of {}", layers.len(), digests.len())));
         }
@@ -246,8 +245,8 @@ impl<'a> Unpacker<'a> {
         let amount = format!("unpacking {name}: {} MB", total_bytes.div_ceil(1_000_000));
         match wanted.len() {
             0 => {}
-            all if all == layers.len() => tell(&amount),
-            some => tell(&format!("{amount}, {some} of {} layers", layers.len())),
+            all if all == layers.len() => announce(&amount),
+            some => announce(&format!("{amount}, {some} of {} layers", layers.len())),
         }
         Ok(Self { packed, total_bytes, read_bytes: 0 })
     }
@@ -263,7 +262,7 @@ impl<'a> Unpacker<'a> {
             }
             Ok(())
         };
-        let mut stream = Watched(packed.archive.open(&packed.listed.layers[n])?, show);
+        let mut stream = TeeReader(packed.archive.open(&packed.manifest_entry.layers[n])?, show);
         Layer::unpack(&mut stream, &packed.config.rootfs.diff_ids[n], folder, budget)
     }
 

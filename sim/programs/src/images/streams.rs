@@ -76,16 +76,16 @@ impl<R: BufRead> Read for Frames<R> {
 }
 
 /// Shows all that is read to a function, which may refuse it.
-pub(super) struct Watched<R, F>(pub(super) R, pub(super) F);
+pub(super) struct TeeReader<R, F>(pub(super) R, pub(super) F);
 
-impl<R: Read, F: FnMut(&[u8]) -> io::Result<()>> Read for Watched<R, F> {
+impl<R: Read, F: FnMut(&[u8]) -> io::Result<()>> Read for TeeReader<R, F> {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         let length = self.0.read(to)?;
         (self.1)(&to[..length]).map(|()| length)
     }
 }
 
-impl<R: Seek, F> Seek for Watched<R, F> {
+impl<R: Seek, F> Seek for TeeReader<R, F> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.0.seek(to)
     }

@@ -16,7 +16,7 @@ use std::{
 
 use dacapo_core::{digest::digest_of, readable::readable};
 
-use super::{binds::Binds, name, tell};
+use super::{announce, binds::Binds, name};
 
 /// Names the one tool to use, or `none`.
 pub(crate) const VARIABLE: &str = "DACAPO_CONTAINER_TOOL";
@@ -93,7 +93,7 @@ impl Kind {
 
 /// What goes through the pipes of a command, besides its messages.
 #[derive(Clone, Copy)]
-enum Piped<'a> {
+enum Redirect<'a> {
     Nothing,
     Input(&'a str),
     Output(&'a Path),
@@ -147,14 +147,14 @@ impl Tool {
     }
 
     pub(super) fn pull(&self, image: &str) -> Result<(), String> {
-        tell(&format!("pulling {image} with {}", self.name()));
+        announce(&format!("pulling {image} with {}", self.name()));
         let mut command = self.command("pull");
         if self.kind == Kind::Buildah {
             // By default it is content with the image that it has.
             command.arg("--policy=always");
         }
         command.arg(name::whole(image));
-        self.run(command, Piped::Nothing)
+        self.run(command, Redirect::Nothing)
     }
 
     pub(super) fn tag(&self, id: &str, name: &str) -> Result<(), String> {
@@ -203,7 +203,7 @@ impl Tool {
             Kind::Podman => command.arg("--output").arg(file).args(["--quiet", id]),
             Kind::Buildah => command.args(["--quiet", id, &format!("docker-archive:{}", file.display())]),
         };
-        self.run(command, if self.kind == Kind::Docker { Piped::Output(file) } else { Piped::Nothing })
+        self.run(command, if self.kind == Kind::Docker { Redirect::Output(file) } else { Redirect::Nothing })
     }
 
     /// With the store of containerd, `--iidfile` may hold an id that the engine does not know. So the result gets a further tag
@@ -219,7 +219,7 @@ impl Tool {
             command.env("BUILDX_BUILDER", context.trim());
         }
         command.args(build.inline.as_ref().map(|_| "--file=-")).arg(&build.context);
-        self.run(command, build.inline.as_deref().map_or(Piped::Nothing, Piped::Input))?;
+        self.run(command, build.inline.as_deref().map_or(Redirect::Nothing, Redirect::Input))?;
         let id = self.references(&unique).and_then(|references| references.into_iter().next());
         // If a build that ran at the same time has taken the other tag, the image would go with this one.
         if self.references(&build.tag()).is_some_and(|latest| latest.first() == id.as_ref()) {
@@ -244,7 +244,7 @@ impl Tool {
             command.arg("--file").arg(dockerfile);
         }
         command.args(build.pulls.then_some("--pull-always")).arg(&build.context);
-        self.run(command, Piped::Nothing)?;
+        self.run(command, Redirect::Nothing)?;
         let written = fs::read_to_string(id_file).unwrap_or_default();
         let id = written.trim().trim_start_matches("sha256:");
         Ok(name::is_of_content(id).then(|| id.to_owned()))
@@ -257,9 +257,9 @@ impl Tool {
     }
 
     /// Runs what may take minutes. The error has its last lines.
-    fn run(&self, command: Command, piped: Piped<'_>) -> Result<(), String> {
+    fn run(&self, command: Command, redirect: Redirect<'_>) -> Result<(), String> {
         let called = format!("`{} {}`", self.name(), command.get_args().next().unwrap_or_default().display());
-        match run(command, piped) {
+        match run(command, redirect) {
             Ok(None) => Ok(()),
             Ok(Some(lines)) => Err(format!("{called} has failed{lines}")),
             Err(error) => Err(format!("cannot run {called}: {error}")),
@@ -283,24 +283,24 @@ fn ask(file: &Path, words: &[&str]) -> Result<String, String> {
 }
 
 /// Returns the last lines of a command if it has failed.
-fn run(mut command: Command, piped: Piped<'_>) -> io::Result<Option<String>> {
+fn run(mut command: Command, redirect: Redirect<'_>) -> io::Result<Option<String>> {
     let (messages, writer) = io::pipe()?;
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-    let mut child = match piped {
-        Piped::Nothing => command.spawn()?,
-        Piped::Input(_) => command.stdin(Stdio::piped()).spawn()?,
-        Piped::Output(_) => command.stdout(Stdio::piped()).spawn()?,
+    let mut child = match redirect {
+        Redirect::Nothing => command.spawn()?,
+        Redirect::Input(_) => command.stdin(Stdio::piped()).spawn()?,
+        Redirect::Output(_) => command.stdout(Stdio::piped()).spawn()?,
     };
     // It holds the writing end of the messages.
     drop(command);
     thread::scope(|scope| {
         let lines = scope.spawn(|| last_lines(messages));
         let mut kept = Ok(0);
-        if let (Piped::Input(text), Some(mut input)) = (piped, child.stdin.take()) {
+        if let (Redirect::Input(text), Some(mut input)) = (redirect, child.stdin.take()) {
             // A tool that ends early says why.
             let _ = input.write_all(text.as_bytes());
         }
-        if let (Piped::Output(path), Some(mut output)) = (piped, child.stdout.take()) {
+        if let (Redirect::Output(path), Some(mut output)) = (redirect, child.stdout.take()) {
             kept = File::create(path).and_then(|mut file| io::copy(&mut output, &mut file));
             kept = kept.map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())));
         }
@@ -316,7 +316,7 @@ fn last_lines(messages: impl Read) -> String {
     for line in BufReader::new(messages).split(b'\n').map_while(Result::ok) {
         let line = format!("  | {}", readable(String::from_utf8_lossy(&line).trim_end()));
         if io::stderr().is_terminal() {
-            tell(&line);
+            announce(&line);
         }
         last.truncate(LINES_MAX - 1);
         last.push_front(format!("\n{line}"));

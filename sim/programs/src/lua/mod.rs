@@ -3,7 +3,7 @@
 //! The same functions as for services in Lua, but without events: invariants see what programs answer and say. What
 //! customers ask in the end is the list that the function of `bus:inspect` returns.
 
-mod renamed;
+mod aliases;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +22,7 @@ use dacapo_service::invariants::Declarations;
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
 use serde_json::Value;
 
-use self::renamed::Renamed;
+use self::aliases::ServiceAliases;
 use crate::program::Program;
 
 /// Why there is no scenario in a workload.
@@ -41,7 +41,7 @@ pub enum LuaError {
 pub struct LuaScenario {
     name: &'static str,
     cast: Vec<(ServiceName, usize)>,
-    renamed: Renamed,
+    aliases: ServiceAliases,
     workload: LuaWorkload,
     invariants: Vec<Invariant>,
 }
@@ -56,7 +56,7 @@ impl LuaScenario {
         let scenario = Self {
             name: intern(name),
             cast,
-            renamed: Renamed::of(programs),
+            aliases: ServiceAliases::of(programs),
             invariants: Invariant::all(&workload, false),
             workload,
         };
@@ -68,18 +68,18 @@ impl LuaScenario {
     }
 
     fn names(&self) -> Vec<&ServiceName> {
-        self.cast.iter().map(|(name, _)| self.renamed.written(name)).collect()
+        self.cast.iter().map(|(name, _)| self.aliases.written(name)).collect()
     }
 
     fn operations(&self, seed: u64, customers: u32, count: usize, lasting: Duration) -> Result<DrawnWorkload, String> {
         let shape = Shape { customers, operations: count, lasting };
         let mut drawn = draw(&self.workload, seed, shape, &self.names())?;
-        drawn.operations = self.renamed.for_plan(drawn.operations);
+        drawn.operations = self.aliases.for_plan(drawn.operations);
         Ok(drawn)
     }
 
     fn asked_at_the_end(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
-        Ok(self.renamed.for_plan(inspections(&self.workload, &self.renamed.for_workload(operations), &self.names())?))
+        Ok(self.aliases.for_plan(inspections(&self.workload, &self.aliases.for_workload(operations), &self.names())?))
     }
 }
 
@@ -139,7 +139,7 @@ impl Scenario for LuaScenario {
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let properties = Invariant::properties(&self.invariants, &self.workload).into_iter();
-        properties.map(|property| self.renamed.around(property)).collect()
+        properties.map(|property| self.aliases.around(property)).collect()
     }
 
     fn action_paths(&self) -> Vec<String> {

@@ -35,7 +35,7 @@ fn scenario(text: &str) -> Result<LuaScenario, String> {
     Ok(LuaScenario {
         name: "programs of a test",
         cast: vec![(ServiceName::of("notes"), 1)],
-        renamed: super::Renamed::of(&[]),
+        aliases: super::ServiceAliases::of(&[]),
         invariants,
         workload,
     })

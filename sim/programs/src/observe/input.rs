@@ -7,7 +7,7 @@ use super::stacks::Stack;
 
 /// What the detail of a run is made from. Hosts are their places; of each pair, the caller's is first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Seen {
+pub(crate) enum Observation {
     /// A [`dacapo_preload::observed::Call`] of a host.
     Call(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Such a call while a fixture is loaded. It changes files, but is not the application's work.

@@ -31,7 +31,7 @@ pub(crate) mod story;
 pub(crate) mod values;
 
 pub(crate) use self::{
-    input::{Packet, Seen},
+    input::{Observation, Packet},
     point::Point,
     sql::tokens::pieces as sql_pieces,
 };

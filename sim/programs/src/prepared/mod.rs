@@ -28,7 +28,7 @@ pub(crate) const WARNINGS: &str = "warnings.txt";
 
 /// The result of a preparation. It stays where it is for as long as this value lives.
 #[derive(Debug)]
-pub(crate) struct Prepared {
+pub(crate) struct PreparedDisks {
     pub(crate) folder: PathBuf,
     /// The results that have the files which this one only names.
     pub(crate) rests_on: Vec<Self>,
@@ -61,7 +61,7 @@ pub(crate) fn has_completed(request: &RunRequest, host: &HostSpec) -> bool {
 /// Says that each run of a program compiles its modules, once in a process.
 pub(crate) fn warn_of_uncompiled(program: &str, path: &str) {
     if is_new(program) {
-        crate::images::tell(&format!(
+        crate::images::announce(&format!(
             "each run of {program} compiles 100 or more modules of Python, since it finds no bytecode such as {path}; \
              runs are faster after `python -m compileall` on its packages"
         ));
@@ -69,19 +69,19 @@ pub(crate) fn warn_of_uncompiled(program: &str, path: &str) {
 }
 
 /// Tells the user something, once in a process.
-pub(crate) fn tell_once(line: &str) {
+pub(crate) fn announce_once(line: &str) {
     if is_new(line) {
-        crate::images::tell(line);
+        crate::images::announce(line);
     }
 }
 
 /// Whether this process has not warned of something yet.
 fn is_new(subject: &str) -> bool {
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    TOLD.lock().is_ok_and(|mut told| told.insert(subject.to_owned()))
+    static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    ANNOUNCED.lock().is_ok_and(|mut announced| announced.insert(subject.to_owned()))
 }
 
-impl Prepared {
+impl PreparedDisks {
     /// The result for these hosts. If the cache has none that is still valid, `make` fills an empty folder.
     pub(crate) fn of(
         hosts: &[HostSpec],
@@ -90,9 +90,9 @@ impl Prepared {
     ) -> io::Result<Self> {
         let make = |result: &Path| {
             if let Some(alone) = hosts.iter().find(|host| host.first_start.stage == Stage::Alone) {
-                tell_once(&format!("preparing the first start of {}, once for all runs", alone.service));
+                announce_once(&format!("preparing the first start of {}, once for all runs", alone.service));
             } else if hosts.iter().any(|host| host.first_start.is_prepared) {
-                tell_once("preparing the first starts, once for all runs");
+                announce_once("preparing the first starts, once for all runs");
             }
             make(result)
         };
@@ -118,7 +118,7 @@ impl Prepared {
     /// Tells its warnings, each once in a process.
     fn warn(&self) {
         let text = fs::read_to_string(self.folder.join(WARNINGS)).unwrap_or_default();
-        text.lines().for_each(tell_once);
+        text.lines().for_each(announce_once);
     }
 
     fn in_cache(cache: &Path, key: u64, edition: u64, make: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Self> {
@@ -169,14 +169,14 @@ mod tests {
             Self { folder, made: Cell::new(0) }
         }
 
-        fn get(&self, key: u64) -> Prepared {
+        fn get(&self, key: u64) -> PreparedDisks {
             let make = |result: &Path| {
                 self.made.set(self.made.get() + 1);
                 let mut inputs = Inputs::default();
                 inputs.note(self.folder.join("input").to_str().unwrap());
                 inputs.save(result)
             };
-            Prepared::in_cache(&self.folder.join("cache"), key, 0, make).unwrap()
+            PreparedDisks::in_cache(&self.folder.join("cache"), key, 0, make).unwrap()
         }
 
         fn kept(&self) -> usize {
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn old_results_are_removed_and_a_failure_leaves_none() {
         let trial = Trial::new("pruned");
-        let failed = Prepared::in_cache(&trial.folder.join("cache"), 1, 0, |_| Err(io::Error::other("no")));
+        let failed = PreparedDisks::in_cache(&trial.folder.join("cache"), 1, 0, |_| Err(io::Error::other("no")));
         assert_eq!((failed.unwrap_err().to_string().as_str(), trial.kept()), ("no", 0));
         (0..2 * KEPT_MAX as u64).for_each(|key| drop(trial.get(key)));
         // A child of another test may hold a lock for a moment, between its `fork` and `exec`.

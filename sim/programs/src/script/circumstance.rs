@@ -1,4 +1,4 @@
-//! The moves of circumstances. Each changes the calm script of one request, after its branch point.
+//! The moves of circumstances. Each changes the baseline script of one request, after its branch point.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ pub(crate) fn early_reads(trial: &Trial) -> Vec<u32> {
 }
 
 impl Writer<'_> {
-    /// Changes the whole calm script into that of the trial, or of one of its [controls](Way::Control).
+    /// Changes the whole baseline script into that of the trial, or of one of its [controls](Way::Control).
     pub(super) fn add_circumstance(&mut self, circumstance: &Circumstance, way: Way, rest_us: u64) {
         let id = self.trial.tried[0];
         match (circumstance, way) {

@@ -12,7 +12,7 @@ use super::Resource;
 
 /// What an access may use beyond the resources that it names.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Unseen {
+pub(crate) struct HiddenUse {
     /// The database, cache or unknown service that gets it.
     pub(crate) store: Option<ServiceName>,
     pub(crate) is_sql: bool,
@@ -100,7 +100,7 @@ pub(crate) struct Counter {
     pub(crate) deleted: u64,
 }
 
-impl Unseen {
+impl HiddenUse {
     /// Adds what another access may use.
     pub(crate) fn add(&mut self, other: &Self) {
         Arc::make_mut(&mut self.reads).extend(other.reads.iter().cloned());

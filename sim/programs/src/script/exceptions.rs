@@ -38,7 +38,7 @@ impl Exceptions {
         match what {
             What::OperationSent { .. } => (self.failed, self.best, self.previous) = (None, None, Some(String::new())),
             What::OperationAnswered { operation, status: 500.., .. } => self.failed = Some((*operation, at_us)),
-            What::Said { text } if self.failed.is_none_or(|(_, us)| at_us <= us + LATE_US) => self.hear(text),
+            What::Said { text } if self.failed.is_none_or(|(_, us)| at_us <= us + LATE_US) => self.receive(text),
             _ => return,
         }
         if let (Some((operation, _)), Some((_, line))) = (self.failed, &self.best) {
@@ -47,7 +47,7 @@ impl Exceptions {
     }
 
     /// An exception stands above or below its frames, which are set in.
-    fn hear(&mut self, text: &str) {
+    fn receive(&mut self, text: &str) {
         let (line, has_frames) = if text.starts_with([' ', '\t']) {
             (self.previous.take().unwrap_or_default(), true)
         } else {

@@ -6,7 +6,7 @@ use dacapo_core::ServiceName;
 use dacapo_harness::plan::Step;
 use serde::{Deserialize, Serialize};
 
-use super::{Part, Played, databases::Unseen};
+use super::{Part, ScriptRun, databases::HiddenUse};
 
 /// Something that requests share.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ pub(crate) struct Access {
     pub(crate) kind: AccessKind,
     pub(crate) reads: BTreeSet<Resource>,
     pub(crate) writes: BTreeSet<Resource>,
-    pub(crate) unseen: Unseen,
+    pub(crate) unseen: HiddenUse,
     /// Such as `UPDATE of seats`, without any value.
     pub(crate) name: String,
     /// Such as `UPDATE`, `POST` or `rename`.
@@ -79,7 +79,7 @@ pub(crate) struct Frame {
     pub(crate) function: String,
 }
 
-/// The accesses of one request in a calm run, in their order. What the programs also do when idle is left out.
+/// The accesses of one request in a baseline, in their order. What the programs also do when idle is left out.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Footprint {
     pub(crate) accesses: Vec<Access>,
@@ -87,7 +87,7 @@ pub(crate) struct Footprint {
 
 impl Footprint {
     /// That of a request in a run that was traced.
-    pub(crate) fn of(run: &Played, part: Part, id: u32) -> Self {
+    pub(crate) fn of(run: &ScriptRun, part: Part, id: u32) -> Self {
         Self { accesses: run.accesses.iter().filter(|access| access.request == (part, id)).cloned().collect() }
     }
 

@@ -21,7 +21,7 @@ pub(crate) const LONG_BEFORE_JOB: Way = Way::Control(2);
 
 /// What has happened during the long waits of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Waited {
+pub(crate) struct WaitReport {
     /// How often applications have made each shape of write.
     pub(crate) writes: BTreeMap<u64, u32>,
     /// A leap may have broken something that real hours would have left alone.
@@ -51,7 +51,7 @@ impl Script {
 }
 
 impl Writer<'_> {
-    /// After the calm script and the wait, the reads come with their old logins. Then all requests come anew.
+    /// After the baseline script and the wait, the reads come with their old logins. Then all requests come anew.
     pub(super) fn hours_later(&mut self, us: u64, way: Way) {
         let trial = self.trial;
         self.moves.push(match way {

@@ -1,4 +1,4 @@
-//! What the customers do in a trial or in one of its calm runs, and what they hear.
+//! What the customers do in a trial or in one of its baselines, and what they hear.
 
 pub(crate) mod circumstance;
 pub(crate) mod databases;
@@ -28,8 +28,8 @@ pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
     footprint::{Access, AccessKind, Footprint, Frame, RequestFrames, Resource, without_ids},
     hosts::{HostReport, HostRole},
-    hours::{HOURS_US, Waited, in_words},
-    plans::{ParsedPlan, blank, calm},
+    hours::{HOURS_US, WaitReport, in_words},
+    plans::{ParsedPlan, baseline, blank},
     response::{Answer, shape, split_url, text_of},
 };
 use crate::refusals::Refusals;
@@ -114,7 +114,7 @@ pub(crate) enum Part {
     Unheard,
     /// The tried request, or a racer, by its place.
     Tried(usize),
-    /// A log-in that is repeated after a strike. Its answer is used, and not compared.
+    /// A log-in that is repeated after a crash. Its answer is used, and not compared.
     LogIn,
     Look,
     Retry,
@@ -122,7 +122,7 @@ pub(crate) enum Part {
     After,
 }
 
-/// How far a trial with a strike is. The supervisor counts calls from the first of these to the last.
+/// How far a trial with a crash is. The supervisor counts calls from the first of these to the last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Stage {
     Sent,
@@ -150,7 +150,7 @@ pub(crate) enum Way {
 
 /// An answer in a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Heard {
+pub(crate) struct RunResponse {
     pub(crate) part: Part,
     pub(crate) id: u32,
     /// Its id in the records.
@@ -159,7 +159,7 @@ pub(crate) struct Heard {
     pub(crate) line: String,
     pub(crate) sent: String,
     pub(crate) is_read: bool,
-    /// A value of the request was missing, so that of a calm run stood in.
+    /// A value of the request was missing, so that of a baseline stood in.
     pub(crate) is_guessed: bool,
     /// The ids in it that do not flow.
     pub(crate) fixed_ids: BTreeSet<u64>,
@@ -178,7 +178,7 @@ pub(crate) struct Moment {
 
 /// Why some rows of a fixture are missing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Unloaded {
+pub(crate) struct LoadFailure {
     /// The test's database is of another kind than the service's.
     pub(crate) is_of_other_kind: bool,
     /// It has no value of any row.
@@ -190,8 +190,8 @@ pub(crate) type Receipt = Box<dyn std::any::Any + Send + Sync>;
 
 /// What came of a script.
 #[derive(Debug, Default)]
-pub(crate) struct Played {
-    pub(crate) heard: Vec<Heard>,
+pub(crate) struct ScriptRun {
+    pub(crate) responses: Vec<RunResponse>,
     /// Only of a branch that was not compared with its cold run.
     pub(crate) receipt: Option<Receipt>,
     /// Only of a run without faults.
@@ -204,10 +204,10 @@ pub(crate) struct Played {
     pub(crate) readings: Vec<Reading>,
     pub(crate) reports: Vec<databases::Report>,
     /// Why fixtures could not be loaded, by their requests.
-    pub(crate) unloaded: BTreeMap<u32, Unloaded>,
+    pub(crate) unloaded: BTreeMap<u32, LoadFailure>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
-    pub(crate) waited: Waited,
+    pub(crate) waited: WaitReport,
     pub(crate) exceptions: exceptions::Exceptions,
     /// Only of a run that is traced.
     pub(crate) output: output::Output,
@@ -221,7 +221,7 @@ pub(crate) struct Played {
     /// What the simulator has refused. Only of a run that nobody judges.
     pub(crate) refusals: Refusals,
     /// The step at which the fault began.
-    pub(crate) struck: Option<u64>,
+    pub(crate) fault_step: Option<u64>,
 }
 
 impl Script {
@@ -229,7 +229,7 @@ impl Script {
         self.0.iter().any(|step| matches!(step, Move::Trace))
     }
 
-    /// The script of a trial, or of a calm run beside it.
+    /// The script of a trial, or of a baseline beside it.
     pub(crate) fn of(trial: &Trial, way: Way, rest_us: u64) -> Self {
         let mut writer = Writer { trial, moves: Vec::new() };
         writer.send_all(Part::Before, &trial.before);
@@ -404,7 +404,7 @@ impl Writer<'_> {
         self.moves.push(Move::Reach(Stage::Answered));
         self.rest(rest_us - REST_US / 2 + self.work_us(id));
         self.moves.push(Move::Reach(Stage::Idle));
-        // Work that was struck at its end may begin anew.
+        // Work that was interrupted at its end may begin anew.
         self.rest(REST_US / 2 + self.work_us(id));
         let log_ins: Vec<u32> = trial.before.iter().copied().filter(|id| trial.log_ins.contains(id)).collect();
         self.send_all(Part::LogIn, &log_ins);
@@ -452,20 +452,20 @@ impl Writer<'_> {
     }
 }
 
-impl Played {
+impl ScriptRun {
     /// The stores whose rows could not be read at some time, each with a reason.
     pub(crate) fn unread(&self) -> BTreeMap<&str, &str> {
         let all = self.readings.iter().flat_map(|reading| &reading.unread);
         all.map(|(store, why)| (store.as_str(), why.as_str())).collect()
     }
 
-    pub(crate) fn of(&self, part: Part) -> impl Iterator<Item = &Heard> {
-        self.heard.iter().filter(move |heard| heard.part == part)
+    pub(crate) fn of(&self, part: Part) -> impl Iterator<Item = &RunResponse> {
+        self.responses.iter().filter(move |response| response.part == part)
     }
 
     /// The answer that a request got at its own place in the test.
     pub(crate) fn answer_to(&self, id: u32) -> Option<&Answer> {
-        let is_it = |it: &&Heard| it.id == id && matches!(it.part, Part::Before | Part::Tried(_) | Part::After);
-        self.heard.iter().find(is_it).map(|heard| &heard.answer)
+        let is_it = |it: &&RunResponse| it.id == id && matches!(it.part, Part::Before | Part::Tried(_) | Part::After);
+        self.responses.iter().find(is_it).map(|response| &response.answer)
     }
 }

@@ -1,4 +1,4 @@
-//! What the programs print during each request of a calm run. It is the evidence for a request that does not repeat.
+//! What the programs print during each request of a baseline. It is the evidence for a request that does not repeat.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +16,19 @@ const FRAMES_MAX: usize = 4;
 /// Follows the records of a run whose requests come one after the other.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
-    by_operation: BTreeMap<u64, Vec<Printed>>,
+    by_operation: BTreeMap<u64, Vec<OutputLine>>,
     /// The operation that was sent last, and until when lines are taken for its own.
     open: Option<(u64, u64)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Printed {
+pub(crate) struct OutputLine {
     pub(crate) host: NodeName,
     pub(crate) text: String,
 }
 
 impl Output {
-    pub(crate) fn of(&self, operation: u64) -> &[Printed] {
+    pub(crate) fn of(&self, operation: u64) -> &[OutputLine] {
         self.by_operation.get(&operation).map_or(&[], Vec::as_slice)
     }
 
@@ -48,7 +48,7 @@ impl Output {
             return;
         }
         let lines = self.by_operation.entry(operation).or_default();
-        lines.push(Printed { host: host.clone(), text: text.to_owned() });
+        lines.push(OutputLine { host: host.clone(), text: text.to_owned() });
         let frames = lines.iter().rev().take_while(|line| line.text.starts_with([' ', '\t'])).count();
         if frames > FRAMES_MAX {
             let second = lines.len() - frames + 1;

@@ -43,9 +43,9 @@ impl ParsedPlan {
         self
     }
 
-    /// Its [`calm`] plan.
-    pub(crate) fn calm(&self, trial: &Trial) -> Plan {
-        calm_with(&self.settings, self.details().clone(), trial)
+    /// Its [`baseline`] plan.
+    pub(crate) fn baseline(&self, trial: &Trial) -> Plan {
+        baseline_with(&self.settings, self.details().clone(), trial)
     }
 
     pub(crate) fn without_faults(mut self) -> Self {
@@ -75,11 +75,11 @@ pub(crate) fn blank(scenario: &str) -> Plan {
 }
 
 /// A plan with the requests of this trial, and without all in which its trials differ.
-pub(crate) fn calm(plan: &Plan, trial: &Trial) -> Plan {
-    calm_with(&plan.settings, plan.details(), trial)
+pub(crate) fn baseline(plan: &Plan, trial: &Trial) -> Plan {
+    baseline_with(&plan.settings, plan.details(), trial)
 }
 
-fn calm_with(settings: &Settings, mut details: PlanDetails, trial: &Trial) -> Plan {
+fn baseline_with(settings: &Settings, mut details: PlanDetails, trial: &Trial) -> Plan {
     let mut bare = Trial::default();
     (bare.seed, bare.keeps_cookies, bare.asks_one_instance) =
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
@@ -87,7 +87,7 @@ fn calm_with(settings: &Settings, mut details: PlanDetails, trial: &Trial) -> Pl
     bare.requests.clone_from(&trial.requests);
     bare.tables.clone_from(&trial.tables);
     (details.trial, details.linux) = (Some(bare), Some(Linux::default()));
-    let mut calm = Plan { settings: settings.clone(), ..blank("") };
-    calm.set_details(&details);
-    calm
+    let mut baseline = Plan { settings: settings.clone(), ..blank("") };
+    baseline.set_details(&details);
+    baseline
 }

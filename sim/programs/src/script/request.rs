@@ -38,7 +38,7 @@ pub(crate) fn filled(pieces: &[Piece], value: &mut dyn FnMut(&[u32], &str) -> Op
     pieces.iter().flat_map(bytes).collect()
 }
 
-/// The same as text, with the values that stand in.
+/// The pieces as text, with the values that stand in.
 pub(crate) fn plain(pieces: &[Piece]) -> String {
     String::from_utf8_lossy(&filled(pieces, &mut |_, _| None)).into_owned()
 }
@@ -147,7 +147,7 @@ pub(crate) fn fields(request: &Message) -> Vec<(String, String)> {
     all
 }
 
-/// The same, with those of a form that can hold files.
+/// The fields of a request, with those of a form that can hold files.
 pub(crate) fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
     let is_form = request.header("content-type").is_some_and(|kind| kind.contains("multipart/form-data"));
     [fields(request), is_form.then(|| multipart::fields(&request.body)).flatten().unwrap_or_default()].concat()

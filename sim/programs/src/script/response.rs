@@ -48,13 +48,13 @@ impl Answer {
 
     /// Whether it confirms its request, as far as its words say. GraphQL and JSON-RPC tell their errors in the body of a 200.
     pub(crate) fn is_good(&self) -> bool {
-        let tells_error = |body: Value| {
+        let shows_error = |body: Value| {
             body["errors"].as_array().is_some_and(|errors| !errors.is_empty())
                 || body.get("jsonrpc").is_some() && (!body["error"].is_null() || body["result"] == false)
                 || body["success"] == false
                 || body["ok"] == false
         };
-        self.is_success() && !self.json().is_some_and(tells_error)
+        self.is_success() && !self.json().is_some_and(shows_error)
     }
 
     /// Whether its request has fared as it did when it got the recorded response. Replays send no conditional reads.

@@ -48,13 +48,13 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     // The start waits for each service that is asked at any time.
     let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
-    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..whole.calm(&bare) };
+    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..whole.baseline(&bare) };
     if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
         plan.faults.clone_from(&whole.faults);
     }
     let (plan, task) = (ParsedPlan::new(plan), Task::Play(Script(vec![Move::BranchPoint])));
     let mut start = RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() };
-    // Trials and calm runs differ in this, and neither uses it.
+    // Trials and baselines differ in this, and neither uses it.
     start.system.settle_us = 0;
     Some(start)
 }

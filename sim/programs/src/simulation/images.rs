@@ -33,7 +33,7 @@ impl Simulation {
 
     /// Names the images that are not those with which a saved plan was found.
     #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
-    pub(super) fn tell_of_other_images(&self, plan: &Path) {
+    pub(super) fn warn_of_other_images(&self, plan: &Path) {
         let now = images::pins(&self.programs);
         for (service, then) in pins_in(plan).unwrap_or_default() {
             if let Some(other) = now.get(&service).map_or(Some("an installed program"), |now| then.difference(now)) {

@@ -12,14 +12,14 @@ use dacapo_harness::{
 };
 use dacapo_properties::Scenario;
 
-use super::{Composed, Simulation};
+use super::{HarnessAdapter, Simulation};
 use crate::{
     system::SystemSpec,
     trials::{Runs, Suite, Test, TrialRunner},
 };
 
 struct Trials {
-    runner: TrialRunner<Composed>,
+    runner: TrialRunner<HarnessAdapter>,
     /// A saved plan needs none.
     suite: Option<Suite>,
     /// The suite's own seeds, as far as the check names them.
@@ -30,7 +30,7 @@ impl Simulation {
     pub(super) fn check_trials(
         &self,
         test: &Test,
-        (runner, system): (TrialRunner<Composed>, SystemSpec),
+        (runner, system): (TrialRunner<HarnessAdapter>, SystemSpec),
         mut which: Which,
         environment: Environment,
     ) -> Result<Checked, CheckError> {
@@ -38,10 +38,10 @@ impl Simulation {
         let runs = Runs::start(system, test.clone(), Arc::default()).map_err(|error| wrong(error.to_string()))?;
         let mut trials = Trials { runner: runner.sharing(Arc::clone(&runs)), suite: None, seeds: Vec::new() };
         #[expect(clippy::print_stderr, reason = "it is the output of a test")]
-        let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
+        let print = |label: &str, line: &str| eprintln!("{label}: {line}");
         if let Which::Seeds(seeds) = &mut which {
             let (name, profile) = (self.definition.name, &self.definition.profile);
-            let suite = Suite::learn(Arc::clone(&runs), name, profile, &|plan| self.set_details(plan), &tell, &|_| {})
+            let suite = Suite::learn(Arc::clone(&runs), name, profile, &|plan| self.set_details(plan), &print, &|_| {})
                 .map_err(wrong)?;
             let last = seeds.iter().max().copied().unwrap_or_default();
             trials.seeds = suite.seeds_from(1).take(last as usize).collect();
@@ -50,7 +50,7 @@ impl Simulation {
                 return Err(CheckError::Inconclusive { missed: vec![Suite::EMPTY.to_owned()], seeds: 0 });
             }
             seeds.iter().try_for_each(|seed| suite.plan(trials.seeds[*seed as usize - 1]).map(drop)).map_err(wrong)?;
-            suite.left_out().iter().for_each(|line| tell("left out", line));
+            suite.left_out().iter().for_each(|line| print("left out", line));
             trials.suite = Some(suite);
         }
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
@@ -58,7 +58,7 @@ impl Simulation {
         let checked =
             Check { jobs, ..self.definition.check(attended.as_deref().unwrap_or(&trials)) }.run(which, environment);
         for (label, line) in trials.suite.iter().flat_map(Suite::use_of_snapshots) {
-            tell(label, &line);
+            print(label, &line);
         }
         let checked = checked?;
         if runs.branches().are_in_doubt() {

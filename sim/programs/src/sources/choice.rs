@@ -57,7 +57,7 @@ struct OwnStack {
 }
 
 /// What an action does, without any values: its operation and its table.
-type Deed<'a> = (Operation, &'a str);
+type TableUse<'a> = (Operation, &'a str);
 
 /// Requests with different methods or numbers of segments are certain to have different routes.
 type Route<'a> = (&'a str, usize);
@@ -66,8 +66,8 @@ type Route<'a> = (&'a str, usize);
 #[derive(Default)]
 struct Evidence<'a> {
     passing_on: BTreeSet<&'a [OwnLine]>,
-    by_route: BTreeMap<&'a [OwnLine], BTreeMap<Route<'a>, BTreeSet<Deed<'a>>>>,
-    by_callers: BTreeMap<&'a OwnLine, BTreeMap<&'a [OwnLine], BTreeSet<Deed<'a>>>>,
+    by_route: BTreeMap<&'a [OwnLine], BTreeMap<Route<'a>, BTreeSet<TableUse<'a>>>>,
+    by_callers: BTreeMap<&'a OwnLine, BTreeMap<&'a [OwnLine], BTreeSet<TableUse<'a>>>>,
 }
 
 /// The choices by the ids of their actions.
@@ -130,9 +130,9 @@ impl<'a> Evidence<'a> {
             if action.kind == Kind::Reply {
                 continue;
             }
-            self.by_callers.entry(line).or_default().entry(&with_callers[1..]).or_default().insert(deed(action));
+            self.by_callers.entry(line).or_default().entry(&with_callers[1..]).or_default().insert(table_use(action));
             if let Some(route) = route {
-                self.by_route.entry(with_callers).or_default().entry(route).or_default().insert(deed(action));
+                self.by_route.entry(with_callers).or_default().entry(route).or_default().insert(table_use(action));
             }
         }
     }
@@ -162,14 +162,14 @@ impl<'a> Evidence<'a> {
 
     fn passes_on(&self, with_callers: &[OwnLine]) -> bool {
         let routes = self.by_route.get(with_callers).into_iter().flat_map(BTreeMap::values);
-        let reading = routes.filter(|deeds| deeds.iter().any(|(operation, _)| *operation == Operation::Read));
+        let reading = routes.filter(|uses| uses.iter().any(|(operation, _)| *operation == Operation::Read));
         self.passing_on.contains(with_callers) || reading.collect::<BTreeSet<_>>().len() > 1
     }
 
     /// One caller may just get further than another, as with a row that is inserted unless it is found.
     fn varies_by_caller(&self, line: &OwnLine) -> bool {
         let all = || self.by_callers.get(line).into_iter().flat_map(BTreeMap::values);
-        all().max_by_key(|deeds| deeds.len()).is_some_and(|most| all().any(|deeds| !deeds.is_subset(most)))
+        all().max_by_key(|uses| uses.len()).is_some_and(|most| all().any(|uses| !uses.is_subset(most)))
     }
 }
 
@@ -186,7 +186,7 @@ fn tables(action: &Action) -> impl Iterator<Item = &str> {
     action.meaning.accesses.iter().filter(|access| access.store == Store::Table).map(|access| access.object.as_str())
 }
 
-fn deed(action: &Action) -> Deed<'_> {
+fn table_use(action: &Action) -> TableUse<'_> {
     let is_on_table = action.is_message() && tables(action).next().is_some();
     let operation = match action.meaning.operation {
         _ if action.effect == Effect::Read => Operation::Read,

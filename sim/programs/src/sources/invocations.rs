@@ -16,13 +16,13 @@ use super::{Checkout, checkout::Origin};
 
 /// The reports of steps and folds in a run.
 #[derive(Default)]
-pub(crate) struct Reported {
+pub(crate) struct Invocations {
     pub(crate) invocations: Vec<Invocation>,
     /// The service of each cache of states, by host.
     services: BTreeMap<(NodeName, Option<u64>), String>,
 }
 
-impl Reported {
+impl Invocations {
     /// Takes a line that came after a step. One that cannot be read is only missing from the story.
     pub(crate) fn take(&mut self, step: u64, at: Timestamp, host: &NodeName, line: &str) {
         let Ok(Value::Object(wrapped)) = serde_json::from_str(line) else { return };

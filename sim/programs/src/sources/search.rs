@@ -19,11 +19,11 @@ const BYTES_MAX: usize = 64 << 20;
 /// All quoted texts of the application that begin as statements do.
 #[derive(Default)]
 pub(super) struct Statements {
-    all: Vec<Written>,
+    all: Vec<SqlLiteral>,
     found: BTreeMap<String, Option<OwnLine>>,
 }
 
-struct Written {
+struct SqlLiteral {
     parts: Vec<Part>,
     is_in_test: bool,
     file: String,
@@ -96,7 +96,7 @@ impl Statements {
         for (offset, quote) in code::QUOTES.into_iter().flat_map(|quote| text.match_indices(quote)) {
             if let Some(parts) = statement_at(&text[..offset], quote, &text[offset + 1..]) {
                 let is_in_test = tests_from.is_some_and(|start| start <= offset);
-                self.all.push(Written { parts, is_in_test, file: file.to_owned(), text: Rc::clone(text), offset });
+                self.all.push(SqlLiteral { parts, is_in_test, file: file.to_owned(), text: Rc::clone(text), offset });
             }
         }
     }

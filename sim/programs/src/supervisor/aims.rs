@@ -37,7 +37,7 @@ impl Aim {
 
 impl Run<'_> {
     /// After a turn, the faults begin that wait for one of its messages.
-    pub(super) fn strike_messages(&mut self) -> io::Result<()> {
+    pub(super) fn trigger_at_messages(&mut self) -> io::Result<()> {
         let (now_us, mut begun) = (self.plan_us(), Vec::new());
         for hosts in self.network.messages.drain(..).filter(|_| self.origin_ns.is_some()) {
             for aim in self.aims.iter().filter(|aim| aim.hosts == hosts && aim.after_us <= now_us) {

@@ -46,12 +46,12 @@ impl<'a> Run<'a> {
         }
         let point = self.branching.point;
         self.branching.point += 1;
-        self.tell_point(point)?;
+        self.report_point(point)?;
         if let Some(freeze) = self.request.freeze.filter(|freeze| freeze.point == point) {
             let whole = self.keep(freeze)?;
             self.branching.is_branch = true;
             self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));
-            self.tell_point(point)?;
+            self.report_point(point)?;
         }
         let handover = if let Some(leg) = self.branching.legs.get(point) {
             Handover::Leg(leg.clone().into())
@@ -64,18 +64,18 @@ impl<'a> Run<'a> {
     }
 
     /// Ends this process if it is a branch, and leaves the disks to the keeper.
-    pub(super) fn end_branch(&self, has_told_all: bool) {
+    pub(super) fn end_branch(&self, is_reported: bool) {
         if self.branching.is_branch {
-            snapshot::exit(i32::from(!has_told_all));
+            snapshot::exit(i32::from(!is_reported));
         }
     }
 
     /// The engine takes the real time between these lines, to see where a snapshot pays.
-    fn tell_point(&mut self, point: usize) -> io::Result<()> {
+    fn report_point(&mut self, point: usize) -> io::Result<()> {
         if self.request.freeze.is_none() {
             return Ok(());
         }
-        self.tell(&Line::BranchPoint(point))?;
+        self.report(&Line::BranchPoint(point))?;
         self.out.flush()
     }
 

@@ -54,7 +54,7 @@ impl Run<'_> {
             let used = looked_at.remove(&n).unwrap_or_default();
             let is_apart = spec.machine != specs[test].machine;
             if let Some(built) = files_of(n).filter(|_| is_apart).and_then(|files| built_at_start(files, n, spec)) {
-                self.tell(&Line::Advice(format!(
+                self.report(&Line::Advice(format!(
                     "{} compiles at each start: it has made {}. Runs are faster if you build first, and name the result \
                      in `command`",
                     spec.service,

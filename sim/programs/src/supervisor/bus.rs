@@ -26,7 +26,7 @@ pub(super) use self::administrator::Pausing;
 use self::lockstep::Lockstep;
 use super::{Run, US_NS, host, read_models::ReadModels};
 use crate::{
-    hosted::OfBus,
+    host_message::OfBus,
     program::ProgramSpec,
     run_request::{Ending, RunRequest},
     system::{
@@ -73,7 +73,7 @@ pub(super) struct Bus {
 #[derive(Debug)]
 struct Peer {
     host: usize,
-    life: u64,
+    incarnation: u64,
     /// The service that its `hello` has named.
     service: Option<ServiceName>,
     /// A delivery to it waits in the network.
@@ -117,7 +117,7 @@ impl Run<'_> {
     }
 
     /// Gives a life that begins the variables that have to do with the bus.
-    pub(super) fn tell_of_bus(&mut self, spec: &mut ProgramSpec) {
+    pub(super) fn add_bus_settings(&mut self, spec: &mut ProgramSpec) {
         let Some(bus) = &mut self.bus else { return };
         if spec.is_bus {
             bus.peers.clear();
@@ -164,7 +164,7 @@ impl Run<'_> {
         let Some(stream) = self.network.connection_from(host, address.port(), bus.host) else { return Ok(()) };
         let peer = Peer {
             host,
-            life: self.hosts[host].life,
+            incarnation: self.hosts[host].incarnation,
             service: None,
             is_held: false,
             stream,
@@ -188,7 +188,7 @@ impl Run<'_> {
             What::Started { .. } | What::Stopped { .. } => return Ok(()),
             What::Recovered { recovered } => {
                 bus.doubtful = None;
-                self.restores.note_recovery(self.hosts[bus.host].life, recovered.term);
+                self.restores.note_recovery(self.hosts[bus.host].incarnation, recovered.term);
             }
             What::CommitDurable { commit } => {
                 self.faults.observe(commit);
@@ -196,7 +196,7 @@ impl Run<'_> {
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
                 commit.events.iter().try_for_each(|event| self.note_call(event))?;
                 self.judge_update(commit);
-                self.tell_waiting_customers(commit)?;
+                self.notify_waiting_customers(commit)?;
             }
             What::FrameSent { connection, frame } => {
                 self.mocks.note_frame(frame);
@@ -234,7 +234,8 @@ impl Run<'_> {
         let mut records = Vec::new();
         bus.peers.retain(|connection, peer| {
             let host = &self.hosts[peer.host];
-            let lives = host.life == peer.life && (host.process.is_some() || peer.host >= self.starts.len());
+            let lives =
+                host.incarnation == peer.incarnation && (host.process.is_some() || peer.host >= self.starts.len());
             let Some((_, arrived)) = self.network.answered_bytes(peer.stream) else { return false };
             let have_come =
                 peer.under_way.iter().take_while(|(bytes, _)| lives && bytes.is_some_and(|it| it <= arrived));

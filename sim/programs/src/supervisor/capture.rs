@@ -6,7 +6,7 @@ use super::{Run, rest::Sign};
 use crate::run_request::Line;
 
 impl Run<'_> {
-    pub(super) fn tell_packets(&mut self) -> io::Result<()> {
+    pub(super) fn report_packets(&mut self) -> io::Result<()> {
         // Earlier packets may wait for the end of the dump.
         if self.is_dumping() {
             return Ok(());
@@ -22,7 +22,7 @@ impl Run<'_> {
             let cause = self.probe_packet(&packet)?;
             self.count_message(&packet, cause);
             if self.request.captures {
-                self.tell(&Line::Packet(self.plan_us(), packet))?;
+                self.report(&Line::Packet(self.plan_us(), packet))?;
             }
         }
         Ok(())

@@ -32,7 +32,7 @@ const MAY_BE_PREFETCHED: [&str; 2] = ["dequeue", "drain"];
 pub(super) struct Client {
     /// Operations that have begun, in all its lives.
     invoked: u64,
-    life: Life,
+    incarnation: Incarnation,
     /// For how long it has tried in vain since the faults and its last success, and when its last operation ended.
     vain_ns: u64,
     ended_ns: u64,
@@ -45,7 +45,7 @@ pub(super) struct Client {
 }
 
 #[derive(Debug, Default)]
-struct Life {
+struct Incarnation {
     /// Its turns before which something has arrived.
     arrivals: u64,
     /// The operations that are under way, by process, each with the count of arrivals at its begin.
@@ -60,15 +60,15 @@ struct Life {
 impl Client {
     /// Something has arrived for it.
     pub(super) fn receives(&mut self) {
-        self.life.arrivals += 1;
+        self.incarnation.arrivals += 1;
     }
 
     /// Whether it knows the outcome of its last operation; none if its history does not say.
     pub(super) fn was_answered(&self) -> Option<bool> {
-        match &self.life.unsuccessful {
-            _ if !self.life.open.is_empty() => None,
+        match &self.incarnation.unsuccessful {
+            _ if !self.incarnation.open.is_empty() => None,
             Some(entry) => (entry.entry_type == EntryType::Info).then_some(false),
-            None => (self.life.succeeded > 0).then_some(true),
+            None => (self.incarnation.succeeded > 0).then_some(true),
         }
     }
 
@@ -81,20 +81,20 @@ impl Client {
             EntryType::Ok => self.vain_ns = 0,
             _ => self.vain_ns += now_ns - began_ns + (began_ns - self.ended_ns).min(rest_max_ns),
         }
-        (self.ended_ns, self.waits_since_ns) = (now_ns, (!self.life.open.is_empty()).then_some(now_ns));
+        (self.ended_ns, self.waits_since_ns) = (now_ns, (!self.incarnation.open.is_empty()).then_some(now_ns));
     }
 
     fn is_doing(&self, entry: &Entry) -> bool {
-        self.life.open.get(&entry.process).is_some_and(|(open, _)| open.f == entry.f)
+        self.incarnation.open.get(&entry.process).is_some_and(|(open, _)| open.f == entry.f)
     }
 
     /// Takes an entry. The error says why it does not follow from those before.
     fn take(&mut self, entry: &Entry) -> Result<(), String> {
-        let (life, process) = (&mut self.life, &entry.process);
-        match (entry.entry_type, life.open.remove(process)) {
+        let (incarnation, process) = (&mut self.incarnation, &entry.process);
+        match (entry.entry_type, incarnation.open.remove(process)) {
             (EntryType::Invoke, None) => {
                 self.invoked += 1;
-                life.open.insert(process.clone(), (entry.clone(), life.arrivals));
+                incarnation.open.insert(process.clone(), (entry.clone(), incarnation.arrivals));
             }
             (EntryType::Invoke, Some((open, _))) => {
                 return Err(format!(
@@ -108,13 +108,13 @@ impl Client {
                 return Err(format!("process {process} is doing something else ({open}); end that first"));
             }
             (EntryType::Ok, Some((_, arrivals))) => {
-                life.unsuccessful = None;
+                incarnation.unsuccessful = None;
                 if !MAY_BE_PREFETCHED.contains(&entry.f.as_str()) {
-                    life.succeeded += 1;
-                    life.instant += u64::from(arrivals == life.arrivals);
+                    incarnation.succeeded += 1;
+                    incarnation.instant += u64::from(arrivals == incarnation.arrivals);
                 }
             }
-            (_, Some(_)) => life.unsuccessful = Some(entry.clone()),
+            (_, Some(_)) => incarnation.unsuccessful = Some(entry.clone()),
         }
         Ok(())
     }
@@ -127,8 +127,8 @@ impl Run<'_> {
         let (count, place) = (self.clients.len() as u64, self.clients.range(..n).count() as u64);
         let left_us = self.request.plan.settings.duration_us.saturating_sub(self.plan_us());
         let Some(client) = self.clients.get_mut(&n) else { return Vec::new() };
-        (client.life, client.waits_since_ns) = (Life::default(), None);
-        let number = place + count * self.hosts[n].life;
+        (client.incarnation, client.waits_since_ns) = (Incarnation::default(), None);
+        let number = place + count * self.hosts[n].incarnation;
         let planned = self.details.clients.get(&self.names[n]).copied().unwrap_or_default();
         [
             ("DACAPO_CLIENT", number.to_string()),
@@ -181,12 +181,12 @@ impl Run<'_> {
     /// A life of a host is over. An answer cannot come while nothing arrives, so a client most of whose operations seem to
     /// succeed like that has printed them late, and their order would accuse the servers.
     pub(super) fn look_at_history(&mut self, n: usize) {
-        let Some(Client { life, .. }) = self.clients.get(&n) else { return };
-        if life.arrivals > 0 && life.instant * 4 > life.succeeded * 3 {
+        let Some(Client { incarnation, .. }) = self.clients.get(&n) else { return };
+        if incarnation.arrivals > 0 && incarnation.instant * 4 > incarnation.succeeded * 3 {
             self.end(Ending::Unusable(format!(
                 "the history of {} was held back: {} of its {} successful operations began and ended while nothing \
                  arrived; print `invoke` before an operation begins, and flush each line, also through a pipe",
-                self.names[n], life.instant, life.succeeded
+                self.names[n], incarnation.instant, incarnation.succeeded
             )));
         }
     }
@@ -243,8 +243,8 @@ impl Run<'_> {
     /// What a client waits for in vain, if one does.
     pub(super) fn stuck_client(&self) -> Option<String> {
         self.running_clients().filter(|(n, client)| self.has_tried_long(*n, client)).find_map(
-            |(n, Client { life, .. })| {
-                let how = match (life.open.values().next(), &life.unsuccessful) {
+            |(n, Client { incarnation, .. })| {
+                let how = match (incarnation.open.values().next(), &incarnation.unsuccessful) {
                     (_, Some(Entry { f, error, .. })) => {
                         format!(
                             "its {f} does not succeed ({:?})",

@@ -30,12 +30,12 @@ impl Run<'_> {
                 role: probe.role_of(n, self.network.ports(n).next().is_some()),
                 asked_by: probe.journal.asked_by.get(&n).cloned().unwrap_or_default(),
                 callers: probe.callers_of(n).into_iter().map(|caller| self.names[caller].clone()).collect(),
-                starts: host.life,
+                starts: host.incarnation,
                 is_running,
                 is_lasting: is_running || host.turn_ns > self.origin_ns.unwrap_or_default() + SECOND_NS / 2,
-                said: if is_running { host.output.last_error() } else { host.output.telling() },
+                said: if is_running { host.output.last_error() } else { host.output.likely_cause() },
             });
         }
-        self.tell(&Line::Hosts(reports))
+        self.report(&Line::Hosts(reports))
     }
 }

@@ -67,7 +67,7 @@ impl Run<'_> {
         rustix::process::setsid()?;
         self.faults.heal(self.plan_us());
         for n in 0..self.specs.len() {
-            self.set_trouble(n)?;
+            self.set_impairment(n)?;
             self.hosts[n].health_check = None;
             if self.life(n).is_some_and(|life| life.processes().next().is_none()) {
                 self.bury(n);
@@ -94,7 +94,7 @@ impl Run<'_> {
             }
         } else {
             self.silent[n] = false;
-            self.begin_life(n, command)?;
+            self.launch(n, command)?;
         }
         if let Some(process) = &mut self.hosts[n].process {
             process.page.life().begin_command();

@@ -21,7 +21,7 @@ impl Run<'_> {
             let mut instances = (0..program.start).filter(|n| specs[*n].service == *service);
             self.await_ready(&instances.clone().collect::<Vec<_>>())?;
             let is_met = |n: usize| match condition {
-                Condition::Started => self.hosts[n].life > 0 || self.starts[n].is_done,
+                Condition::Started => self.hosts[n].incarnation > 0 || self.starts[n].is_done,
                 Condition::Healthy => !self.starts[n].awaits_health || self.starts[n].is_done,
                 Condition::Completed => self.preparing.completed.contains(&n),
             };
@@ -56,7 +56,7 @@ impl Run<'_> {
         if spec.may_exit {
             return;
         }
-        let (how, said) = (host::describe(end), self.hosts[n].output.telling());
+        let (how, said) = (host::describe(end), self.hosts[n].output.likely_cause());
         let warning =
             format!("warning: the first start of {} failed, and was repeated: {how}, after {said:?}\n", self.names[n]);
         self.preparing.warnings.entry(n).or_insert(warning);

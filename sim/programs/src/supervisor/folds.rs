@@ -32,7 +32,7 @@ impl Run<'_> {
         if self.request.audit != Audit::Detail || n >= self.specs.len() {
             return Ok(());
         }
-        self.tell(&Line::Step(self.plan_us(), n, line))
+        self.report(&Line::Step(self.plan_us(), n, line))
     }
 
     /// Takes the report of a fold.
@@ -49,7 +49,7 @@ impl Run<'_> {
             Ok(report) => Some(format!("no line of the kind `begun` has named the cache {}", report.cache())),
             Err(error) => Some(error.to_string()),
         };
-        let Some(flaw) = flaw else { return self.tell(&Line::Fold(self.plan_us(), n, line.to_owned())) };
+        let Some(flaw) = flaw else { return self.report(&Line::Fold(self.plan_us(), n, line.to_owned())) };
         self.end(Ending::Unusable(format!(
             "a fold that {} reports cannot be read: {flaw}; write each line with one write, as docs/FORMATS.md describes \
              it\n  Its line: {}",

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::{ServiceName, readable::readable, trace::What};
 
 use super::{Run, SECOND_NS, US_NS};
-use crate::{hosted::FailedRequest, run_request::Ending};
+use crate::{host_message::FailedRequest, run_request::Ending};
 
 /// What a route needs has so long to recover after the faults, as for a handler.
 const RECOVERS_WITHIN_NS: u64 = 20 * SECOND_NS;

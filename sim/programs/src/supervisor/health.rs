@@ -39,7 +39,7 @@ pub(super) struct HealthCheck {
 
 /// The time that was granted to the checks of a run. What several are granted at once counts once.
 #[derive(Debug, Default)]
-pub(super) struct Granted {
+pub(super) struct GrantedTime {
     pub(super) sum_ns: u64,
     /// When the last grant ends.
     pub(super) until_ns: u64,
@@ -118,7 +118,8 @@ impl Run<'_> {
     /// Whether a server has yet to start while a check takes the time that it was granted. Others may fail for lack of it.
     pub(super) fn is_start_held_by_check(&self) -> bool {
         self.now_ns < self.granted.until_ns
-            && (0..self.starts.len()).any(|n| self.hosts[n].life == 0 && self.is_server(n) && !self.starts[n].is_done)
+            && (0..self.starts.len())
+                .any(|n| self.hosts[n].incarnation == 0 && self.is_server(n) && !self.starts[n].is_done)
     }
 
     fn plan_next_check(&mut self, n: usize) {
@@ -138,7 +139,7 @@ impl Run<'_> {
     fn grant(&mut self, from_ns: u64, until_ns: u64) {
         let added_ns = until_ns.saturating_sub(from_ns.max(self.granted.until_ns));
         if added_ns > 0 && self.origin_ns.is_none() {
-            self.granted = Granted { sum_ns: self.granted.sum_ns + added_ns, until_ns };
+            self.granted = GrantedTime { sum_ns: self.granted.sum_ns + added_ns, until_ns };
             self.until_ns += added_ns;
         }
     }

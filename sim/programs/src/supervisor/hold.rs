@@ -7,7 +7,7 @@ use dacapo_preload::attended::Pause;
 
 use super::{Run, US_NS, process::Turn};
 use crate::{
-    attendance::{Held, HeldHost, Order, Reply, Stop, Target},
+    attendance::{HeldHost, HoldState, Order, Reply, Stop, Target},
     hold::wire,
     observe::protocols::secrets::masked,
     run_request::{Ending, Line, RunRequest},
@@ -98,7 +98,7 @@ impl Run<'_> {
     }
 
     fn stop(&mut self, stop: Stop) -> io::Result<()> {
-        self.tell(&Line::Stop(stop))?;
+        self.report(&Line::Stop(stop))?;
         self.out.flush()
     }
 
@@ -106,7 +106,7 @@ impl Run<'_> {
     fn hold(&mut self, after: String) -> io::Result<()> {
         self.holding.target = None;
         self.hosts.iter_mut().filter_map(|host| host.process.as_mut()).for_each(|it| it.may_be_traced = true);
-        self.stop(Stop::Held(Held { step: self.step, at_us: self.plan_us(), after, hosts: self.held_hosts() }))?;
+        self.stop(Stop::Held(HoldState { step: self.step, at_us: self.plan_us(), after, hosts: self.held_hosts() }))?;
         loop {
             let result = match wire::receive(self.out.get_ref())? {
                 (Order::Continue(target), _) => {

@@ -15,7 +15,7 @@ use dacapo_preload::{
 
 use super::{
     health::HealthCheck,
-    inbox::Heard,
+    inbox::InboxItem,
     linux::Reboots,
     output::LastOutput,
     process::{Code, End, Executable, Process, Shared, Turn},
@@ -56,7 +56,7 @@ pub(super) enum Role {
 pub(super) struct Host {
     pub(super) name: NodeName,
     pub(super) role: Role,
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) process: Option<Process>,
     /// When the process goes on by itself.
     pub(super) wakes_ns: u64,
@@ -68,7 +68,7 @@ pub(super) struct Host {
     pub(super) output: LastOutput,
     pub(super) signs: Signs,
     /// What was read of it, and the trace does not have yet.
-    pub(super) unheard: Vec<Heard>,
+    pub(super) unread: Vec<InboxItem>,
     /// The first process of its latest life has exited with 0 while others were running.
     pub(super) has_left_orphans: bool,
     pub(super) health_check: Option<HealthCheck>,
@@ -89,14 +89,14 @@ impl Host {
         Self {
             name,
             role,
-            life: 0,
+            incarnation: 0,
             process: None,
             wakes_ns: u64::MAX,
             turn_ns: 0,
             starts_ns: 0,
             output,
             signs: Signs::default(),
-            unheard: Vec::new(),
+            unread: Vec::new(),
             has_left_orphans: false,
             health_check: None,
             reboots: Reboots::default(),
@@ -114,9 +114,9 @@ impl Host {
         now_ns: u64,
         prepare: impl FnOnce(&Shared) -> Option<crate::disk::SharedDisk>,
     ) -> io::Result<()> {
-        self.life += 1;
+        self.incarnation += 1;
         self.signs = Signs::default();
-        (self.asked_ns, self.output, self.unheard) = (None, LastOutput::default(), Vec::new());
+        (self.asked_ns, self.output, self.unread) = (None, LastOutput::default(), Vec::new());
         (self.calls, self.has_left_orphans, self.health_check) = ((0, 0), false, None);
         self.process = Some(Process::start(code, prepare)?);
         self.wakes_ns = now_ns;
@@ -144,7 +144,8 @@ impl Host {
     /// A hash of all system calls of this life, if it has made any since this was last asked.
     pub(super) fn new_calls(&mut self) -> Option<u64> {
         let calls = self.process.as_ref()?.calls();
-        (std::mem::replace(&mut self.calls, calls) != calls).then(|| digest_of(self.life, &(self.name.as_str(), calls)))
+        (std::mem::replace(&mut self.calls, calls) != calls)
+            .then(|| digest_of(self.incarnation, &(self.name.as_str(), calls)))
     }
 
     /// What is to be done so that it is down in this way: its process is to be killed, or only asked.
@@ -189,7 +190,7 @@ pub(super) fn code(spec: &CodeSpec, variables: &[(String, String)], behaviour: B
     }
 }
 
-/// The same for a [`CodeSpec::Command`].
+/// The executable of a [`CodeSpec::Command`].
 pub(super) fn command(mut words: &[String], variables: &[(String, String)]) -> Executable {
     let mut variables = variables.to_vec();
     while let Some((name, value)) = words.first().and_then(|word| word.split_once('=')) {

@@ -25,7 +25,7 @@ pub(super) struct HttpEnd {
 }
 
 /// What has arrived since the last look.
-pub(super) enum Received {
+pub(super) enum ReadProgress {
     Nothing,
     Part,
     Whole(Message),
@@ -76,8 +76,8 @@ impl HttpEnd {
         self.unsent.len() < before
     }
 
-    pub(super) fn receive(&mut self) -> Received {
-        let (mut buffer, mut received) = ([0; 8_192], Received::Nothing);
+    pub(super) fn receive(&mut self) -> ReadProgress {
+        let (mut buffer, mut received) = ([0; 8_192], ReadProgress::Nothing);
         loop {
             let count = match recv(&self.fd, &mut buffer[..], RecvFlags::DONTWAIT) {
                 Ok((count, _)) => count,
@@ -85,15 +85,15 @@ impl HttpEnd {
                 Err(_) => 0,
             };
             if let Some(message) = self.parser.feed(self.way, &buffer[..count]).into_iter().next() {
-                return Received::Whole(message);
+                return ReadProgress::Whole(message);
             }
             if self.parser.is_foreign() {
-                return Received::NotHttp;
+                return ReadProgress::NotHttp;
             }
             if count == 0 {
-                return Received::Closed;
+                return ReadProgress::Closed;
             }
-            received = Received::Part;
+            received = ReadProgress::Part;
         }
     }
 }

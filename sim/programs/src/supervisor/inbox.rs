@@ -15,7 +15,7 @@ use serde::de::IgnoredAny;
 
 /// What was read.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum InboxItem {
     /// A line of output.
     Line(String),
     /// A line in the file of assertions.
@@ -57,7 +57,7 @@ impl Inbox {
     }
 
     /// Reads what is new, where all messages so far have so many bytes. A line comes when its end has.
-    pub(super) fn read(&mut self, message_bytes: usize) -> io::Result<Vec<Heard>> {
+    pub(super) fn read(&mut self, message_bytes: usize) -> io::Result<Vec<InboxItem>> {
         let (mut output, mut buffer) = (Vec::new(), [0; 16_384]);
         while let count @ 1.. = self.output.read_at(&mut buffer, self.output_read + output.len() as u64)? {
             output.extend_from_slice(&buffer[..count]);
@@ -76,27 +76,27 @@ impl Inbox {
                 message_bytes as u64,
             );
         }
-        let (mut messages, mut taken, mut heard) = (&messages[..], 0, Vec::new());
+        let (mut messages, mut taken, mut items) = (&messages[..], 0, Vec::new());
         while !messages.is_empty() {
             let damaged = || io::Error::other("a program has overwritten the simulator's messages");
             let (offset, message) = Message::<Vec<u8>>::decode(&mut messages).ok_or_else(damaged)?;
             let before = (offset.saturating_sub(self.output_read) as usize).clamp(taken, output.len());
-            heard.extend(self.lines.add(&output[taken..before]).map(Heard::Line));
+            items.extend(self.lines.add(&output[taken..before]).map(InboxItem::Line));
             taken = before;
             match message {
                 Message::Reported(bytes) => {
-                    heard.extend(self.reports.add(&bytes).map(Heard::Report));
+                    items.extend(self.reports.add(&bytes).map(InboxItem::Report));
                     // The end of its line may never come.
                     if bytes.ends_with(b"}") && serde_json::from_slice::<IgnoredAny>(&self.reports.0).is_ok() {
-                        heard.push(Heard::Report(self.reports.take()));
+                        items.push(InboxItem::Report(self.reports.take()));
                     }
                 }
-                other => heard.push(Heard::Message(other)),
+                other => items.push(InboxItem::Message(other)),
             }
         }
-        heard.extend(self.lines.add(&output[taken..]).map(Heard::Line));
+        items.extend(self.lines.add(&output[taken..]).map(InboxItem::Line));
         (self.output_read, self.messages_read) = (self.output_read + output.len() as u64, message_bytes);
-        Ok(heard)
+        Ok(items)
     }
 
     /// Returns the output since this was last asked, for a person. It is still [read](Self::read) as usual.
@@ -111,8 +111,8 @@ impl Inbox {
     }
 
     /// Takes what was written without an end of line.
-    pub(super) fn rest(&mut self) -> [Heard; 2] {
-        [Heard::Line(self.lines.take()), Heard::Report(self.reports.take())]
+    pub(super) fn rest(&mut self) -> [InboxItem; 2] {
+        [InboxItem::Line(self.lines.take()), InboxItem::Report(self.reports.take())]
     }
 }
 

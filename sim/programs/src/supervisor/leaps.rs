@@ -21,7 +21,7 @@ use super::{Run, SECOND_NS, US_NS, process::End};
 use crate::{
     observe::footprint::EventId,
     run_request::Packet,
-    script::{Waited, in_words},
+    script::{WaitReport, in_words},
 };
 
 const MS_NS: u64 = 1_000 * US_NS;
@@ -63,7 +63,7 @@ const PUT_OFF_MAX_NS: u64 = 45 * SECOND_NS;
 #[derive(Default)]
 pub(super) struct Leaps {
     wait: Option<Wait>,
-    pub(super) waited: Waited,
+    pub(super) waited: WaitReport,
 }
 
 #[derive(Default)]

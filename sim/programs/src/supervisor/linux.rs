@@ -78,13 +78,13 @@ impl Run<'_> {
                 }
                 _ => None,
             });
-            let is_told = self.stops_at_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
-            process.page.life().stops_at(point, if is_told { 1 } else { left.min().unwrap_or(0) });
+            let is_reported = self.stops_at_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
+            process.page.life().stops_at(point, if is_reported { 1 } else { left.min().unwrap_or(0) });
         }
     }
 
     /// After its turn, the faults begin whose calls it has made.
-    pub(super) fn strike(&mut self, n: usize) -> io::Result<()> {
+    pub(super) fn trigger_at_calls(&mut self, n: usize) -> io::Result<()> {
         let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.is_aiming()) else { return Ok(()) };
         let (life, now_us, mut begun) = (process.page.life(), self.plan_us(), Vec::new());
         let reached = Point::ALL.map(|point| {
@@ -98,7 +98,7 @@ impl Run<'_> {
         }
         let cause = self.probe.as_ref().and_then(|probe| probe.journal.last_event(n));
         for ((name, times), sum) in POINTS.into_iter().zip(reached).zip(self.hosts[n].reached) {
-            (sum - times + 1..=sum).try_for_each(|nth| self.tell_moment(n, name, nth, cause))?;
+            (sum - times + 1..=sum).try_for_each(|nth| self.report_moment(n, name, nth, cause))?;
         }
         self.begin_aimed(begun)
     }

@@ -13,7 +13,7 @@ use dacapo_harness::engine::disk_faults::DiskFaults;
 use dacapo_preload::life::Life;
 
 use crate::{
-    disk::{Disk, MachineFiles, RunFolder, Setup, SharedDisk, Trouble, View, Viewer},
+    disk::{Disk, Impairment, MachineFiles, RunFolder, Setup, SharedDisk, View, Viewer},
     prepared,
     run_request::{Bytecode, Preparation, RunRequest, prepared_hosts},
     system::{HostSpec, Presence},
@@ -84,10 +84,10 @@ impl Machines {
     }
 
     /// A life of a host is about to begin.
-    pub(super) fn renew(&mut self, machine: &str, host: &NodeName, life: u64) -> io::Result<()> {
+    pub(super) fn renew(&mut self, machine: &str, host: &NodeName, incarnation: u64) -> io::Result<()> {
         self.disk(machine)?;
         let both = self.views.get_mut(host).zip(self.disks.get(machine));
-        both.map_or(Ok(()), |(view, disk)| view.renew_memory(&mut disk.borrow_mut(), life))
+        both.map_or(Ok(()), |(view, disk)| view.renew_memory(&mut disk.borrow_mut(), incarnation))
     }
 
     /// Returns the path by which a host knows a file of its disk, if it has mounted that.
@@ -147,7 +147,7 @@ impl Machines {
     /// Tells a new process of a machine where its files are, and returns its disk.
     pub(super) fn prepare(&self, machine: &str, host: &NodeName, life: &Life) -> Option<SharedDisk> {
         if let Some(view) = self.views.get(host) {
-            view.tell(life);
+            view.apply_to(life);
         }
         self.disks.get(machine).inspect(|disk| disk.borrow().prepare(&life.page)).cloned()
     }
@@ -159,9 +159,9 @@ pub(super) fn is_lack_of_room(error: &io::Error) -> bool {
 }
 
 /// What the active faults of a host do to its disk, where a sync takes so long by itself.
-pub(super) fn trouble(faults: &DiskFaults, sync_us: u64) -> Trouble {
+pub(super) fn impairment(faults: &DiskFaults, sync_us: u64) -> Impairment {
     let harm = &faults.trouble;
-    Trouble {
+    Impairment {
         reads_fail_permille: harm.reads_fail_permille.min(1_000),
         syncs_fail_permille: harm.syncs_fail_permille.min(1_000),
         syncs_lie_permille: harm.syncs_lie_permille.min(1_000),

@@ -5,11 +5,11 @@ use std::io;
 use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_preload::message::Message;
 
-use super::{Run, folds, inbox::Heard, read_models};
+use super::{Run, folds, inbox::InboxItem, read_models};
 use crate::{
-    hosted::{Hosted, Note},
+    host_message::{HostMessage, Note},
     refusals,
-    run_request::{Audit, Ending, HOOK_LINE, Line, STACK_LINE, Seen},
+    run_request::{Audit, Ending, HOOK_LINE, Line, Observation, STACK_LINE},
     warning::Warning,
 };
 
@@ -24,7 +24,7 @@ impl Run<'_> {
             && n != self.customers()
             && let Some(hash) = self.hosts[n].new_calls()
         {
-            self.tell(&Line::Calls(hash))?;
+            self.report(&Line::Calls(hash))?;
         }
         Ok(())
     }
@@ -32,72 +32,76 @@ impl Run<'_> {
     /// Reads what a host has written and sent. It is an error if the library has failed.
     pub(super) fn read(&mut self, n: usize) -> io::Result<()> {
         let Some(process) = &mut self.hosts[n].process else { return Ok(()) };
-        for heard in process.heard()? {
-            if self.tables.loader.takes(n, &heard, self.hosts[n].health_check.is_some()) {
-                if let Heard::Message(Message::Observed(call)) = heard {
-                    self.tell_seen(Seen::Loading(n, call))?;
+        for item in process.receive()? {
+            if self.tables.loader.takes(n, &item, self.hosts[n].health_check.is_some()) {
+                if let InboxItem::Message(Message::Observed(call)) = item {
+                    self.report_observation(Observation::Loading(n, call))?;
                 }
                 continue;
             }
             let name = &self.names[n];
-            match heard {
-                Heard::Message(Message::Input(path)) if !self.request.prepares() && !self.compiles(n) => {
+            match item {
+                InboxItem::Message(Message::Input(path)) if !self.request.prepares() && !self.compiles(n) => {
                     self.looked_at.entry(n).or_default().insert(text(&path).into());
                 }
-                Heard::Message(Message::Input(path)) => self.preparing.inputs.note(&String::from_utf8_lossy(&path)),
-                Heard::Message(Message::Call(call)) => {
-                    self.tell(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;
+                InboxItem::Message(Message::Input(path)) => self.preparing.inputs.note(&String::from_utf8_lossy(&path)),
+                InboxItem::Message(Message::Call(call)) => {
+                    self.report(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;
                 }
-                Heard::Message(Message::Step(_)) if self.tables.is_copying_at(n) => {}
-                Heard::Message(Message::Step(call)) if self.specs.get(n).is_some_and(|spec| spec.is_test) => {
+                InboxItem::Message(Message::Step(_)) if self.tables.is_copying_at(n) => {}
+                InboxItem::Message(Message::Step(call)) if self.specs.get(n).is_some_and(|spec| spec.is_test) => {
                     self.take_call_of_test(n, call)?;
                 }
-                Heard::Message(Message::Step(call)) => self.probe_call(n, &call)?,
-                Heard::Message(Message::Uncompiled(path)) => {
+                InboxItem::Message(Message::Step(call)) => self.probe_call(n, &call)?,
+                InboxItem::Message(Message::Uncompiled(path)) => {
                     if let Some(spec) = self.specs.get(n).filter(|_| !self.request.prepares() && !self.compiles(n)) {
-                        self.tell(&Line::Uncompiled(spec.service.to_string(), text(&path)))?;
+                        self.report(&Line::Uncompiled(spec.service.to_string(), text(&path)))?;
                     }
                 }
-                Heard::Message(Message::DiskFailed(error)) => {
+                InboxItem::Message(Message::DiskFailed(error)) => {
                     return Err(self.machines.failure(name.as_str(), error));
                 }
-                Heard::Message(Message::Panicked(line, file)) => {
+                InboxItem::Message(Message::Panicked(line, file)) => {
                     let file = text(&file);
                     return Err(io::Error::other(format!(
                         "its library has panicked in {name}, at {file}:{line}; that is a bug of Dacapo"
                     )));
                 }
                 other if self.tables.hides(n, &other) => {}
-                other => self.hosts[n].unheard.push(other),
+                other => self.hosts[n].unread.push(other),
             }
         }
         Ok(())
     }
 
     /// Takes what was [read](Self::read) of a host.
-    pub(super) fn hear(&mut self, n: usize) -> io::Result<()> {
-        std::mem::take(&mut self.hosts[n].unheard).into_iter().try_for_each(|heard| self.take(n, heard))
+    pub(super) fn receive(&mut self, n: usize) -> io::Result<()> {
+        std::mem::take(&mut self.hosts[n].unread).into_iter().try_for_each(|item| self.take(n, item))
     }
 
     /// Takes what a life that has ended wrote without an end of line.
-    pub(super) fn hear_last_words(&mut self, n: usize) -> io::Result<()> {
+    pub(super) fn receive_last(&mut self, n: usize) -> io::Result<()> {
         let rest = self.hosts[n].process.as_mut().map(|process| process.inbox.rest());
-        rest.into_iter().flatten().try_for_each(|heard| self.take(n, heard))
+        rest.into_iter().flatten().try_for_each(|item| self.take(n, item))
     }
 
-    fn take(&mut self, n: usize, heard: Heard) -> io::Result<()> {
-        match heard {
-            Heard::Report(line) if line.starts_with(folds::BEGIN) => self.take_fold(n, &line),
-            Heard::Report(line) if line.starts_with(folds::STEP_BEGIN) => self.take_step(n, line),
-            Heard::Report(line) if line.starts_with(HOOK_LINE) && self.specs.get(n).is_some_and(|it| it.is_test) => {
+    fn take(&mut self, n: usize, item: InboxItem) -> io::Result<()> {
+        match item {
+            InboxItem::Report(line) if line.starts_with(folds::BEGIN) => self.take_fold(n, &line),
+            InboxItem::Report(line) if line.starts_with(folds::STEP_BEGIN) => self.take_step(n, line),
+            InboxItem::Report(line)
+                if line.starts_with(HOOK_LINE) && self.specs.get(n).is_some_and(|it| it.is_test) =>
+            {
                 self.dump_for_hook(&line)?;
-                self.tell(&Line::Hook(self.plan_us(), line))
+                self.report(&Line::Hook(self.plan_us(), line))
             }
-            Heard::Report(line) if line.starts_with(read_models::BEGIN) => self.take_read_model(n, &line),
-            Heard::Report(line) if line.starts_with(STACK_LINE) => self.tell_seen(Seen::Announced(n, line)),
-            Heard::Report(line) => self.take_report(n, &line),
-            Heard::Line(line) => self.take_line(n, &line),
-            Heard::Message(message) => self.take_message(n, message),
+            InboxItem::Report(line) if line.starts_with(read_models::BEGIN) => self.take_read_model(n, &line),
+            InboxItem::Report(line) if line.starts_with(STACK_LINE) => {
+                self.report_observation(Observation::Announced(n, line))
+            }
+            InboxItem::Report(line) => self.take_report(n, &line),
+            InboxItem::Line(line) => self.take_line(n, &line),
+            InboxItem::Message(message) => self.take_message(n, message),
         }
     }
 
@@ -107,7 +111,7 @@ impl Run<'_> {
             Message::Refused(kind, what) => {
                 let call = refusals::describe(kind, &text(&what));
                 if let Some(remedy) = refusals::remedy(kind) {
-                    self.tell(&Line::Refused(format!("{name} was refused {call}; {remedy}")))?;
+                    self.report(&Line::Refused(format!("{name} was refused {call}; {remedy}")))?;
                 }
                 self.record(&name, What::Program(InProgram::Refused { call }))
             }
@@ -133,15 +137,15 @@ impl Run<'_> {
                 self.say(n, "its first process has ended, and the others end with it".to_owned())
             }
             Message::AddedEnded(status) => self.health_check_ended(n, status == 0),
-            Message::Observed(call) => self.tell_seen(Seen::Call(n, call)),
-            Message::Step(call) => self.tell_reporter(&call),
+            Message::Observed(call) => self.report_observation(Observation::Call(n, call)),
+            Message::Step(call) => self.report_reporter(&call),
             Message::Remark(remark) => self.say(n, text(&remark)),
             // Only our own hosts are believed.
             Message::Hosted(_) if self.specs.get(n).is_some_and(|spec| !spec.is_bus) => Ok(()),
             Message::Hosted(bytes) => match serde_json::from_slice(&bytes)? {
-                Hosted::Record(record) => self.take_record(record),
-                Hosted::Bus(message) => self.take_from_bus(message),
-                Hosted::Note(note) => self.take_note(note),
+                HostMessage::Record(record) => self.take_record(record),
+                HostMessage::Bus(message) => self.take_from_bus(message),
+                HostMessage::Note(note) => self.take_note(note),
             },
             other => unreachable!("{other:?} is taken when it is read"),
         }
@@ -175,7 +179,7 @@ impl Run<'_> {
             Note::ReadTables(part) => self.tables.due = Some(part),
             Note::BranchPoint => self.branching.is_due = true,
             Note::End(ending) => self.end(ending),
-            Note::Heard(heard) => self.tell(&Line::Heard(heard))?,
+            Note::Response(response) => self.report(&Line::Response(response))?,
             Note::Stage(stage) => self.reach_stage(stage),
             Note::Sending(part, id) => self.request_begins(part, id),
             Note::Answered(part, id) => self.request_ends(part, id),

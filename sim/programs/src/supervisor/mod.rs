@@ -5,7 +5,7 @@
 //! | `process` | one life of a host |
 //! | `effort` | how much real time a turn may take |
 //! | `host` | a host through all its lives |
-//! | `lives` | hosts start and stop as the faults want it |
+//! | `lifecycle` | hosts start and stop as the faults want it |
 //! | `container` | what a life in an image is told of its container |
 //! | `horizon` | how far a host may be ahead of the run |
 //! | `leaps` | hours that pass at the cost of seconds |
@@ -22,7 +22,7 @@
 //! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
 //! | `deployment` | those with a restart, an outage or a second replica |
 //! | `tables` | the rows of their databases |
-//! | `probing`, `aimed` | what their requests use and call; the step that a trial holds or fails |
+//! | `probing`, `aim_state` | what their requests use and call; the step that a trial holds or fails |
 //! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `first_starts`, `second_start` | the starts among those; what it changes if a service starts again |
@@ -36,7 +36,7 @@
 //! | `linux` | the rules of the system under a program; faults that wait for a call |
 //! | `network` | TCP and UDP between processes |
 
-mod aimed;
+mod aim_state;
 mod aims;
 mod branching;
 mod builds;
@@ -58,8 +58,8 @@ pub(crate) mod host;
 mod http_end;
 pub(crate) mod inbox;
 mod leaps;
+mod lifecycle;
 mod linux;
-mod lives;
 mod machines;
 mod messages;
 mod mocks;
@@ -174,9 +174,9 @@ fn carry_out(socket: UnixStream) -> io::Result<()> {
         process.kill();
     }
     let ending = ending.unwrap_or_else(|error| Ending::Broken(run.machines.explain(&error)));
-    let told = run.tell(&Line::End(run.plan_us(), ending)).and_then(|()| run.out.flush());
-    run.end_branch(told.is_ok());
-    told
+    let reported = run.report(&Line::End(run.plan_us(), ending)).and_then(|()| run.out.flush());
+    run.end_branch(reported.is_ok());
+    reported
 }
 
 struct Run<'a> {
@@ -210,7 +210,7 @@ struct Run<'a> {
     until_ns: u64,
     /// Of each program's host.
     starts: Vec<Start>,
-    granted: health::Granted,
+    granted: health::GrantedTime,
     rest: rest::Rest,
     second_start: Option<second_start::Watch>,
     /// By the places of their hosts.
@@ -228,9 +228,9 @@ struct Run<'a> {
     tables: tables::TableReader,
     branching: branching::Branching<'a>,
     holding: hold::Holding,
-    tried: trial::Tried,
+    tried: trial::TrialProgress,
     probe: Option<crate::observe::footprint::Probe>,
-    aimed: Option<aimed::Aimed>,
+    aim_state: Option<aim_state::AimState>,
     leaps: leaps::Leaps,
     /// Records so far.
     step: u64,
@@ -283,7 +283,7 @@ impl<'a> Run<'a> {
             phase: Phase::Starting,
             until_ns: 0,
             starts: request.system.hosts.iter().map(|spec| Start::of(request, spec)).collect(),
-            granted: health::Granted::default(),
+            granted: health::GrantedTime::default(),
             rest: rest::Rest::default(),
             second_start: None,
             clients: clients.map(|(n, _)| (n, Client::default())).collect(),
@@ -296,9 +296,9 @@ impl<'a> Run<'a> {
             tables: tables::TableReader::default(),
             branching: branching::Branching::default(),
             holding: hold::Holding::of(request),
-            tried: trial::Tried::default(),
+            tried: trial::TrialProgress::default(),
             probe: None,
-            aimed: None,
+            aim_state: None,
             leaps: leaps::Leaps::default(),
             step: 0,
             changes: u64::MAX,
@@ -317,7 +317,7 @@ impl<'a> Run<'a> {
         self.ending.get_or_insert(ending);
     }
 
-    fn tell(&mut self, line: &Line) -> io::Result<()> {
+    fn report(&mut self, line: &Line) -> io::Result<()> {
         if self.holding.is_spent {
             return Ok(());
         }
@@ -330,7 +330,7 @@ impl<'a> Run<'a> {
         self.chance.set_step(self.step);
         let record = Record { step: self.step, at: Timestamp(self.plan_us()), node: node.clone(), what };
         self.hold_at_record(&record)?;
-        self.tell(&Line::Record(record))
+        self.report(&Line::Record(record))
     }
 
     /// The process of all customers.
@@ -340,7 +340,7 @@ impl<'a> Run<'a> {
 
     fn go(&mut self) -> io::Result<Ending> {
         match &self.request.task {
-            Task::ReadFixtures(wanted) => return self.read_fixtures(wanted),
+            Task::ReadFixtures(query) => return self.read_fixtures(query),
             Task::StartAgain => return self.start_again(),
             _ => self.begin()?,
         }
@@ -393,7 +393,7 @@ impl<'a> Run<'a> {
         if self.ending == Some(Ending::Done) {
             self.warn_of_relapses()?;
         }
-        self.tell_waits()?;
+        self.report_waits()?;
         Ok(self.ending.take())
     }
 
@@ -411,7 +411,7 @@ impl<'a> Run<'a> {
         if self.mail.iter().any(|n| self.hosts[*n].process.is_some() && !is_paused(&self.hosts[*n])) {
             return self.now_ns + US_NS;
         }
-        let is_due = |n: usize| self.hosts[n].life == 0 && self.may_start(n) && self.down(n, now_us).is_none();
+        let is_due = |n: usize| self.hosts[n].incarnation == 0 && self.may_start(n) && self.down(n, now_us).is_none();
         if !self.request.prepares() && (0..self.starts.len()).any(is_due) {
             return self.now_ns;
         }
@@ -493,11 +493,11 @@ impl<'a> Run<'a> {
         network.arrive(&world);
         self.mail.append(&mut self.network.touched);
         self.record_arrived_frames()?;
-        self.tell_news()
+        self.report_news()
     }
 
-    fn tell_news(&mut self) -> io::Result<()> {
-        self.tell_packets()?;
+    fn report_news(&mut self) -> io::Result<()> {
+        self.report_packets()?;
         for news in std::mem::take(&mut self.network.news) {
             match news {
                 News::Message { from, to, line } => {
@@ -516,7 +516,7 @@ impl<'a> Run<'a> {
                     self.record(&to, What::Program(InProgram::Variation { id, text }))?;
                 }
                 News::Remark { from, text } => self.say(from, text)?,
-                News::Seen(seen) => self.tell_seen(seen)?,
+                News::Seen(observation) => self.report_observation(observation)?,
                 News::UnknownHost { from, name } => self.take_message(from, Message::UnknownHost(name.into_bytes()))?,
                 News::Outside { from, address, port } => {
                     let [a, b, c, d] = address.to_be_bytes();
@@ -541,7 +541,7 @@ impl<'a> Run<'a> {
             .iter()
             .enumerate()
             .filter(can_run)
-            .map(|(n, host)| (self.chance.number("turn", &(host.name.as_str(), host.life, self.now_ns)), n))
+            .map(|(n, host)| (self.chance.number("turn", &(host.name.as_str(), host.incarnation, self.now_ns)), n))
             .collect();
         ready.sort_unstable();
         ready.into_iter().try_for_each(|(_, n)| self.take_turn(n))
@@ -571,36 +571,36 @@ impl<'a> Run<'a> {
         }
         if has_news {
             self.carry(n)?;
-            self.hear(n)?;
+            self.receive(n)?;
             self.note_sent_frames(n);
         }
         if let Turn::Ended(end) = turn {
             self.ended(n, &end)?;
         }
-        self.strike(n)?;
-        self.strike_messages()?;
-        self.strike_tried()
+        self.trigger_at_calls(n)?;
+        self.trigger_at_messages()?;
+        self.trigger_in_trial()
     }
 
     /// Takes what a process has given to the network.
     fn carry(&mut self, n: usize) -> io::Result<()> {
-        let mut all = self.hosts[n].process.as_ref().map(process::Process::told).unwrap_or_default();
+        let mut all = self.hosts[n].process.as_ref().map(process::Process::notices).unwrap_or_default();
         all.iter_mut()
-            .filter(|(told, _)| told.what == Tell::Connect as u32)
-            .for_each(|(told, _)| self.forward(n, told));
+            .filter(|(notice, _)| notice.what == Tell::Connect as u32)
+            .for_each(|(notice, _)| self.forward(n, notice));
         let (network, world) = self.network();
         let hosts = world.hosts;
-        for (mut told, fd) in all {
-            if told.what == Tell::Connect as u32 && told.port == 0 {
+        for (mut notice, fd) in all {
+            if notice.what == Tell::Connect as u32 && notice.port == 0 {
                 // Customers take the port that the host's spec names, or the first.
-                let to = host::addresses(world.specs, hosts.len()).find(|it| it.0 == told.address).map(|it| it.1);
+                let to = host::addresses(world.specs, hosts.len()).find(|it| it.0 == notice.address).map(|it| it.1);
                 let port = to.and_then(|to| match &hosts[to].role {
                     Role::Program(spec) => spec.port.map(u32::from).or_else(|| network.first_port(to)),
                     Role::Customer => None,
                 });
-                told.port = port.unwrap_or(1);
+                notice.port = port.unwrap_or(1);
             }
-            network.hear(n, told, fd, &world);
+            network.receive(n, notice, fd, &world);
         }
         network.has_run(n, &world);
         // Whoever has sent a lot may wait for the room that there is now.
@@ -608,12 +608,12 @@ impl<'a> Run<'a> {
             network.touched.insert(n);
         }
         self.mail.append(&mut self.network.touched);
-        self.tell_news()
+        self.report_news()
     }
 
     /// A process has ended by itself, or since it was asked to.
     fn ended(&mut self, n: usize, end: &End) -> io::Result<()> {
-        self.hear_last_words(n)?;
+        self.receive_last(n)?;
         (self.hosts[n].process, self.hosts[n].wakes_ns) = (None, u64::MAX);
         self.network.died(n, false);
         self.wake_neighbours(n);
@@ -630,7 +630,7 @@ impl<'a> Run<'a> {
         }
         if self.specs[n].is_test {
             self.check_builds(n)?;
-            self.tell_service_disk_at_end(&self.specs[n], *end != End::Code(0))?;
+            self.report_service_disk_at_end(&self.specs[n], *end != End::Code(0))?;
             self.end(if matches!(end, End::Code(0)) { Ending::Done } else { Ending::TestFailed(host::describe(end)) });
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::io;
 use dacapo_preload::observed::Call;
 
 use super::{Run, US_NS};
-use crate::run_request::{Audit, Ending, Line, Seen};
+use crate::run_request::{Audit, Ending, Line, Observation};
 
 impl Run<'_> {
     /// Tells a host before its turn whether its stacks are read. Those of its first start are not, since migrations make many.
@@ -22,23 +22,23 @@ impl Run<'_> {
         let reader = process.stacks.get_mut();
         let (stack, new) = (reader.stack(call.stack), reader.take_new());
         if reader.take_node() {
-            self.tell_seen(Seen::RunsNode(n))?;
+            self.report_observation(Observation::RunsNode(n))?;
         }
         if let Some((stack, probe)) = stack.zip(self.probe()) {
             probe.journal.add_stack(n, stack);
         }
-        new.into_iter().try_for_each(|(number, stack)| self.tell_seen(Seen::Stack(n, number, stack)))
+        new.into_iter().try_for_each(|(number, stack)| self.report_observation(Observation::Stack(n, number, stack)))
     }
 
-    pub(super) fn tell_seen(&mut self, seen: Seen) -> io::Result<()> {
-        if let Seen::Call(n, call) = &seen {
+    pub(super) fn report_observation(&mut self, observation: Observation) -> io::Result<()> {
+        if let Observation::Call(n, call) = &observation {
             self.pass_on_stack(*n, call)?;
         }
-        if self.request.audit == Audit::Detail { self.tell(&Line::Seen(self.plan_us(), seen)) } else { Ok(()) }
+        if self.request.audit == Audit::Detail { self.report(&Line::Seen(self.plan_us(), observation)) } else { Ok(()) }
     }
 
     /// Tells in which calls the threads of programs are blocked, if the run is stuck.
-    pub(super) fn tell_waits(&mut self) -> io::Result<()> {
+    pub(super) fn report_waits(&mut self) -> io::Result<()> {
         if !matches!(self.ending, Some(Ending::Stuck(_))) {
             return Ok(());
         }
@@ -47,7 +47,7 @@ impl Run<'_> {
             let waits = self.hosts[host].process.iter().flat_map(|process| process.page.life().waits());
             let waits =
                 waits.map(|(call, socket, ns)| (call.to_lowercase(), socket, ns.saturating_sub(origin_ns) / US_NS));
-            self.tell_seen(Seen::Waits(host, waits.collect()))?;
+            self.report_observation(Observation::Waits(host, waits.collect()))?;
         }
         Ok(())
     }

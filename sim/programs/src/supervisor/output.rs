@@ -14,7 +14,7 @@ const LINES_MAX: usize = 40;
 const SHOWN_MAX: usize = 12;
 
 /// Of the line that says most.
-const TELLING_CHARS_MAX: usize = 160;
+const LINE_CHARS_MAX: usize = 160;
 
 /// What a life wrote last, each line with its time.
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ impl LastOutput {
 
     /// The line that most likely says why the program ended. An error stands last in a traceback of Python, and before
     /// the frames in those of Node and Java.
-    pub(super) fn telling(&self) -> String {
+    pub(super) fn likely_cause(&self) -> String {
         let moment = self.0.back().map(|(at_ns, _)| *at_ns);
         let last = self.0.iter().rev().take_while(|(at_ns, _)| Some(*at_ns) == moment).map(|(_, line)| line.trim());
         let last = last.filter(|line| !line.starts_with("at ") && !line.starts_with("note: run with `RUST_BACKTRACE"));
@@ -39,7 +39,7 @@ impl LastOutput {
         let line = with(&["error:", "error [", "exception:", "panic: "])
             .or_else(|| with(&["error", "fatal"]))
             .or_else(|| with(&[""]));
-        line.unwrap_or_default().chars().take(TELLING_CHARS_MAX).collect()
+        line.unwrap_or_default().chars().take(LINE_CHARS_MAX).collect()
     }
 
     /// The last line that names an error, of a program that still runs. Empty if there is none.
@@ -47,7 +47,7 @@ impl LastOutput {
         let mut lines = self.0.iter().rev().map(|(_, line)| line.trim());
         let marks = ["error:", "error(", "error [", "exception:", "panic: "];
         let line = lines.find(|line| marks.iter().any(|mark| line.to_lowercase().contains(mark)));
-        line.unwrap_or_default().chars().take(TELLING_CHARS_MAX).collect()
+        line.unwrap_or_default().chars().take(LINE_CHARS_MAX).collect()
     }
 
     /// The last lines below a heading, for an error.
@@ -83,7 +83,7 @@ impl Run<'_> {
     }
 
     fn warn_of_unreadable(&mut self, n: usize, line: &str) -> io::Result<()> {
-        let shown: String = line.chars().take(TELLING_CHARS_MAX).collect();
+        let shown: String = line.chars().take(LINE_CHARS_MAX).collect();
         self.warn(n, Warning::UnreadableAssertion, format!("wrote an assertion that is no JSON in one line: {shown}"))
     }
 
@@ -97,7 +97,7 @@ impl Run<'_> {
     /// where to write them may have been told so in order that invariants see the lines.
     fn take_assertion(&mut self, n: usize, line: &str) -> io::Result<bool> {
         let Some(spec) = self.specs.get(n).filter(|_| self.behaviour.assertions) else { return Ok(false) };
-        let (all, shown) = (assertions::read(line), || line.chars().take(TELLING_CHARS_MAX).collect::<String>());
+        let (all, shown) = (assertions::read(line), || line.chars().take(LINE_CHARS_MAX).collect::<String>());
         let is_whole = !all.is_empty() && !all.contains(&assertions::Line::Damaged);
         for one in all {
             match one {
@@ -144,14 +144,17 @@ mod tests {
 
     #[test]
     fn the_error_is_found_wherever_a_language_puts_it() {
-        let telling = |text: &str| {
+        let likely_cause = |text: &str| {
             let mut output = LastOutput::default();
             output.push(1, "error: this one was handled long ago");
             text.lines().for_each(|line| output.push(2, line));
-            output.telling()
+            output.likely_cause()
         };
-        assert_eq!(telling("Traceback:\n  File \"a.py\"\n    raise KeyError(7)\nKeyError: 7"), "KeyError: 7");
-        assert_eq!(telling("a.js:3\n throw x\nTypeError: no\n    at onError: (a.js:3)\nNode.js v20"), "TypeError: no");
-        assert_eq!(telling("starting\nno settings"), "no settings");
+        assert_eq!(likely_cause("Traceback:\n  File \"a.py\"\n    raise KeyError(7)\nKeyError: 7"), "KeyError: 7");
+        assert_eq!(
+            likely_cause("a.js:3\n throw x\nTypeError: no\n    at onError: (a.js:3)\nNode.js v20"),
+            "TypeError: no"
+        );
+        assert_eq!(likely_cause("starting\nno settings"), "no settings");
     }
 }

@@ -55,7 +55,7 @@ impl Run<'_> {
             return self.begin_plan();
         }
         if self.starts.iter().any(|start| start.awaits_probe) {
-            self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(customers::probe(self.request))))?;
+            self.launch(self.customers(), Code::Function(Vec::new(), Box::new(customers::probe(self.request))))?;
         }
         Ok(())
     }
@@ -72,7 +72,7 @@ impl Run<'_> {
         self.enter(Phase::Faults, self.request.plan.settings.duration_us * US_NS);
         match &self.request.task {
             Task::Workload => self.start_customers(&self.request.plan.operations),
-            Task::Record => self.tell(&Line::Activity(Activity::Begins(self.epoch_us() + self.now_ns / US_NS))),
+            Task::Record => self.report(&Line::Activity(Activity::Begins(self.epoch_us() + self.now_ns / US_NS))),
             Task::ReadFixtures(_) | Task::StartAgain => Ok(()),
             Task::Play(script) => self.start_player(script.clone()),
         }
@@ -80,7 +80,7 @@ impl Run<'_> {
 
     pub(super) fn start_customers(&mut self, operations: &[Operation]) -> io::Result<()> {
         let work = Work::of(self.request, operations, self.origin_ns.unwrap_or_default(), &self.memory);
-        self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(move || work.run())))
+        self.launch(self.customers(), Code::Function(Vec::new(), Box::new(move || work.run())))
     }
 
     fn enter(&mut self, phase: Phase, lasting_ns: u64) {
@@ -218,7 +218,7 @@ impl Run<'_> {
                 (0..self.starts.len()).for_each(|n| self.look_at_history(n));
                 let dead = self.starts.iter().zip(&self.hosts).filter(|(start, _)| start.is_dead);
                 let dead = dead.map(|(_, Host { name, output, .. })| {
-                    format!("{name} has ended with an error, and has `restart: no` ({:?})", output.telling())
+                    format!("{name} has ended with an error, and has `restart: no` ({:?})", output.likely_cause())
                 });
                 let locks = self.hosts.iter().filter_map(|host| host.lock(origin_ns));
                 let known: Vec<String> = self.stuck_client().into_iter().chain(dead).chain(locks).collect();

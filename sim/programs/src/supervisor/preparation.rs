@@ -115,7 +115,7 @@ impl Run<'_> {
     /// A process of the preparation has ended. A program is started again, later each time.
     pub(super) fn ended_in_preparation(&mut self, n: usize, end: &End) {
         if self.preparing.running.contains(&n) {
-            self.hosts[n].starts_ns = self.now_ns + (SECOND_NS << self.hosts[n].life.min(10)) / 2;
+            self.hosts[n].starts_ns = self.now_ns + (SECOND_NS << self.hosts[n].incarnation.min(10)) / 2;
             if self.specs[n].first_start.is_prepared {
                 self.first_start_ended(n, end);
             }
@@ -125,8 +125,8 @@ impl Run<'_> {
 
     /// Runs a step to its end. Returns how it has failed, if it has.
     fn run_step(&mut self, n: usize, step: &CodeSpec) -> io::Result<Option<String>> {
-        self.begin_life(n, host::code(step, &self.specs[n].variables, self.behaviour))?;
-        self.set_trouble(n)?;
+        self.launch(n, host::code(step, &self.specs[n].variables, self.behaviour))?;
+        self.set_impairment(n)?;
         self.go_on(STEP_MAX_MINUTES * 60 * SECOND_NS, |run| run.hosts[n].process.is_none())?;
         self.kill(n, false, "killed")?;
         Ok(match self.preparing.ends.remove(&n) {

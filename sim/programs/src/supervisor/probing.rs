@@ -11,7 +11,7 @@ use crate::{
         footprint::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
         protocols::conversation::Pipelines,
     },
-    run_request::{Ending, Line, Packet, Probed, Task},
+    run_request::{Ending, Line, Packet, ProbeReport, Task},
     script::{Move, Part},
     system::HostSpec,
 };
@@ -45,14 +45,14 @@ impl Run<'_> {
     pub(super) fn aim_probe(&mut self) {
         let (Task::Play(script), Some(probe)) = (&self.request.task, &mut self.probe) else { return };
         self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
-        self.aimed = super::aimed::Aimed::of(script);
+        self.aim_state = super::aim_state::AimState::of(script);
         let is_race = |step: &Move| matches!(step, Move::Meet(_) | Move::Together([(Part::Tried(_), _), _], _));
         let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 2);
         probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
         let leaps = script.0.iter().any(|step| matches!(step, Move::Pass(_)));
         probe.journal.keeps_habits = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
         probe.journal.keeps_stacks = script.0.iter().any(|step| matches!(step, Move::ReadStacks));
-        probe.reads_all = leaps || self.tried.is_traced || self.aimed.is_some();
+        probe.reads_all = leaps || self.tried.is_traced || self.aim_state.is_some();
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
             process.page.life().tell_steps(Telling::Nothing);
         }
@@ -146,9 +146,9 @@ impl Run<'_> {
     pub(super) fn probe_fault(&mut self, fault: u32) {
         let Some((probe, fault)) = self.probe.as_mut().zip(self.faults.fault(fault)) else { return };
         if probe.journal.counts_steps() {
-            let struck = fault.what.hosts();
-            let hosts: Vec<usize> = (0..self.specs.len()).filter(|n| struck.contains(&&self.names[*n])).collect();
-            probe.calls.strike(&hosts, !matches!(fault.what, Harm::Reset { .. }));
+            let targets = fault.what.hosts();
+            let hosts: Vec<usize> = (0..self.specs.len()).filter(|n| targets.contains(&&self.names[*n])).collect();
+            probe.calls.note_fault(&hosts, !matches!(fault.what, Harm::Reset { .. }));
         }
     }
 
@@ -174,15 +174,15 @@ impl Run<'_> {
         }
         self.report_hosts(&probe)?;
         let sieve = Sieve::of(&probe.journal);
-        let hit = self.aimed.as_ref().and_then(|aimed| aimed.hit(&sieve));
+        let hit = self.aim_state.as_ref().and_then(|it| it.hit(&sieve));
         let moments_max = if probe.journal.keeps_habits { usize::MAX } else { MOMENTS_MAX };
         let waited = std::mem::take(&mut self.leaps.waited);
         let (accesses, moments) = if self.tried.is_traced { sieve.finish(moments_max) } else { Default::default() };
         let frames = sieve.frames();
-        let is_hit = self.aimed.as_ref().map(|_| hit.as_ref().is_some_and(|hit| !hit.is_given_up));
+        let is_hit = self.aim_state.as_ref().map(|_| hit.as_ref().is_some_and(|hit| !hit.is_given_up));
         let encounter = probe.race.as_ref().map(|race| race.finish(is_hit));
         let calls = probe.calls.finish(&self.network.arrived_bytes);
-        self.tell(&Line::Probed(Probed {
+        self.report(&Line::Probed(ProbeReport {
             waited,
             accesses,
             frames,

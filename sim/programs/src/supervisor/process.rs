@@ -35,7 +35,7 @@ use rustix::{
 
 use super::{
     effort::{Effort, Look, Pace, SUSPECT_AFTER, WAIT_MAX, WORK_MAX},
-    inbox::{Heard, Inbox},
+    inbox::{Inbox, InboxItem},
 };
 use crate::{disk::SharedDisk, hold::wire, observe::stacks::reader::Reader};
 
@@ -74,7 +74,7 @@ pub(crate) struct Executable {
 /// Where the standard output of a process goes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stdout {
-    Heard,
+    Captured,
     Dropped,
 }
 
@@ -178,7 +178,7 @@ impl Process {
             may_be_traced: false,
             console: None,
         };
-        process.fork(code, Stdout::Heard)?;
+        process.fork(code, Stdout::Captured)?;
         Ok(process)
     }
 
@@ -328,7 +328,7 @@ impl Process {
     }
 
     /// What it has written and sent since this was last asked.
-    pub(crate) fn heard(&mut self) -> io::Result<Vec<Heard>> {
+    pub(crate) fn receive(&mut self) -> io::Result<Vec<InboxItem>> {
         self.inbox.read(self.page.life().message_bytes())
     }
 
@@ -353,13 +353,13 @@ impl Process {
     }
 
     /// What the process has told since its last turn, each with the other end of a socket where there is one.
-    pub(crate) fn told(&self) -> Vec<(Told, Option<OwnedFd>)> {
+    pub(crate) fn notices(&self) -> Vec<(Told, Option<OwnedFd>)> {
         let mut all = Vec::new();
         loop {
-            let mut told = Told::default();
+            let mut notice = Told::default();
             let mut space = [std::mem::MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
             let mut beside = RecvAncillaryBuffer::new(&mut space);
-            let mut parts = [io::IoSliceMut::new(told.as_bytes_mut())];
+            let mut parts = [io::IoSliceMut::new(notice.as_bytes_mut())];
             let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
             match recvmsg(&self.control_socket, &mut parts, &mut beside, flags) {
                 Ok(message) if message.bytes == size_of::<Told>() => {}
@@ -369,7 +369,7 @@ impl Process {
                 RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
                 _ => None,
             });
-            all.push((told, fd));
+            all.push((notice, fd));
         }
     }
 }
@@ -428,7 +428,7 @@ fn live(code: Code, fds: [RawFd; 4], stdout: Stdout) -> ! {
         libc::dup2(said, 2);
         let nothing = libc::open(c"/dev/null".as_ptr(), libc::O_RDWR);
         libc::dup2(nothing, 0);
-        libc::dup2(if stdout == Stdout::Heard { said } else { nothing }, 1);
+        libc::dup2(if stdout == Stdout::Captured { said } else { nothing }, 1);
         if let Code::Command(_, stdio) = &code {
             for (to, from) in (0..).zip(stdio) {
                 libc::dup2(from.as_raw_fd(), to);

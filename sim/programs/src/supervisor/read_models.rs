@@ -31,7 +31,7 @@ pub(super) struct ReadModels {
 #[derive(Debug)]
 struct ReadModel {
     /// The life of its host.
-    life: u64,
+    incarnation: u64,
     report: Report,
     goal: Option<Goal>,
 }
@@ -86,7 +86,7 @@ impl ReadModel {
         self.goal.get_or_insert(Goal { position: end, since_us: now_us });
     }
 
-    fn trouble(&self, end: Position) -> String {
+    fn problem(&self, end: Position) -> String {
         match (&self.report.failure, &self.report.taking) {
             (Some(failure), _) => format!("keeps failing at {}", readable(failure)),
             (None, Some(event)) => format!("stays behind, and is still busy with {}", readable(event)),
@@ -102,8 +102,8 @@ impl Run<'_> {
             return self.take_report(n, line);
         };
         let Some(bus) = &mut self.bus else { return Ok(()) };
-        let (id, life) = ((n, report.service.clone(), report.name.clone()), self.hosts[n].life);
-        let former = bus.read_models.running.remove(&id).filter(|former| former.life == life);
+        let (id, incarnation) = ((n, report.service.clone(), report.name.clone()), self.hosts[n].incarnation);
+        let former = bus.read_models.running.remove(&id).filter(|former| former.incarnation == incarnation);
         if report.stopped {
             return Ok(());
         }
@@ -111,8 +111,8 @@ impl Run<'_> {
             bus.read_models.failed_before_update.insert((report.service.clone(), report.name.clone()));
         }
         let goal = former.as_ref().and_then(|former| former.goal);
-        bus.read_models.running.insert(id, ReadModel { life, report, goal });
-        if former.is_none() { self.tell(&Line::ReadModelBegun) } else { Ok(()) }
+        bus.read_models.running.insert(id, ReadModel { incarnation, report, goal });
+        if former.is_none() { self.report(&Line::ReadModelBegun) } else { Ok(()) }
     }
 
     /// Ends the run if a read model is late. It is called once the faults are over.
@@ -123,7 +123,9 @@ impl Run<'_> {
         let (now_us, within_us) = (self.plan_us(), self.allowed_ns(REACHES_WITHIN_US * US_NS) / US_NS);
         let Some(bus) = &mut self.bus else { return };
         let (end, hosts) = (bus.end_of_log(), &self.hosts);
-        bus.read_models.running.retain(|(n, ..), model| hosts[*n].life == model.life && hosts[*n].process.is_some());
+        bus.read_models
+            .running
+            .retain(|(n, ..), model| hosts[*n].incarnation == model.incarnation && hosts[*n].process.is_some());
         let mut late = None;
         for ((n, _, name), model) in &mut bus.read_models.running {
             model.aim_at(end, now_us);
@@ -133,7 +135,7 @@ impl Run<'_> {
                     "the read model {} of {release}{} {}",
                     readable(name),
                     hosts[*n].name,
-                    model.trouble(end)
+                    model.problem(end)
                 ));
                 break;
             }

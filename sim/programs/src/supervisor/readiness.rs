@@ -26,14 +26,14 @@ impl Run<'_> {
             || self.awaits_bus(n)
             || self.awaits_first_replica(n))
             && self.origin_ns.is_none();
-        self.hosts[n].life > 0 || !(is_early || self.starts[n].is_done || self.waits_for(n).is_some())
+        self.hosts[n].incarnation > 0 || !(is_early || self.starts[n].is_done || self.waits_for(n).is_some())
     }
 
     /// A host that the first start of this one still waits for, and what for.
     fn waits_for(&self, n: usize) -> Option<(usize, Condition)> {
         self.specs[n].needs.iter().find_map(|(service, condition)| {
             let is_met = |other: usize| match condition {
-                Condition::Started => self.hosts[other].life > 0 || self.starts[other].is_done,
+                Condition::Started => self.hosts[other].incarnation > 0 || self.starts[other].is_done,
                 Condition::Healthy => !self.starts[other].awaits_health,
                 Condition::Completed => self.starts[other].is_done,
             };
@@ -63,7 +63,7 @@ impl Run<'_> {
     pub(super) fn awaits_job(&self) -> bool {
         let is_running = |service: &ServiceName| {
             let mut instances = (0..self.starts.len()).filter(|n| self.specs[*n].service == *service);
-            instances.any(|n| self.hosts[n].life > 0 && !self.starts[n].is_done && !self.starts[n].is_dead)
+            instances.any(|n| self.hosts[n].incarnation > 0 && !self.starts[n].is_done && !self.starts[n].is_dead)
         };
         let mut needs = self.clients.keys().filter(|n| !self.starts[**n].is_done).flat_map(|n| &self.specs[*n].needs);
         self.behaviour.waits_for_jobs
@@ -79,9 +79,9 @@ impl Run<'_> {
 
     /// Why a host has never started, if one has not.
     pub(super) fn never_started(&self) -> Option<Ending> {
-        let waiting = (0..self.starts.len()).filter(|n| self.hosts[*n].life == 0 && !self.starts[*n].is_done);
+        let waiting = (0..self.starts.len()).filter(|n| self.hosts[*n].incarnation == 0 && !self.starts[*n].is_done);
         let mut waiting = waiting.filter_map(|n| Some((n, self.waits_for(n)?)));
-        let (n, (other, condition)) = waiting.find(|(_, (other, _))| self.hosts[*other].life > 0)?;
+        let (n, (other, condition)) = waiting.find(|(_, (other, _))| self.hosts[*other].incarnation > 0)?;
         let why = match &self.specs[other].health {
             Some(check) if condition == Condition::Healthy => {
                 format!(

@@ -43,7 +43,7 @@ impl Run<'_> {
 
     pub(super) fn note_milestones(&mut self) {
         if self.awaits_rest() {
-            let started = self.hosts.iter().filter(|host| host.life > 0).count();
+            let started = self.hosts.iter().filter(|host| host.incarnation > 0).count();
             let further: usize = self.starts.iter().map(super::Start::milestones).sum();
             self.rest.note_milestones(started + further, self.now_ns);
         }

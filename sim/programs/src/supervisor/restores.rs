@@ -55,18 +55,18 @@ struct Backup {
 }
 
 impl Restores {
-    pub(super) fn note_recovery(&mut self, life: u64, term: Term) {
-        (self.pending, self.recovered) = (None, Some((life, term)));
+    pub(super) fn note_recovery(&mut self, incarnation: u64, term: Term) {
+        (self.pending, self.recovered) = (None, Some((incarnation, term)));
     }
 
     /// Makes the code of a life of the bus use the restored store.
-    pub(super) fn apply_to(&mut self, code: Code, life: u64) -> Code {
+    pub(super) fn apply_to(&mut self, code: Code, incarnation: u64) -> Code {
         let Code::Function(mut variables, main) = code else { return code };
         let Some(files) = &self.pending else {
             variables.extend(self.folder.clone().map(|folder| (FOLDER_VARIABLE.into(), folder)));
             return Code::Function(variables, main);
         };
-        let folder = self.folder.insert(format!("{STORE_FOLDER}/restored-{life}"));
+        let folder = self.folder.insert(format!("{STORE_FOLDER}/restored-{incarnation}"));
         variables.push((FOLDER_VARIABLE.into(), folder.clone()));
         variables.extend(self.recovered.map(|(_, term)| (TERM_VARIABLE.into(), term.0.to_string())));
         let restored = (folder.clone(), Arc::clone(files));
@@ -84,7 +84,7 @@ impl Run<'_> {
     pub(super) fn make_backups(&mut self) -> io::Result<()> {
         let Some(bus) = &self.bus else { return Ok(()) };
         let host = &self.hosts[bus.host];
-        let has_recovered = self.restores.recovered.is_some_and(|(life, _)| life == host.life);
+        let has_recovered = self.restores.recovered.is_some_and(|(incarnation, _)| incarnation == host.incarnation);
         if !has_recovered || host.process.is_none() || host.was_asked() || bus.doubtful.is_some() {
             return Ok(());
         }
@@ -157,7 +157,7 @@ impl Run<'_> {
     fn stop_customers(&mut self) -> io::Result<()> {
         let n = self.customers();
         self.read(n)?;
-        self.hear(n)?;
+        self.receive(n)?;
         if let Some(process) = self.hosts[n].process.take() {
             process.kill();
         }

@@ -178,7 +178,7 @@ impl Run<'_> {
         }
         // Nothing may have happened since the second was over.
         self.starts[n].is_up |= self.has_lived_long_enough(n);
-        let (said, start) = (self.hosts[n].output.telling(), &mut self.starts[n]);
+        let (said, start) = (self.hosts[n].output.likely_cause(), &mut self.starts[n]);
         let was_up = std::mem::take(&mut start.is_up);
         start.has_exited = true;
         start.was_up |= was_up;
@@ -246,7 +246,7 @@ impl Run<'_> {
         self.record(&name, What::Program(InProgram::Exited { code, said: said.clone() }))?;
         if was_up && !spec.may_exit && self.starts[n].panic.is_none() && self.ending.is_none() {
             let exit = Exit { host: name, service: spec.service.clone(), code, said, after_fault: self.has_had_fault };
-            self.tell(&Line::End(self.plan_us(), Ending::Exited(exit)))?;
+            self.report(&Line::End(self.plan_us(), Ending::Exited(exit)))?;
         }
         Ok(())
     }
@@ -267,7 +267,7 @@ impl Run<'_> {
         for n in 0..self.starts.len() {
             if self.hosts[n].process.is_some() && !self.starts[n].is_up {
                 self.starts[n].is_excused |= is_fault_on;
-                self.look_at_life(n);
+                self.check_start(n);
             }
             if self.starts[n].panic.is_some() && self.outlives_hosts() {
                 self.starts[n].panic = None;
@@ -299,7 +299,7 @@ impl Run<'_> {
         }
     }
 
-    fn look_at_life(&mut self, n: usize) {
+    fn check_start(&mut self, n: usize) {
         let listens = self.listens(n);
         if !listens && !self.has_lived_long_enough(n) {
             return;
@@ -384,7 +384,7 @@ impl Run<'_> {
         let (again, first): (Vec<_>, Vec<_>) =
             failing.partition(|(n, _)| self.starts[*n].was_up || self.starts[*n].was_stopped);
         if let (true, Some((n, Failing { how, tries, .. }))) = (first.is_empty(), again.first()) {
-            let said = Some(self.hosts[*n].output.telling()).filter(|said| !said.is_empty());
+            let said = Some(self.hosts[*n].output.likely_cause()).filter(|said| !said.is_empty());
             let said = said.map(|said| format!(": {said}")).unwrap_or_default();
             return Ending::DoesNotRestart(format!(
                 "{} does not start again; {tries} times {how}{said}",
@@ -392,8 +392,8 @@ impl Run<'_> {
             ));
         }
         let mut services = BTreeSet::new();
-        let told = first.into_iter().filter(|(n, _)| services.insert(&self.specs[*n].service));
-        let told = told.map(|(n, Failing { how, tries, .. })| {
+        let lines = first.into_iter().filter(|(n, _)| services.insert(&self.specs[*n].service));
+        let lines = lines.map(|(n, Failing { how, tries, .. })| {
             let spec = &self.specs[n];
             let command = self.command_of(n);
 let again = if spec.first_start.is_prepared { " It has run on this disk before; `first_start: each_run` under its `x-dacapo` prevents that." } else { "" };
@@ -405,7 +405,7 @@ let again = if spec.first_start.is_prepared { " It has run on this disk before; 
                 self.hosts[n].output.shown(),
             )
         });
-        Ending::Unusable(told.collect::<Vec<_>>().join("\n"))
+        Ending::Unusable(lines.collect::<Vec<_>>().join("\n"))
     }
 
     /// Why customers cannot reach a program that listens elsewhere than they ask, if there is one.

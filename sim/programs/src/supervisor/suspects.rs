@@ -98,7 +98,7 @@ impl Run<'_> {
 
     /// Judges an end with an error by what the program has said. Before any fault, the rules for all exits do most of that.
     pub(super) fn judge_exit(&mut self, n: usize) -> io::Result<()> {
-        let (spec, said) = (&self.specs[n], self.hosts[n].output.telling());
+        let (spec, said) = (&self.specs[n], self.hosts[n].output.likely_cause());
         match self.hosts[n].signs.cause(self.now_ns) {
             _ if self.starts[n].panic.is_some() => Ok(()),
             Some((Failure::Fatal, line)) => self.judge_failure(n, Failure::Fatal, line),
@@ -141,7 +141,7 @@ impl Run<'_> {
     /// Whether the last exchange of a client has succeeded.
     fn was_answered(&self, n: usize) -> bool {
         let has_failed = self.network.exchanges.has_failed(n, self.now_ns);
-        let told = self.clients.get(&n).and_then(super::Client::was_answered);
-        told != Some(false) && has_failed.map_or(told.is_some(), |has_failed| !has_failed)
+        let was_answered = self.clients.get(&n).and_then(super::Client::was_answered);
+        was_answered != Some(false) && has_failed.map_or(was_answered.is_some(), |has_failed| !has_failed)
     }
 }

@@ -25,7 +25,7 @@ pub(super) const MOMENTS_MAX: usize = 2_000;
 
 /// What the tried request has done so far.
 #[derive(Debug, Default)]
-pub(super) struct Tried {
+pub(super) struct TrialProgress {
     stage: Option<Stage>,
     /// The hosts that it has reached, directly or through others.
     reached: BTreeSet<usize>,
@@ -33,7 +33,7 @@ pub(super) struct Tried {
     messages: BTreeMap<[usize; 2], u64>,
     /// The points that hosts have reached in this turn, each with its count and its cause.
     due: Vec<(usize, &'static str, u64, Option<EventId>)>,
-    told: usize,
+    reported: usize,
     /// Its moments are told at the end, with the accesses.
     pub(super) is_traced: bool,
 }
@@ -44,7 +44,7 @@ impl Run<'_> {
         let (route, is_race, untested) = (trial.route.clone(), trial.kind().is_race(), trial.untested.clone());
         self.record(&simulator(), What::Program(InProgram::Trial { route, is_race, untested }))?;
         let player = Player::of(self.request, trial);
-        self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(move || player.run(script))))
+        self.launch(self.customers(), Code::Function(Vec::new(), Box::new(move || player.run(script))))
     }
 
     /// Ends the run when its script is played, or its test takes too long.
@@ -67,17 +67,19 @@ impl Run<'_> {
     }
 
     /// Leads a call of the test for `localhost` to the service that publishes the port, or else to one that listens at it.
-    pub(super) fn forward(&self, n: usize, told: &mut Told) {
+    pub(super) fn forward(&self, n: usize, notice: &mut Told) {
         let listens =
-            |n: usize, is_own| self.network.ports(n).any(|(port, is_open)| port == told.port && (is_open || is_own));
-        if !self.specs.get(n).is_some_and(|it| it.is_test) || !matches!(told.address >> 24, 0 | 127) || listens(n, true)
+            |n: usize, is_own| self.network.ports(n).any(|(port, is_open)| port == notice.port && (is_open || is_own));
+        if !self.specs.get(n).is_some_and(|it| it.is_test)
+            || !matches!(notice.address >> 24, 0 | 127)
+            || listens(n, true)
         {
             return;
         }
-        let published = |n: usize| Some((n, self.specs[n].published_as(told.port as u16)?.into()));
-        let listening = |n: usize| listens(n, false).then_some((n, told.port));
+        let published = |n: usize| Some((n, self.specs[n].published_as(notice.port as u16)?.into()));
+        let listening = |n: usize| listens(n, false).then_some((n, notice.port));
         if let Some((to, port)) = (0..n).find_map(published).or_else(|| (0..n).find_map(listening)) {
-            (told.address, told.port, told.families) = (host::address(to), port, SHORT);
+            (notice.address, notice.port, notice.families) = (host::address(to), port, SHORT);
         }
     }
 
@@ -96,14 +98,14 @@ impl Run<'_> {
         matches!(self.tried.stage, Some(Stage::Sent | Stage::Answered))
     }
 
-    /// Whether a turn ends at each moment. With a probe it does in every run, so a trial equals its calm run up to its strike.
+    /// Whether a turn ends at each moment. With a probe it does in every run, so a trial equals its baseline up to its crash.
     pub(super) fn stops_at_moments(&self) -> bool {
-        self.tells_moments() || (self.is_trying() && self.probe.is_some())
+        self.reports_moments() || (self.is_trying() && self.probe.is_some())
     }
 
-    /// Whether each moment is told. That is so in a calm run.
-    fn tells_moments(&self) -> bool {
-        self.is_trying() && self.request.plan.faults.is_empty() && self.tried.told < MOMENTS_MAX
+    /// Whether each moment is told. That is so in a baseline.
+    fn reports_moments(&self) -> bool {
+        self.is_trying() && self.request.plan.faults.is_empty() && self.tried.reported < MOMENTS_MAX
     }
 
     pub(super) fn count_message(&mut self, packet: &Packet, cause: Option<EventId>) {
@@ -120,8 +122,8 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn tell_moment(&mut self, n: usize, point: &str, nth: u64, cause: Option<EventId>) -> io::Result<()> {
-        if !self.tells_moments() || point == ANSWER {
+    pub(super) fn report_moment(&mut self, n: usize, point: &str, nth: u64, cause: Option<EventId>) -> io::Result<()> {
+        if !self.reports_moments() || point == ANSWER {
             return Ok(());
         }
         let is_late = self.tried.stage != Some(Stage::Sent);
@@ -129,16 +131,16 @@ impl Run<'_> {
         if let Some(probe) = self.probe.as_mut().filter(|_| self.tried.is_traced) {
             probe.journal.add_moment(n, moment, cause);
         } else if self.tried.reached.contains(&n) {
-            self.tried.told += 1;
-            self.tell(&Line::Moment(moment))?;
+            self.tried.reported += 1;
+            self.report(&Line::Moment(moment))?;
         }
         Ok(())
     }
 
     /// After a turn, the fault begins that waits for one of its messages, or for a stage.
-    pub(super) fn strike_tried(&mut self) -> io::Result<()> {
+    pub(super) fn trigger_in_trial(&mut self) -> io::Result<()> {
         for (n, name, nth, cause) in std::mem::take(&mut self.tried.due) {
-            self.tell_moment(n, name, nth, cause)?;
+            self.report_moment(n, name, nth, cause)?;
             let (point, now_us) = (hooks::Point { name, identity: Identity::Sequence(nth) }, self.plan_us());
             let begun = self.faults.reach_times(&self.names[n], point, 1, now_us);
             self.begin_aimed(begun)?;

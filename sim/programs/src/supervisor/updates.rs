@@ -189,7 +189,7 @@ impl Run<'_> {
         } else {
             self.updates.former_hosts.remove(&n);
         }
-        self.tell(&Line::Release { host: n, is_former })?;
+        self.report(&Line::Release { host: n, is_former })?;
         self.say(n, format!("starts with its {} release", if is_former { "former" } else { "new" }))
     }
 

@@ -67,7 +67,7 @@ impl Run<'_> {
     }
 
     /// Takes a durable commit.
-    pub(super) fn tell_waiting_customers(&mut self, commit: &Commit) -> io::Result<()> {
+    pub(super) fn notify_waiting_customers(&mut self, commit: &Commit) -> io::Result<()> {
         let (now_us, only_waited) = (self.plan_us(), self.customers_only_wait());
         let Some(waiting) = &mut self.waiting else { return Ok(()) };
         let news = waiting.pending.observe(commit, now_us);

@@ -3,7 +3,7 @@
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{Family, Fault, Harm, Settings, Trigger, cast, draw::Stream};
 
-use super::{MS, POINTS, USUAL_RUN_US, hosts::Struck, is_outage};
+use super::{MS, POINTS, USUAL_RUN_US, hosts::FaultTargets, is_outage};
 
 /// How many of 1,000 crashes, pauses and wrong clocks are a client's. The servers are what is tested.
 const OF_CLIENT_PERMILLE: u32 = 100;
@@ -13,7 +13,7 @@ pub(super) const AIMED_ID: u32 = 50;
 
 pub(super) struct Drawing<'a> {
     pub(super) stream: Stream,
-    pub(super) cast: &'a Struck,
+    pub(super) cast: &'a FaultTargets,
     pub(super) settings: &'a Settings,
 }
 

@@ -23,7 +23,7 @@ pub(super) struct Link {
 
 /// The hosts that faults may name.
 #[derive(Debug)]
-pub(super) struct Struck {
+pub(super) struct FaultTargets {
     pub(super) programs: Cast,
     pub(super) has_bus: bool,
     pub(super) clients: Vec<NodeName>,
@@ -36,7 +36,7 @@ pub(super) struct Struck {
     pub(super) clusters: Vec<Vec<NodeName>>,
 }
 
-impl Struck {
+impl FaultTargets {
     pub(super) fn of(plan: &Plan, scenario: &dyn Scenario, hosts: &[HostSpec]) -> Self {
         let (clients, spared) = (scenario.clients(), scenario.spared());
         let programs = cast_of(scenario, |name| !clients.contains(name) && !spared.contains(name));

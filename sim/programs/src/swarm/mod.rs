@@ -35,7 +35,7 @@ use dacapo_properties::Scenario;
 pub(crate) use self::configuration::PEERS;
 use self::{
     drawing::{AIMED_ID, Drawing},
-    hosts::Struck,
+    hosts::FaultTargets,
     style::Style,
 };
 use crate::{left_out::leave_out, system::HostSpec};
@@ -142,7 +142,7 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
     plan.settings.store = StoreKind::Disk;
     plan.add_planned(scenario);
     plan.mask = swarm::mask(seed, profile);
-    let (mut details, cast) = (plan.details(), &Struck::of(&plan, scenario, hosts));
+    let (mut details, cast) = (plan.details(), &FaultTargets::of(&plan, scenario, hosts));
     details.revision = REVISION;
     let clients = hosts::cast_of(scenario, |name| scenario.clients().contains(name)).instances();
     let each = profile.operations.div_ceil(clients.len().max(1)) as u64;
@@ -185,9 +185,11 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
         plan
     };
     // A run that has lost all that its style is about would be a calm one.
-    let strikes =
+    let interrupts =
         |fault: &Fault| !planned::is_planned(fault) && (is_outage(&fault.what) || fault.family == Family::Reset);
-    Ok(Some(in_style(style)).filter(|plan| plan.faults.iter().any(strikes)).unwrap_or_else(|| in_style(Style::Mixed)))
+    Ok(Some(in_style(style))
+        .filter(|plan| plan.faults.iter().any(interrupts))
+        .unwrap_or_else(|| in_style(Style::Mixed)))
 }
 
 /// Whether the faults may end later. Planned faults, jumps of the time and late requests count on their end.
@@ -199,7 +201,7 @@ fn is_end_free(plan: &Plan) -> bool {
 }
 
 /// Gives a plan the faults that split a cluster. Unless the profile is the default one, its other kinds occur beside them.
-fn with_splits(mut plan: Plan, cast: &Struck, profile: &Profile) -> Plan {
+fn with_splits(mut plan: Plan, cast: &FaultTargets, profile: &Profile) -> Plan {
     let may_lengthen = is_end_free(&plan) && profile.duration_us == USUAL_RUN_US;
     let mut faults;
     if style::has_styles(profile) {
@@ -225,7 +227,7 @@ fn add_drawn(plan: &mut Plan, faults: Vec<Fault>) {
 }
 
 /// As many faults of each kind as the mask of the plan says.
-fn of_mask(plan: &Plan, cast: &Struck) -> Vec<Fault> {
+fn of_mask(plan: &Plan, cast: &FaultTargets) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (family, count) in &plan.mask {
         let stream = Stream::new(plan.seed, &format!("faults of programs {family}"));

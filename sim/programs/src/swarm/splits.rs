@@ -8,7 +8,7 @@ use dacapo_core::NodeName;
 use dacapo_harness::{Family, Fault, Harm, Plan, Profile, Trigger, draw::Stream, fault::points::Message};
 use dacapo_properties::Scenario;
 
-use super::{MS, OPERATIONS, hosts::Struck, style::nth_split};
+use super::{MS, OPERATIONS, hosts::FaultTargets, style::nth_split};
 
 pub(super) const KINDS: [Family; 3] = [Family::Partition, Family::PartitionOneWay, Family::Pause];
 
@@ -65,7 +65,7 @@ pub(super) fn is_split(fault: &Fault) -> bool {
 }
 
 /// Draws faults of these kinds for one of the clusters. If the plan may be lengthened, it gets the time that they need.
-pub(super) fn draw(plan: &mut Plan, cast: &Struck, kinds: &[Family], may_lengthen: bool) -> Vec<Fault> {
+pub(super) fn draw(plan: &mut Plan, cast: &FaultTargets, kinds: &[Family], may_lengthen: bool) -> Vec<Fault> {
     let mut stream = Stream::new(plan.seed, "splits");
     let members = stream.pick(&cast.clusters).clone();
     let mut splits = Splits { stream, cast, members, faults: Vec::new() };
@@ -116,7 +116,7 @@ pub(super) fn spread_work(plan: &mut Plan, scenario: &dyn Scenario, profile: &Pr
 
 struct Splits<'a> {
     stream: Stream,
-    cast: &'a Struck,
+    cast: &'a FaultTargets,
     /// The first is the one whose turn it is.
     members: Vec<NodeName>,
     faults: Vec<Fault>,

@@ -6,7 +6,7 @@
 use dacapo_core::NodeName;
 use dacapo_harness::{Fault, Harm, Plan, Profile, cast, draw::Stream};
 
-use super::{MS, drawing::Drawing, hosts::Struck, incidents::Incidents, is_default};
+use super::{MS, drawing::Drawing, hosts::FaultTargets, incidents::Incidents, is_default};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
@@ -26,7 +26,7 @@ const TURNS: [Style; 10] = {
     [Long, Few, Links, Long, Mixed, Few, Mixed, Long, Links, Few]
 };
 
-/// The same if no server calls another. Outages and faults of links then only try the patience of customers and clients.
+/// The turns if no server calls another. Outages and faults of links then only try the patience of customers and clients.
 const TURNS_ALONE: [Style; 10] = {
     use Style::{Few, Links, Long, Mixed};
     [Few, Few, Few, Mixed, Links, Mixed, Mixed, Few, Mixed, Long]
@@ -55,13 +55,19 @@ pub(super) fn nth_split(seed: u64) -> Option<u64> {
 
 impl Style {
     /// None unless the profile has styles.
-    pub(super) fn of(seed: u64, profile: &Profile, cast: &Struck) -> Option<Self> {
+    pub(super) fn of(seed: u64, profile: &Profile, cast: &FaultTargets) -> Option<Self> {
         let turns = if cast.inner_links.is_empty() { TURNS_ALONE } else { TURNS };
         has_styles(profile).then(|| turns[(seed % turns.len() as u64) as usize])
     }
 
     /// The faults of a plan. `mixed` are those of its mask. If the plan may be lengthened, long outages are added to its time.
-    pub(super) fn faults(self, plan: &mut Plan, cast: &Struck, mixed: Vec<Fault>, may_lengthen: bool) -> Vec<Fault> {
+    pub(super) fn faults(
+        self,
+        plan: &mut Plan,
+        cast: &FaultTargets,
+        mixed: Vec<Fault>,
+        may_lengthen: bool,
+    ) -> Vec<Fault> {
         let (mut stream, settings) = (Stream::new(plan.seed, "style"), plan.settings.clone());
         let drawing = Drawing { stream: Stream::new(plan.seed, "incidents"), cast, settings: &settings };
         let mut incidents = Incidents::new(drawing);
@@ -89,7 +95,7 @@ impl Style {
 }
 
 /// Takes the restarts of about half of the services out. One service always keeps them.
-fn sparing(mut faults: Vec<Fault>, cast: &Struck, stream: &mut Stream) -> Vec<Fault> {
+fn sparing(mut faults: Vec<Fault>, cast: &FaultTargets, stream: &mut Stream) -> Vec<Fault> {
     let instances = |(service, count): &(_, usize)| (0..*count).map(|n| cast::instance(service, n)).collect();
     let mut services: Vec<Vec<NodeName>> = cast.programs.services.iter().map(instances).collect();
     services.extend(cast.has_bus.then(|| vec![cast::bus()]));

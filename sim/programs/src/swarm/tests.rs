@@ -16,10 +16,18 @@ use super::{
 };
 use crate::{Program, ProgramScenario, executable, program};
 
-fn two_shops() -> Struck {
+fn two_shops() -> FaultTargets {
     let programs = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 0 };
     let (clients, inner_links, outer_links, clusters) = Default::default();
-    Struck { programs, has_bus: false, clients, callers: vec![cast::customer(0)], inner_links, outer_links, clusters }
+    FaultTargets {
+        programs,
+        has_bus: false,
+        clients,
+        callers: vec![cast::customer(0)],
+        inner_links,
+        outer_links,
+        clusters,
+    }
 }
 
 /// The longest of many partitions in a run that lasts so long, in seconds.
@@ -84,7 +92,8 @@ fn outages_grow_with_the_run() {
 fn links_are_those_that_variables_name_and_a_path_names_none() {
     let (programs, profile) = (shop(), Profile::calm());
     let hosts: Vec<HostSpec> = programs.iter().flat_map(Program::hosts).collect();
-    let cast = Struck::of(&plans(&programs, &profile)[0], &ProgramScenario::of("test", &programs, &[], None), &hosts);
+    let cast =
+        FaultTargets::of(&plans(&programs, &profile)[0], &ProgramScenario::of("test", &programs, &[], None), &hosts);
     let links = cast.inner_links.iter().chain(&cast.outer_links).map(|it| format!("{}>{}", it.caller, it.server));
     assert_eq!(
         links.collect::<Vec<_>>(),
@@ -150,8 +159,8 @@ fn a_kind_that_is_left_out_changes_no_other_fault() {
 fn a_run_that_was_to_have_only_what_is_left_out_gets_other_faults() {
     let restarts = [Family::CrashInstance, Family::PowerCut, Family::GracefulRestart];
     let plans = plans(&[program("db", 1, || ()).without(restarts)], &Profile::swarm());
-    let strikes = |fault: &Fault| is_outage(&fault.what) || fault.family == Family::Reset;
-    assert!(plans.iter().filter(|plan| plan.faults.iter().any(strikes)).count() >= 195);
+    let interrupts = |fault: &Fault| is_outage(&fault.what) || fault.family == Family::Reset;
+    assert!(plans.iter().filter(|plan| plan.faults.iter().any(interrupts)).count() >= 195);
 }
 
 #[test]

@@ -54,7 +54,7 @@ pub(super) struct Scan {
 
 /// Which fixtures a run is to read.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Wanted {
+pub(crate) struct FixtureQuery {
     pub(crate) database: Database,
     pub(super) selection: Selection,
 }
@@ -76,7 +76,7 @@ impl RawReading {
         Self { reading: Reading { part, tables: Vec::new(), unread: Vec::new() }, dumps: Vec::new() }
     }
 
-    pub(crate) fn finish(self, fixtures: &dyn Fn(Wanted) -> Fixtures) -> Reading {
+    pub(crate) fn finish(self, fixtures: &dyn Fn(FixtureQuery) -> Fixtures) -> Reading {
         let Self { mut reading, dumps } = self;
         for mut dump in dumps {
             match dump.subtract(fixtures) {
@@ -105,12 +105,12 @@ impl Dump {
     }
 
     /// Counts the fixtures as removed wherever rows were read.
-    fn subtract(&mut self, fixtures: &dyn Fn(Wanted) -> Fixtures) -> Result<(), String> {
+    fn subtract(&mut self, fixtures: &dyn Fn(FixtureQuery) -> Fixtures) -> Result<(), String> {
         if !self.has_fixtures {
             return Ok(());
         }
         let database = self.database.clone();
-        let small = fixtures(Wanted { database: database.clone(), selection: Selection::SmallTables })?;
+        let small = fixtures(FixtureQuery { database: database.clone(), selection: Selection::SmallTables })?;
         let mut large = BTreeMap::new();
         for name in small.skipped.difference(&self.skipped) {
             match self.scans.get(name) {
@@ -120,7 +120,7 @@ impl Dump {
         }
         self.remove(&small);
         if !large.is_empty() {
-            self.remove(&*fixtures(Wanted { database, selection: Selection::Tables(large) })?);
+            self.remove(&*fixtures(FixtureQuery { database, selection: Selection::Tables(large) })?);
         }
         Ok(())
     }

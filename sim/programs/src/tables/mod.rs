@@ -40,7 +40,7 @@ use dacapo_picture::words::grouped;
 
 use crate::observe::values::{self, big_endian};
 
-/// A table of which more rows would have to be read is left out. Each calm run keeps its rows in memory.
+/// A table of which more rows would have to be read is left out. Each baseline keeps its rows in memory.
 const ROWS_MAX: usize = 20_000;
 
 /// The files of a machine, by their paths on its disk. All results are paths of the real machine.

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     FileState, Files, ROWS_MAX,
-    fixtures::{Database, Dump, RawReading, Scan, Selection, Wanted},
+    fixtures::{Database, Dump, FixtureQuery, RawReading, Scan, Selection},
     logins::{Accounts, Login},
     mysql::MySql,
     postgres::Postgres,
@@ -175,7 +175,10 @@ impl Visit<'_> {
         }
     }
 
-    pub(crate) fn read_fixtures(&mut self, Wanted { database, selection }: &Wanted) -> Result<Dump, Failure> {
+    pub(crate) fn read_fixtures(
+        &mut self,
+        FixtureQuery { database, selection }: &FixtureQuery,
+    ) -> Result<Dump, Failure> {
         self.in_session(&mut [database.login.clone()], Some(&database.name), &|session| session.dump(selection))
     }
 

@@ -1,7 +1,7 @@
 //! A test that a team already has, as the source of trials. The application is its own oracle: what reads show after a race or
-//! a crash must equal what they show in some calm, serial run.
+//! a crash must equal what they show in some serial baseline.
 //!
-//! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runner` carries out a trial, and `runs` all calm runs.
+//! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runner` carries out a trial, and `runs` all baselines.
 //! `changes` tells which routes differ from those of the last campaign.
 
 mod changes;
@@ -31,7 +31,7 @@ pub use self::{
 #[cfg(any(not(target_os = "linux"), elsewhere))]
 pub(crate) use crate::engine::Engine as TrialRunner;
 
-/// A passing test that speaks HTTP to the programs. Its requests are recorded once, and then raced and struck by crashes.
+/// A passing test that speaks HTTP to the programs. Its requests are recorded once, and then raced and interrupted by crashes.
 ///
 /// ```no_run
 /// use dacapo_programs::{Compose, Test, prelude::*};
@@ -82,7 +82,7 @@ impl Test {
         self
     }
 
-    /// The same with the reads, webhooks and ignored fields of another, too.
+    /// Adds the reads, webhooks and ignored fields of another test.
     #[doc(hidden)]
     pub fn with_lists_of(mut self, other: &Self) -> Self {
         self.program = self.program.or_else(|| other.program.clone().filter(|_| self.command == other.command));

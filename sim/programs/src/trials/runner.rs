@@ -1,4 +1,4 @@
-//! Carries out a trial: the engine runs its script, and the judge compares the evidence with that of calm runs.
+//! Carries out a trial: the engine runs its script, and the judge compares the evidence with that of baselines.
 //!
 //! The branches on which a violation rests are confirmed by cold runs. A plan without a trial only passes through the engine.
 
@@ -36,7 +36,7 @@ use crate::{
 pub(crate) struct TrialRunner<S> {
     engine: Engine<S>,
     /// The first trial starts them, unless they are shared.
-    calm_runs: OnceLock<Result<Arc<Runs>, String>>,
+    baseline_runs: OnceLock<Result<Arc<Runs>, String>>,
 }
 
 impl<S: Scenario> Runner for TrialRunner<S> {
@@ -63,17 +63,17 @@ impl<S: Scenario> Runner for TrialRunner<S> {
 
 impl<S: Scenario> TrialRunner<S> {
     pub(crate) fn start(scenario: S, system: SystemSpec) -> Result<Self, ForkServerError> {
-        Ok(Self { engine: Engine::start(scenario, system)?, calm_runs: OnceLock::new() })
+        Ok(Self { engine: Engine::start(scenario, system)?, baseline_runs: OnceLock::new() })
     }
 
-    /// Lets its trials share these calm runs, with their snapshots and fixtures.
+    /// Lets its trials share these baselines, with their snapshots and fixtures.
     pub(crate) fn sharing(self, runs: Arc<Runs>) -> Self {
-        Self { engine: self.engine.sharing(&runs.engine), calm_runs: Ok(runs).into() }
+        Self { engine: self.engine.sharing(&runs.engine), baseline_runs: Ok(runs).into() }
     }
 
-    fn calm_runs(&self) -> Result<Arc<Runs>, String> {
+    fn baseline_runs(&self) -> Result<Arc<Runs>, String> {
         let start = || Runs::start(self.engine.system.clone(), Test::default(), Arc::clone(&self.engine.branches));
-        self.calm_runs.get_or_init(|| start().map_err(|error| error.to_string())).clone()
+        self.baseline_runs.get_or_init(|| start().map_err(|error| error.to_string())).clone()
     }
 
     fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
@@ -96,7 +96,7 @@ impl<S: Scenario> TrialRunner<S> {
     ) -> Result<Outcome, PlanError> {
         let mut request = self.engine.admit(plan, options, audit)?;
         if let Task::Play(script) = &mut request.task
-            && let Ok(runs) = self.calm_runs()
+            && let Ok(runs) = self.baseline_runs()
         {
             runs.expect_confirmation(plan, script);
         }
@@ -106,7 +106,7 @@ impl<S: Scenario> TrialRunner<S> {
         let mut carried = run.end(&request, recorder)?;
         carried.recorded.judged.extend(compared);
         if let Some((trial, violation)) = plan.trial().zip(carried.recorded.violation.as_deref_mut()) {
-            self.engine.branches.confirm(&[digest_of(0, &(&trial.route, violation.property))], &run.played.receipt);
+            self.engine.branches.confirm(&[digest_of(0, &(&trial.route, violation.property))], &run.evidence.receipt);
             violation.message = masked(&violation.message, &trial.secrets);
         }
         let mut outcome = self.engine.outcome(plan, &run, carried, options);
@@ -118,15 +118,15 @@ impl<S: Scenario> TrialRunner<S> {
         }
         if let Some(detail) = calls.detail_mut() {
             // A trial without its faults shows what a crash has left undone.
-            let is_told = outcome.violation.is_some() || (plan.trial().is_some() && plan.faults.is_empty());
-            self.add_sources(&request, detail, is_told);
+            let is_reported = outcome.violation.is_some() || (plan.trial().is_some() && plan.faults.is_empty());
+            self.add_sources(&request, detail, is_reported);
         }
         outcome.unless_mistaken()
     }
 
     /// Only a run that a story may tell is worth a second one.
-    fn add_sources(&self, request: &RunRequest, detail: &mut Detail, is_told: bool) {
-        if is_told && let Some(second) = self.run_with_hooks(request, detail) {
+    fn add_sources(&self, request: &RunRequest, detail: &mut Detail, is_reported: bool) {
+        if is_reported && let Some(second) = self.run_with_hooks(request, detail) {
             second_run::copy_stacks(&second, &mut detail.actions);
         }
         let secrets = std::mem::take(&mut detail.secrets);
@@ -151,13 +151,13 @@ impl<S: Scenario> TrialRunner<S> {
         calls.detail_mut().map(|detail| std::mem::take(&mut detail.actions))
     }
 
-    /// What the simulator refuses in a calm run too cannot be why a trial differs from that.
+    /// What the simulator refuses in a baseline too cannot be why a trial differs from that.
     fn clear_usual_refusals(&self, plan: &ParsedPlan, run: &mut Run) {
         if let Some(trial) = plan.trial().filter(|_| !run.refusals.is_empty())
             && let Some(Ending::Done | Ending::DoesNotRestart(_) | Ending::Panicked(..)) = run.ending
-            && let Ok(calm) = self.calm_runs().and_then(|runs| runs.play_in_turn(plan, trial))
+            && let Ok(baseline) = self.baseline_runs().and_then(|runs| runs.play_in_turn(plan, trial))
         {
-            run.refusals.clear_those_of(&calm.refusals);
+            run.refusals.clear_those_of(&baseline.refusals);
         }
     }
 
@@ -167,7 +167,7 @@ impl<S: Scenario> TrialRunner<S> {
         Meeting::new(overlap, host.service.to_string(), is_held, host.is_one_at_a_time)
     }
 
-    /// Compares a trial that has run with calm runs, and records what that finds. Returns what was judged and found.
+    /// Compares a trial that has run with baselines, and records what that finds. Returns what was judged and found.
     fn compare(
         &self,
         plan: &ParsedPlan,
@@ -176,9 +176,9 @@ impl<S: Scenario> TrialRunner<S> {
         calls: &mut Calls,
     ) -> (Vec<Judged>, Option<Finding>) {
         let Some(trial) = plan.trial() else { return (Vec::new(), None) };
-        let played = &run.played;
+        let evidence = &run.evidence;
         let story = match &run.ending {
-            Some(Ending::Done) => self.calm_runs().and_then(|runs| judge::judge(&runs, plan, trial, played)),
+            Some(Ending::Done) => self.baseline_runs().and_then(|runs| judge::judge(&runs, plan, trial, evidence)),
             Some(Ending::BeyondLimits(why) | Ending::Unusable(why)) => {
                 let Some(story) = judge::unfinished(trial, why) else { return (Vec::new(), None) };
                 Ok(Some(story))
@@ -186,18 +186,18 @@ impl<S: Scenario> TrialRunner<S> {
             Some(ending) if trial.circumstance().is_some() => {
                 let Some(how) = exit_in(ending) else { return (Vec::new(), None) };
                 let how = masked(&how, &trial.secrets);
-                self.calm_runs().map(|runs| judge::after_exit(&runs, plan, trial, played, &how))
+                self.baseline_runs().map(|runs| judge::after_exit(&runs, plan, trial, evidence, &how))
             }
             Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {
                 // A program that panics before anything was asked of it does not start either.
-                let is_unasked = played.steps.values().all(|steps| steps.first().copied() < played.struck);
+                let is_unasked = evidence.steps.values().all(|steps| steps.first().copied() < evidence.fault_step);
                 let is_at_start = matches!(ending, Ending::DoesNotRestart(_)) || is_unasked;
-                Ok(judge::after_power_cut(plan, trial, played, is_at_start, &masked(how, &trial.secrets)))
+                Ok(judge::after_power_cut(plan, trial, evidence, is_at_start, &masked(how, &trial.secrets)))
             }
             _ => return (Vec::new(), None),
         };
         let story = story.or_else(|why| judge::unfinished(trial, &why).map(Some).ok_or(why));
-        if let Some(encounter) = played.encounter {
+        if let Some(encounter) = evidence.encounter {
             let is_violated = matches!(&story, Ok(Some(story)) if story.finding.severity == Severity::Violation);
             let meeting = self.meeting(encounter, trial.aim.is_some(), is_violated);
             recorder.record(Timestamp(run.now_us), &phases::simulator(), What::Program(InProgram::Raced(meeting)));
@@ -234,7 +234,7 @@ impl<S: Scenario> TrialRunner<S> {
             checks: u64::from(is_checked && !is_missed),
             sometimes: Vec::new(),
         };
-        (judge::checked_properties(trial, played).map(judged).collect(), found)
+        (judge::checked_properties(trial, evidence).map(judged).collect(), found)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Carries out the runs beside trials. The trials of a request share their calm runs, so those are remembered.
+//! Carries out the runs beside trials. The trials of a request share their baselines, so those are remembered.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +18,7 @@ use dacapo_harness::{
 use super::{
     Test,
     compare::Rules,
-    judge::Examined,
+    judge::TrialNoise,
     learn::stores::Stores,
     progress::Progress,
     record::{
@@ -34,7 +34,7 @@ use crate::{
     program::Program,
     run_request::Line,
     scenario::ProgramScenario,
-    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, calm, request::secrets_in, staged, trunk},
+    script::{Move, ParsedPlan, Part, REST_US, Script, ScriptRun, Way, baseline, request::secrets_in, staged, trunk},
     system::{HostSpec, SystemSpec},
 };
 
@@ -44,7 +44,7 @@ const KEPT_BYTES_MAX: usize = 128 << 20;
 /// A replay has another seed, so that it shows whether all values are found anew.
 pub(super) const RECORDING_SEED: u64 = 7;
 
-type Kept = Arc<OnceLock<Result<Arc<Played>, String>>>;
+type Kept = Arc<OnceLock<Result<Arc<ScriptRun>, String>>>;
 
 /// An engine of its own, whose runs nobody watches.
 #[doc(hidden)]
@@ -52,7 +52,7 @@ pub struct Runs {
     pub(super) engine: Engine<ProgramScenario>,
     pub(super) hosts: Vec<HostSpec>,
     pub(super) test: Test,
-    pub(super) examined: Examined,
+    pub(super) trial_noise: TrialNoise,
     pub(super) progress: Progress,
     /// It completes the footprints of all runs, once it is learned.
     stores: Mutex<Option<Arc<Stores>>>,
@@ -72,11 +72,11 @@ impl Runs {
         let hosts = system.hosts.clone();
         let mut engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
         engine.branches = branches;
-        let (examined, progress, uncompiled, kept) = Default::default();
-        Ok(Arc::new(Self { engine, hosts, test, examined, progress, stores: Mutex::default(), uncompiled, kept }))
+        let (trial_noise, progress, uncompiled, kept) = Default::default();
+        Ok(Arc::new(Self { engine, hosts, test, trial_noise, progress, stores: Mutex::default(), uncompiled, kept }))
     }
 
-    /// Has every branch compared with its cold run. A wrong calm run could hide a finding, as a wrong trial could.
+    /// Has every branch compared with its cold run. A wrong baseline could hide a finding, as a wrong trial could.
     pub fn verify_branches(&self) {
         self.branches().verify_all();
     }
@@ -141,7 +141,7 @@ impl Runs {
         blank.set_details(&details);
     }
 
-    pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<Played, String> {
+    pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<ScriptRun, String> {
         let plan = ParsedPlan::new(plan.clone());
         let mut script = staged(script, plan.trial().unwrap_or(&Trial::default()));
         self.expect_confirmation(&plan, &mut script);
@@ -164,47 +164,47 @@ impl Runs {
         whole: &Trial,
         mut script: Script,
         faults: Vec<Fault>,
-    ) -> Result<Played, String> {
+    ) -> Result<ScriptRun, String> {
         let mut whole = whole.clone();
         trunk::share_start(&mut script, &mut whole);
-        self.play(&Plan { faults, ..calm(blank, &whole) }, script)
+        self.play(&Plan { faults, ..baseline(blank, &whole) }, script)
     }
 
     /// All that has to be masked in a text about these requests.
     pub(super) fn secrets(&self, blank: &Plan, whole: &Trial) -> BTreeSet<String> {
-        &secrets_in(&whole.requests) | &given_secrets(&self.hosts, &calm(blank, whole))
+        &secrets_in(&whole.requests) | &given_secrets(&self.hosts, &baseline(blank, whole))
     }
 
-    /// The same as [`play`](Self::play), unless it was played before.
-    pub(super) fn play_once(&self, plan: &Plan, script: Script) -> Result<Arc<Played>, String> {
+    /// Plays a script, unless it was played before.
+    pub(super) fn play_once(&self, plan: &Plan, script: Script) -> Result<Arc<ScriptRun>, String> {
         let lock = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let text = plan.to_json();
         let key = digest_of(0, &(&text, &script, self.branches().are_trusted()));
         let kept = Arc::clone(lock().0.entry(key).or_default());
         let play = || {
-            let played = self.play(plan, script)?;
+            let run = self.play(plan, script)?;
             let mut all = lock();
             // A receipt holds the plan, with all its fixtures.
-            all.1 += played.receipt.as_ref().map_or(0, |_| text.len());
-            all.1 += played.heard.iter().map(|heard| heard.answer.body.len() + 1_024).sum::<usize>();
-            all.1 += played.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
-            all.1 += played.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
-            for table in played.readings.iter().flat_map(|reading| &reading.tables) {
+            all.1 += run.receipt.as_ref().map_or(0, |_| text.len());
+            all.1 += run.responses.iter().map(|response| response.answer.body.len() + 1_024).sum::<usize>();
+            all.1 += run.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
+            all.1 += run.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
+            for table in run.readings.iter().flat_map(|reading| &reading.tables) {
                 let values = table.added.iter().chain(&table.removed).flatten();
                 all.1 += values.map(|value| value.as_str().map_or(0, str::len) + 64).sum::<usize>();
             }
             if all.1 > KEPT_BYTES_MAX {
                 *all = Default::default();
             }
-            Ok(Arc::new(played))
+            Ok(Arc::new(run))
         };
         kept.get_or_init(play).clone()
     }
 
-    /// The calm run in which the tried requests come in the order of the trial.
-    pub(crate) fn play_in_turn(&self, plan: &ParsedPlan, trial: &Trial) -> Result<Arc<Played>, String> {
+    /// The baseline in which the tried requests come in the order of the trial.
+    pub(crate) fn play_in_turn(&self, plan: &ParsedPlan, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
         let way = if trial.tried.len() == 2 { Way::InTurn(&[0, 1]) } else { Way::InTurn(&[0]) };
-        self.play_once(&plan.calm(trial), Script::of(trial, way, REST_US))
+        self.play_once(&plan.baseline(trial), Script::of(trial, way, REST_US))
     }
 
     /// The places at which the trial of a plan can find a violation.
@@ -215,7 +215,7 @@ impl Runs {
         let mut runs = vec![self.play_in_turn(plan, trial)];
         if trial.tried.len() == 1 {
             // What a request deletes shows only where it is lost.
-            runs.push(self.play_once(&plan.calm(trial), Script::of(trial, Way::Lost, REST_US)));
+            runs.push(self.play_once(&plan.baseline(trial), Script::of(trial, Way::Lost, REST_US)));
         }
         // They are masked as those of a finding are, since a bug of an earlier release has only the masked names.
         let (given, mut visible) = (given_secrets(&self.engine.system.hosts, plan), BTreeSet::new());
@@ -227,14 +227,14 @@ impl Runs {
         visible
     }
 
-    /// Adds the calm confirmation to the script of a plan that tries one request. The judge reports it if that run fails.
+    /// Adds the baseline confirmation to the script of a plan that tries one request. The judge reports it if that run fails.
     pub(crate) fn expect_confirmation(&self, plan: &ParsedPlan, script: &mut Script) {
         if let Some(trial) = plan.trial().filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
             && trial.circumstance() != Some(&Circumstance::Burst)
-            && let Ok(calm) = self.play_in_turn(plan, trial)
-            && let Some(heard) = calm.of(Part::Tried(0)).next()
+            && let Ok(baseline) = self.play_in_turn(plan, trial)
+            && let Some(response) = baseline.of(Part::Tried(0)).next()
         {
-            script.0.insert(0, Move::Expect(heard.answer.clone()));
+            script.0.insert(0, Move::Expect(response.answer.clone()));
         }
     }
 }

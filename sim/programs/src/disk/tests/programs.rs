@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::*;
-use crate::disk::Trouble;
+use crate::disk::Impairment;
 
 pub(super) const PYTHON: &str = "/usr/bin/python3";
 const COMPILER: &str = "/usr/bin/cc";
@@ -258,13 +258,13 @@ fn meet() -> std::io::Result<()> {
 fn a_disk_is_full_slow_or_broken_when_it_is_told_to_be() {
     let text = supervised(|mut out| {
         let mut machine = Machine::new("broken", true);
-        let fails = Trouble { syncs_fail_permille: 1_000, reads_fail_permille: 1_000, ..Trouble::default() };
-        let full = Trouble { room_bytes: Some(7_000), ..Trouble::default() };
-        let slow = Trouble { write_ns: 1_000_000_000, sync_ns: 2_000_000_000, ..Trouble::default() };
-        for trouble in [Trouble::default(), fails, slow, full] {
-            machine.disk.borrow_mut().set_trouble(&trouble).expect("it is a file");
+        let fails = Impairment { syncs_fail_permille: 1_000, reads_fail_permille: 1_000, ..Impairment::default() };
+        let full = Impairment { room_bytes: Some(7_000), ..Impairment::default() };
+        let slow = Impairment { write_ns: 1_000_000_000, sync_ns: 2_000_000_000, ..Impairment::default() };
+        for impairment in [Impairment::default(), fails, slow, full] {
+            machine.disk.borrow_mut().set_impairment(&impairment).expect("it is a file");
             // The file is there already, except where it has to grow.
-            if trouble.room_bytes.is_some() {
+            if impairment.room_bytes.is_some() {
                 fs::remove_file(machine.root().join("data/file")).expect("it was written");
                 machine.run(vec![function(meet)], u64::MAX);
                 fs::remove_file(machine.root().join("data/file")).expect("it was written");

@@ -30,7 +30,7 @@ pub(super) type Costs = Vec<(usize, u64)>;
 pub(super) struct Transcript(pub(super) String);
 
 /// A run that is frozen at its branch point. It ends with its socket, and the fork server then waits for it.
-pub(super) struct Frozen {
+pub(super) struct FrozenRun {
     socket: RunSocket,
     server: ForkServer,
     so_far: Transcript,
@@ -43,7 +43,7 @@ pub(super) struct Frozen {
     pub(super) has_branched: bool,
 }
 
-impl Frozen {
+impl FrozenRun {
     /// The error says what could not be frozen.
     pub(super) fn start(key: u64, request: &RunRequest) -> Result<Self, String> {
         let server = ForkServer::start(supervise).map_err(|error| error.to_string())?;

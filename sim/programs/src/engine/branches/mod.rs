@@ -24,7 +24,7 @@ use dacapo_core::digest::digest_of;
 use dacapo_harness::Plan;
 
 use self::{
-    frozen::{ENDS_EARLY, Frozen, Transcript},
+    frozen::{ENDS_EARLY, FrozenRun, Transcript},
     pool::{Offer, Pool},
     turns::Turns,
 };
@@ -56,7 +56,7 @@ pub(crate) struct Branches {
 
 #[derive(Default)]
 struct State {
-    pool: Pool<Frozen>,
+    pool: Pool<FrozenRun>,
     /// Why no branch is trusted any more.
     distrust: Option<&'static str>,
     /// The digests of the requests whose branches have equalled their cold runs, and the marks of findings that rest on such.
@@ -81,7 +81,7 @@ struct State {
 }
 
 /// The content of a [`Receipt`].
-struct Branched {
+struct BranchRecord {
     request: RunRequest,
     digest: u64,
 }
@@ -150,7 +150,7 @@ impl Branches {
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
         // Receipts are kept for long, and parsed fixtures are large.
         let request = RunRequest { plan: ParsedPlan::new(Plan::clone(&request.plan)), ..request };
-        let receipt = Branched { request, digest: branch.digest(Audit::None) };
+        let receipt = BranchRecord { request, digest: branch.digest(Audit::None) };
         if !is_verified && !is_sampled && branch.is_done() {
             self.state().has_used_unchecked = true;
             return Some((branch.0, Some(Box::new(receipt))));
@@ -172,7 +172,7 @@ impl Branches {
             return;
         }
         for receipt in receipts {
-            let receipt: &Branched = receipt.downcast_ref().expect("only `run` makes receipts");
+            let receipt: &BranchRecord = receipt.downcast_ref().expect("only `run` makes receipts");
             let key = key_of(&receipt.request);
             let _run = self.confirming.take(&[key]);
             if !self.are_trusted() || self.state().equal.contains(&key) {
@@ -188,7 +188,7 @@ impl Branches {
         self.state().confirmed.extend(marks);
     }
 
-    /// From now on each branch is compared with its cold run, also that of a calm run.
+    /// From now on each branch is compared with its cold run, also that of a baseline.
     pub(crate) fn verify_all(&self) {
         self.state().verifies_all = true;
     }
@@ -241,7 +241,7 @@ impl Branches {
     }
 
     /// Takes a snapshot at one of a run's branch points out of the pool, or makes one.
-    fn snapshot(&self, request: &RunRequest, keys: &[u64], is_needed: bool) -> Option<Frozen> {
+    fn snapshot(&self, request: &RunRequest, keys: &[u64], is_needed: bool) -> Option<FrozenRun> {
         let mut state = self.state();
         if let Some(why) = state.distrust {
             return state.start_cold(why);
@@ -260,7 +260,7 @@ impl Branches {
         };
         drop(state);
         // Any of its branches may be asked for the hash of its calls.
-        let frozen = Frozen::start(
+        let frozen = FrozenRun::start(
             keys[point],
             &RunRequest { freeze: Some(freeze), audit: with_hashes(request.audit), ..request.clone() },
         );
@@ -277,7 +277,7 @@ impl Branches {
     }
 
     /// Makes the cold run of a branch, and returns it. `with_calls` is the branch's digest with its system calls.
-    fn compare(&self, receipt: &Branched, with_calls: Option<u64>) -> Option<Transcript> {
+    fn compare(&self, receipt: &BranchRecord, with_calls: Option<u64>) -> Option<Transcript> {
         let Some(cold) = Transcript::of_cold_run(&receipt.request) else {
             self.state().distrust("the cold run that was to check a branch has failed");
             return None;

@@ -53,15 +53,15 @@ fn verified(request: &RunRequest) -> RunRequest {
 
 #[test]
 fn each_branch_equals_its_cold_run_whatever_the_one_before_has_destroyed() {
-    let Some((calm, killed)) = trial("", None).zip(trial("", Some(2))) else { return };
-    let (calm, killed) = (verified(&calm), verified(&killed));
-    let [keys, others] = [&calm, &killed].map(|request| keys_of_points(&trunk::start(request).unwrap(), request));
+    let Some((baseline, killed)) = trial("", None).zip(trial("", Some(2))) else { return };
+    let (baseline, killed) = (verified(&baseline), verified(&killed));
+    let [keys, others] = [&baseline, &killed].map(|request| keys_of_points(&trunk::start(request).unwrap(), request));
     assert_eq!((keys.len(), keys), (3, others));
-    let colds = [&calm, &killed].map(|request| (request, Transcript::of_cold_run(request).unwrap()));
+    let colds = [&baseline, &killed].map(|request| (request, Transcript::of_cold_run(request).unwrap()));
     assert!(colds[0].1.0.contains("found plain") && colds[1].1.0.contains("killed"), "{}", colds[0].1.0);
     for point in [1, 2] {
         let freeze = Some(Freeze { point, bytes_max: 100 << 20, forgets_contents: false });
-        let mut frozen = Frozen::start(0, &RunRequest { freeze, ..calm.clone() }).unwrap();
+        let mut frozen = FrozenRun::start(0, &RunRequest { freeze, ..baseline.clone() }).unwrap();
         for (request, cold) in colds.iter().chain(&colds) {
             let branch = frozen.branch(request).unwrap();
             assert_eq!(branch.0.lines().zip(cold.0.lines()).find(|(one, other)| one != other), None);
@@ -93,16 +93,16 @@ fn the_first_sample_waits_for_a_suitable_branch_and_the_others_do_not() {
 }
 
 #[test]
-fn a_verified_campaign_catches_a_wrong_calm_run_that_is_in_no_sample() {
+fn a_verified_campaign_catches_a_wrong_baseline_that_is_in_no_sample() {
     let Some(trial) = trial("", None) else { return };
     for is_verified in [false, true] {
-        let (branches, calm) = (branches(1 << 30, true), RunRequest { allows_exits: true, ..trial.clone() });
+        let (branches, baseline) = (branches(1 << 30, true), RunRequest { allows_exits: true, ..trial.clone() });
         branches.state().branched = SAMPLE_EVERY;
         if is_verified {
             branches.verify_all();
         }
         for _ in 0..3 {
-            branches.run(&calm);
+            branches.run(&baseline);
         }
         assert_eq!((branches.are_trusted(), branches.are_in_doubt()), (!is_verified, false));
     }

@@ -36,7 +36,7 @@ const JSON: &str = "application/json";
 /// The calls of a run.
 #[derive(Default)]
 pub(crate) struct Calls {
-    all: Vec<Made>,
+    all: Vec<TrackedCall>,
     /// The connection that a trial has ended for its provider. What the provider says to that is no response.
     pub(crate) cut_off: Option<u64>,
     /// The caller and the listener of all connections so far.
@@ -45,7 +45,7 @@ pub(crate) struct Calls {
     unaware: BTreeSet<[usize; 2]>,
 }
 
-struct Made {
+struct TrackedCall {
     call: Call,
     connection: u64,
     /// How many bytes its connection has carried at its end; none until all of it is sent.
@@ -67,7 +67,7 @@ enum Wire {
 
 impl Calls {
     /// A fault has struck these hosts during a tried request. It has killed them, or else reset what connects them.
-    pub(crate) fn strike(&mut self, hosts: &[usize], kills: bool) {
+    pub(crate) fn note_fault(&mut self, hosts: &[usize], kills: bool) {
         if let Some(made) = self.all.last_mut().filter(|made| matches!(made.call.request.0, Part::Tried(_))) {
             made.call.is_in_doubt = true;
         }
@@ -84,7 +84,7 @@ impl Calls {
 
     /// The calls that were sent whole, where so many bytes of each connection have arrived.
     pub(crate) fn finish(self, arrived_bytes: &BTreeMap<u64, usize>) -> Vec<Call> {
-        let finished = |Made { call, connection, end }| {
+        let finished = |TrackedCall { call, connection, end }| {
             Some(Call { has_arrived: arrived_bytes.get(&connection).copied().unwrap_or(0) >= end?, ..call })
         };
         self.all.into_iter().filter_map(finished).collect()
@@ -114,7 +114,7 @@ impl Calls {
             response: String::new(),
             is_in_doubt: journal.counts_steps() && self.unaware.iter().any(|[caller, _]| *caller == packet.hosts[0]),
         };
-        self.all.push(Made { call, connection: packet.connection, end: None });
+        self.all.push(TrackedCall { call, connection: packet.connection, end: None });
         Some(self.all.len() - 1)
     }
 }

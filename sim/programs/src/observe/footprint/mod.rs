@@ -32,8 +32,8 @@ pub(crate) use self::{
     calls::CallReader,
     files::{call_of, is_nobodys_data},
     journal::{Journal, Program},
-    overlap::{Race, Stopped},
-    sieve::{Held, QUIET_NS, Sieve},
+    overlap::{HoldTarget, Race},
+    sieve::{HeldStep, QUIET_NS, Sieve},
 };
 use self::{calls::Calls, files::Files};
 pub(crate) use super::event::EventId;

@@ -1,4 +1,4 @@
-//! Decides at the end of a run which events are accesses, and which moments are worth a strike.
+//! Decides at the end of a run which events are accesses, and which moments are worth a crash.
 //!
 //! 1. What a database, a mail server or a provider does itself is no access.
 //! 2. A *habit* is what a host still does, again and again, when no request has come for a minute: polls, heartbeats and health
@@ -17,7 +17,7 @@ use super::journal::{CausedMoment, Entry, Journal, Target};
 use crate::observe::event::{EventId, Operation};
 use crate::script::{
     Access, AccessKind, Hit, LONG_REST_US, Moment, RequestFrames, Resource,
-    databases::{Clarity, Unseen},
+    databases::{Clarity, HiddenUse},
 };
 
 /// For so long idle programs are watched. What they do each minute is seen twice.
@@ -28,7 +28,7 @@ const BURST_NS: u64 = 30_000_000_000;
 
 /// What the aim of a trial has met.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Held {
+pub(crate) enum HeldStep {
     Message(EventId),
     /// A thread, when the journal had so many events.
     Thread {
@@ -160,10 +160,10 @@ impl<'a> Sieve<'a> {
     }
 
     /// Names what was held, and what came before it.
-    pub(crate) fn hit(&self, held: Held) -> Hit {
+    pub(crate) fn hit(&self, held: HeldStep) -> Hit {
         let (host, before, event) = match held {
-            Held::Message(id) => (self.journal.events[id].host, id, Some(&self.journal.events[id])),
-            Held::Thread { host, thread, events } => (host, events, self.next_of_thread(host, thread, events)),
+            HeldStep::Message(id) => (self.journal.events[id].host, id, Some(&self.journal.events[id])),
+            HeldStep::Thread { host, thread, events } => (host, events, self.next_of_thread(host, thread, events)),
         };
         let mut earlier = Vec::new();
         for (_, other) in self.accesses().take_while(|(id, _)| *id < before) {
@@ -223,19 +223,19 @@ impl<'a> Sieve<'a> {
         access
     }
 
-    fn unseen(&self, event: &Entry) -> Unseen {
+    fn unseen(&self, event: &Entry) -> HiddenUse {
         let (host, is_sql) = match event.target {
             Target::Database(host) => (host, event.names.is_some()),
             Target::Opaque(host) if !self.is_passed_on(event) => (host, self.journal.sql_servers.contains(&host)),
-            _ => return Unseen::default(),
+            _ => return HiddenUse::default(),
         };
-        Unseen {
+        HiddenUse {
             store: Some(self.journal.programs[host].service.clone()),
             is_sql,
             clarity: event.clarity,
             names: event.names.clone().unwrap_or_default(),
             is_in_transaction: event.is_in_transaction,
-            ..Unseen::default()
+            ..HiddenUse::default()
         }
     }
 

@@ -78,7 +78,7 @@ impl Probe {
     }
 
     /// Each access as its kind, its reads and its writes.
-    fn told(&self) -> String {
+    fn story(&self) -> String {
         let names = |all: &BTreeSet<Resource>| {
             let name = |resource: &Resource| match resource {
                 Resource::Table(name) | Resource::Key(name) | Resource::File(name) => name.clone(),
@@ -120,7 +120,7 @@ fn only_a_write_that_changes_a_row_and_commits_lasts() {
     ] {
         let mut probe = Probe::logged_in();
         probe.request(|probe| probe.query(APP, sql, reply));
-        assert_eq!(probe.told(), expected, "{sql}");
+        assert_eq!(probe.story(), expected, "{sql}");
     }
 }
 
@@ -142,7 +142,7 @@ fn statements_of_a_pipeline_that_are_flushed_apart_are_steps_apart() {
             probe.send([APP, STORE], 0, framed(b'S', ""));
             probe.send([APP, STORE], 1, framed(b'Z', "I"));
         });
-        assert_eq!(probe.told(), expected);
+        assert_eq!(probe.story(), expected);
         assert_eq!(probe.accesses().iter().map(|access| &access.step).collect::<BTreeSet<_>>().len(), 3);
     }
 }
@@ -171,7 +171,7 @@ fn the_commit_of_a_failed_transaction_writes_nothing() {
         probe.query(APP, "begin; delete from a; select 1 / 0", "BEGIN, DELETE 1, ERROR, E");
         probe.query(APP, "commit", "ROLLBACK, I");
     });
-    assert_eq!(probe.told(), "-, PendingWrite >a, -, -");
+    assert_eq!(probe.story(), "-, PendingWrite >a, -, -");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_job_belongs_to_its_request_and_polls_and_heartbeats_do_not() {
             _ => {}
         }
     }
-    assert_eq!(probe.told(), "Write >jobs, Read jobs>, Write >a, Write >a");
+    assert_eq!(probe.story(), "Write >jobs, Read jobs>, Write >a, Write >a");
     let (accesses, moments) = Sieve::of(&probe.journal).finish(9);
     let last = &accesses[3];
     assert_eq!((accesses[0].late_us, last.late_us, last.moment, moments.len()), (None, Some(72_000_000), 3, 4));
@@ -210,7 +210,7 @@ fn commands_of_redis_use_their_keys_and_a_waiting_worker_is_reached() {
         probe.send([WORKER, STORE], 1, "*2\r\n+q\r\n+job\r\n");
     });
     let expected = "Read a>, Write ab>ab, -, PendingWrite >ab, -, -, PendingWrite >ab, Commit >ab, Write >qr";
-    assert_eq!((&*probe.told(), probe.accesses()[8].late_us), (expected, Some(0)));
+    assert_eq!((&*probe.story(), probe.accesses()[8].late_us), (expected, Some(0)));
 }
 
 #[test]
@@ -221,9 +221,9 @@ fn a_service_is_a_store_unless_it_uses_one() {
             probe.send([APP, WORKER], 0, message);
             probe.send([APP, WORKER], 1, "HTTP/1.1 204 -\r\n\r\n");
         });
-        assert!(probe.told().ends_with(">worker"), "{}", probe.told());
+        assert!(probe.story().ends_with(">worker"), "{}", probe.story());
         probe.query(WORKER, "table a", "SELECT 1, I");
-        assert_eq!((&*probe.told(), probe.accesses()[0].step.is_some()), ("-, Read a>", true));
+        assert_eq!((&*probe.story(), probe.accesses()[0].step.is_some()), ("-, Read a>", true));
     }
 }
 
@@ -239,17 +239,17 @@ fn calls_have_their_keys_and_those_around_a_fault_are_in_doubt() {
         probe.send([WORKER, PROVIDER], 0, "\x16\x03\x01");
         probe.send([APP, PROVIDER], 0, "POST /b HTTP/1.1\r\nContent-Length: 22\r\n\r\n");
         probe.send([APP, PROVIDER], 0, r#"{"idempotencyKey":"l"}"#);
-        probe.calls.strike(&[STORE], true);
+        probe.calls.note_fault(&[STORE], true);
         probe.send([APP, PROVIDER], 0, "POST /c HTTP/1.1\r\n\r\n");
         probe.calls.connects([APP, STORE]);
         probe.send([APP, PROVIDER], 0, "POST /d HTTP/1.1\r\n\r\n");
     });
     assert!(probe.journal.gaps.first().is_some_and(|gap| gap.starts_with("calls to pay:80")));
     let calls = probe.calls.finish(&[(PROVIDER as u64, KEYED.len() + 1)].into());
-    let told = calls.iter().map(|it| (it.idempotency_key.as_deref(), it.status, it.has_arrived, it.is_in_doubt));
+    let story = calls.iter().map(|it| (it.idempotency_key.as_deref(), it.status, it.has_arrived, it.is_in_doubt));
     let expected =
         [(Some("k"), 204, true, false), (Some("l"), 0, false, true), (None, 0, false, true), (None, 0, false, false)];
-    assert_eq!(told.collect::<Vec<_>>(), expected);
+    assert_eq!(story.collect::<Vec<_>>(), expected);
 }
 
 #[test]
@@ -266,8 +266,8 @@ fn code_logs_and_temporary_files_are_no_state() {
             call(probe, kind, paths);
         }
     });
-    assert_eq!(probe.told(), "Write >j, Read d>, PendingWrite >t, Write >d");
-    let hit = Sieve::of(&probe.journal).hit(Held::Thread { host: APP, thread: 1, events: 5 });
+    assert_eq!(probe.story(), "Write >j, Read d>, PendingWrite >t, Write >d");
+    let hit = Sieve::of(&probe.journal).hit(HeldStep::Thread { host: APP, thread: 1, events: 5 });
     assert_eq!((&*hit.access, hit.previous.as_deref()), ("rename to d", Some("read of d")));
 }
 

@@ -45,16 +45,16 @@ mod tests {
 
     #[test]
     fn a_form_is_told_by_its_fields_and_the_names_of_its_files() {
-        let told = describe(FORM).expect("is a form");
-        assert_eq!(told, r#"form {"password": "open sesame", "photo": "(file a.png)"}"#);
+        let text = describe(FORM).expect("is a form");
+        assert_eq!(text, r#"form {"password": "open sesame", "photo": "(file a.png)"}"#);
     }
 
     #[test]
     fn secrets_are_masked_as_fields_and_within_fields() {
         for (name, value) in [("password", "a\"b 9182"), ("data", r#"{"pin": 9182}"#), ("text", "a\npwd=9182")] {
             let form = format!("--x\r\nContent-Disposition: form-data; name={name}\r\n\r\n{value}\r\n--x--");
-            let told = masked(&describe(form.as_bytes()).expect("is a form"), &BTreeSet::new());
-            assert!(!told.contains("9182"), "{told}");
+            let text = masked(&describe(form.as_bytes()).expect("is a form"), &BTreeSet::new());
+            assert!(!text.contains("9182"), "{text}");
         }
     }
 

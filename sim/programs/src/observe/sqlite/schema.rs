@@ -39,7 +39,7 @@ enum Term {
 }
 
 /// A column, while its table is read.
-struct Declared {
+struct ColumnDefinition {
     column: Column,
     type_name: String,
     default: Value,
@@ -50,7 +50,7 @@ impl Definition {
     pub(crate) fn of(sql: &str) -> Option<Self> {
         let statement = terms(sql)?;
         let start = statement.iter().position(|term| matches!(term, Term::Group(_)))?;
-        let (mut all, mut key) = (Vec::<Declared>::new(), Vec::new());
+        let (mut all, mut key) = (Vec::<ColumnDefinition>::new(), Vec::new());
         for item in statement[start].items() {
             let (first, rest) = item.split_first()?;
             if first.is_any(&OF_TABLE) {
@@ -62,19 +62,19 @@ impl Definition {
                 }
             } else if !is_virtual(rest) {
                 key.extend(after(rest, "primary").map(|_| first.text()));
-                all.push(Declared::of(first.text(), rest));
+                all.push(ColumnDefinition::of(first.text(), rest));
             }
         }
         Some(Self::with_key(all, &key, after(&statement[start..], "without").is_none()))
     }
 
-    fn with_key(mut all: Vec<Declared>, key: &[&str], has_rowid: bool) -> Self {
+    fn with_key(mut all: Vec<ColumnDefinition>, key: &[&str], has_rowid: bool) -> Self {
         let place_in_key = |column: &Column| key.iter().position(|name| name.eq_ignore_ascii_case(&column.name));
         if !has_rowid {
             all.sort_by_key(|it| place_in_key(&it.column).unwrap_or(usize::MAX));
         }
         let mut definition = Self { has_rowid, ..Self::default() };
-        for Declared { mut column, type_name, default } in all {
+        for ColumnDefinition { mut column, type_name, default } in all {
             column.is_key = place_in_key(&column).is_some();
             if has_rowid && column.is_key && key.len() == 1 && type_name == "integer" {
                 definition.rowid_column = Some(definition.columns.len());
@@ -89,7 +89,7 @@ impl Definition {
     }
 }
 
-impl Declared {
+impl ColumnDefinition {
     fn of(name: &str, rest: &[Term]) -> Self {
         let of_type = rest.iter().take_while(|term| !term.begins_constraint());
         let type_name = of_type.map(Term::text).collect::<Vec<_>>().join(" ").to_ascii_lowercase();

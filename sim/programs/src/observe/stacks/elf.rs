@@ -7,7 +7,7 @@ use object::{
 };
 
 /// A mapped file with code.
-pub(super) struct Mapped {
+pub(super) struct CodeMapping {
     pub(super) path: String,
     process: u32,
     /// Where its first byte is.
@@ -22,7 +22,7 @@ pub(super) struct Elf {
 }
 
 /// Returns the files with code that a process has mapped.
-pub(super) fn mapped_by(process: u32) -> Vec<Mapped> {
+pub(super) fn mapped_by(process: u32) -> Vec<CodeMapping> {
     let maps = std::fs::read(format!("/proc/{process}/maps")).unwrap_or_default();
     let (mut all, mut last) = (Vec::new(), None);
     for line in String::from_utf8_lossy(&maps).lines() {
@@ -30,8 +30,9 @@ pub(super) fn mapped_by(process: u32) -> Vec<Mapped> {
         let [start, _, rights, offset, ..] = fields(head)[..] else { continue };
         let is_first = u64::from_str_radix(offset, 16) == Ok(0);
         // Two segments may begin in the first page of a file.
-        if is_first && last.as_ref().is_none_or(|file: &Mapped| file.path != path) {
-            last = u64::from_str_radix(start, 16).ok().map(|start| Mapped { path: path.to_owned(), process, start });
+        if is_first && last.as_ref().is_none_or(|file: &CodeMapping| file.path != path) {
+            last =
+                u64::from_str_radix(start, 16).ok().map(|start| CodeMapping { path: path.to_owned(), process, start });
         }
         all.extend(last.take_if(|file| file.path == path && rights.contains('x')));
     }
@@ -43,7 +44,7 @@ fn fields(line: &str) -> Vec<&str> {
     line.splitn(2, '-').flat_map(str::split_whitespace).collect()
 }
 
-impl Mapped {
+impl CodeMapping {
     pub(super) fn read(&self, wanted: &[&'static str]) -> Option<Elf> {
         let data = ReadCache::new(File::open(format!("/proc/{}/root{}", self.process, self.path)).ok()?);
         let file = ElfFile64::<Endianness, _>::parse(&data).ok()?;

@@ -167,13 +167,14 @@ pub(super) fn of_file(call: &FileCall<'_>, inode: u32, bytes: u64, head: &[u8]) 
 
 /// SQLite has read these tables. Each has its rows, if it is known to have at most one.
 pub(super) fn of_reading(path: &str, tables: &[(String, Option<String>)]) -> Action {
-    let told = tables.iter().map(|(table, rows)| match rows.as_deref() {
+    let items = tables.iter().map(|(table, rows)| match rows.as_deref() {
         None => table.clone(),
         Some("") => format!("{table} (empty)"),
         Some(row) => format!("{table} {row}"),
     });
     let content = tables.iter().flat_map(|(table, rows)| [table, " ", rows.as_deref().unwrap_or("*"), " "]);
-    let mut action = about(Kind::File, listing("reads", path, &told.collect::<Vec<_>>()), &content.collect::<String>());
+    let mut action =
+        about(Kind::File, listing("reads", path, &items.collect::<Vec<_>>()), &content.collect::<String>());
     (action.effect, action.meaning.operation) = (Effect::Read, Operation::Read);
     // Pages in the cache of a connection are read unseen, so it may have read any table.
     let names = [String::new()].into_iter().chain(tables.iter().map(|(table, _)| table.to_lowercase()));
@@ -183,9 +184,9 @@ pub(super) fn of_reading(path: &str, tables: &[(String, Option<String>)]) -> Act
 
 /// SQLite has committed these changes, or rolled back.
 pub(super) fn of_transaction(path: &str, end: Operation, changes: &[Change]) -> Action {
-    let (mut told, mut content) = (Vec::new(), String::new());
+    let (mut items, mut content) = (Vec::new(), String::new());
     for Change { event, table, rowid, cells } in changes.iter().take(CHANGES_MAX) {
-        told.push(match (event.operation, rowid) {
+        items.push(match (event.operation, rowid) {
             (Operation::Insert, _) => format!("inserts into {table} {cells}"),
             (Operation::Delete, _) => format!("deletes from {table} {cells}"),
             (_, Some(rowid)) => format!("updates {table} row {rowid}: {cells}"),
@@ -193,9 +194,9 @@ pub(super) fn of_transaction(path: &str, end: Operation, changes: &[Change]) -> 
         });
         content.extend([table, " ", &rowid.map(|id| id.to_string()).unwrap_or_default(), " ", cells, " "]);
     }
-    told.extend((changes.len() > CHANGES_MAX).then(|| format!("and {} more", changes.len() - CHANGES_MAX)));
+    items.extend((changes.len() > CHANGES_MAX).then(|| format!("and {} more", changes.len() - CHANGES_MAX)));
     let (verb, lasting) = if end == Operation::Commit { ("commits to", changes) } else { ("rolls back", &[][..]) };
-    let mut action = about(Kind::File, listing(verb, path, &told), &content);
+    let mut action = about(Kind::File, listing(verb, path, &items), &content);
     (action.effect, action.meaning.operation) = (Effect::Write, end);
     action.meaning.accesses = lasting.iter().flat_map(|it| accesses(&it.event)).take(COMMIT_ACCESSES_MAX).collect();
     action

@@ -15,7 +15,7 @@ const MESSAGE_WAIT_US: u64 = 10_000_000;
 const OPEN_MAX: usize = 1_024;
 
 #[derive(Default)]
-pub(super) struct Announced(VecDeque<Announcement>);
+pub(super) struct Announcements(VecDeque<Announcement>);
 
 #[derive(Deserialize)]
 struct Announcement {
@@ -23,7 +23,7 @@ struct Announcement {
     id: u64,
     process: u32,
     subject: Subject,
-    frames: Vec<ToldFrame>,
+    frames: Vec<AnnouncedFrame>,
     #[serde(skip)]
     host: usize,
     #[serde(skip)]
@@ -44,20 +44,20 @@ enum Subject {
 }
 
 #[derive(Deserialize, PartialEq)]
-struct ToldFrame {
+struct AnnouncedFrame {
     file: String,
     line: u32,
     function: String,
     words: Vec<String>,
 }
 
-impl Announced {
+impl Announcements {
     /// Takes a line of the hook.
     pub(super) fn take(&mut self, host: usize, at_us: u64, line: &str) {
-        let Ok(told) = serde_json::from_str::<Announcement>(line) else { return };
-        self.0.retain(|open| (open.host, open.process, open.id) != (host, told.process, told.id));
-        if told.subject != Subject::End {
-            self.0.push_back(Announcement { host, at_us, ..told });
+        let Ok(announced) = serde_json::from_str::<Announcement>(line) else { return };
+        self.0.retain(|open| (open.host, open.process, open.id) != (host, announced.process, announced.id));
+        if announced.subject != Subject::End {
+            self.0.push_back(Announcement { host, at_us, ..announced });
         }
         if self.0.len() > OPEN_MAX {
             self.0.pop_front();
@@ -72,7 +72,7 @@ impl Announced {
     pub(super) fn blocking(&self, thread: Thread) -> Stack {
         let mut own = self.0.iter().filter(|open| (open.host, open.process) == (thread.host, thread.number));
         let call = own.rfind(|open| open.subject == Subject::Blocking);
-        call.map(|open| open.frames.iter().map(ToldFrame::to_frame).collect()).unwrap_or_default()
+        call.map(|open| open.frames.iter().map(AnnouncedFrame::to_frame).collect()).unwrap_or_default()
     }
 
     /// The stack of an action that happens now, and is not masked yet.
@@ -81,7 +81,7 @@ impl Announced {
         let fitting: Vec<usize> = (0..self.0.len()).filter(|index| self.0[*index].fits(thread, action)).collect();
         let oldest = *fitting.first()?;
         let is_certain = fitting.iter().all(|index| self.0[*index].frames == self.0[oldest].frames);
-        let stack = is_certain.then(|| self.0[oldest].frames.iter().map(ToldFrame::to_frame).collect());
+        let stack = is_certain.then(|| self.0[oldest].frames.iter().map(AnnouncedFrame::to_frame).collect());
         // A statement that is only prepared comes again.
         if action.is_message() && action.effect != Effect::Session {
             if !is_certain {
@@ -113,7 +113,7 @@ impl Announcement {
     }
 }
 
-impl ToldFrame {
+impl AnnouncedFrame {
     fn to_frame(&self) -> Frame {
         let mut frame = Frame::new(&self.file, self.line, &self.function);
         frame.words.clone_from(&self.words);
@@ -134,12 +134,12 @@ mod tests {
     use super::{super::actions, *};
 
     /// The lines of the sent messages, after these were announced in lines 1, 2 and so on.
-    fn lines(told: &[&str], sent: &[&str]) -> Vec<Option<u32>> {
-        let mut announced = Announced::default();
-        for (line, text) in (1..).zip(told) {
+    fn lines(announced: &[&str], sent: &[&str]) -> Vec<Option<u32>> {
+        let mut announcements = Announcements::default();
+        for (line, text) in (1..).zip(announced) {
             let frames = json!([{"file": "/app.js", "line": line, "function": "", "words": []}]);
             let subject = json!({"message": text.split(' ').collect::<Vec<_>>()});
-            announced.take(
+            announcements.take(
                 0,
                 0,
                 &json!({"dacapo_stack": line, "process": 2, "subject": subject, "frames": frames}).to_string(),
@@ -147,7 +147,7 @@ mod tests {
         }
         let line_of = |text: &&str| {
             let action = actions::about(Kind::Call, String::new(), text);
-            Some(announced.stack_of(Thread { host: 0, process: 2, number: 2 }, 0, &action)?.first()?.line)
+            Some(announcements.stack_of(Thread { host: 0, process: 2, number: 2 }, 0, &action)?.first()?.line)
         };
         sent.iter().map(line_of).collect()
     }

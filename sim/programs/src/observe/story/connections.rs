@@ -177,13 +177,13 @@ impl Observer {
                     self.send(&mut connection, 1, listener, &sent);
                 }
                 if way == 0 {
-                    self.servers.hear(host, connection.hosts[1], connection.tie);
+                    self.servers.receive(host, connection.hosts[1], connection.tie);
                 }
                 let from = &mut connection.ways[1 - way];
                 (from.reader, from.read, from.read_at) = (thread, from.read + call.result as u64, self.now);
                 if from.read >= from.sent {
                     for message in connection.session.conversation.was_read(1 - way) {
-                        self.tell(&mut connection, message);
+                        self.add_message(&mut connection, message);
                     }
                 }
                 self.deliver(&mut connection, 1 - way);
@@ -200,7 +200,7 @@ impl Observer {
     pub(super) fn end_conversations(&mut self) {
         for mut connection in std::mem::take(&mut self.connections.all).into_values() {
             for message in [0, 1].map(|way| connection.session.conversation.end(way)).concat() {
-                self.tell(&mut connection, message);
+                self.add_message(&mut connection, message);
             }
         }
     }
@@ -215,7 +215,7 @@ impl Observer {
             return;
         }
         for message in connection.session.conversation.end(way) {
-            self.tell(connection, message);
+            self.add_message(connection, message);
         }
         let peer = self.name(connection.hosts[1 - way]);
         let (text, from, flag) = match error {
@@ -253,27 +253,27 @@ impl Observer {
             self.databases.insert(connection.hosts[1]);
         }
         if conversation.protocol == Protocol::Opaque && all.is_empty() {
-            self.tell_size(connection, way, bytes);
+            self.add_size(connection, way, bytes);
         }
         for message in all {
-            self.tell(connection, message);
+            self.add_message(connection, message);
         }
     }
 
     /// All that one end sends until the other answers is one message.
-    fn tell_size(&mut self, connection: &mut Connection, way: usize, bytes: u64) {
+    fn add_size(&mut self, connection: &mut Connection, way: usize, bytes: u64) {
         let unknown = |bytes| Message { way, body: Body::Unknown(bytes), ..Message::default() };
         if let Some((_, id, sum)) = connection.bulk.as_mut().filter(|(last, ..)| *last == way) {
             *sum += bytes;
             self.update(connection.hosts[way], *id, actions::of_message(&unknown(*sum), &[]));
         } else {
             let bytes = if connection.ways[1 - way].sent == 0 { connection.ways[way].sent } else { bytes };
-            self.tell(connection, unknown(bytes));
+            self.add_message(connection, unknown(bytes));
             connection.bulk = Some((way, self.last_id, bytes));
         }
     }
 
-    fn tell(&mut self, connection: &mut Connection, mut message: Message) {
+    fn add_message(&mut self, connection: &mut Connection, mut message: Message) {
         let (way, protocol) = (message.way, connection.session.conversation.protocol);
         let (thread, peer) = (connection.ways[way].sender, self.services.get(connection.hosts[1]).filter(|_| way == 0));
         let events = peer.map_or_else(|| vec![Event::default(); 1 - way], |peer| peer.events(&mut message, true));

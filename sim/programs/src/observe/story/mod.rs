@@ -42,7 +42,7 @@ use dacapo_picture::{
 use dacapo_preload::observed::{Call, Verb};
 
 use self::{
-    announced::Announced,
+    announced::Announcements,
     connections::Connections,
     files::Files,
     pcapng::Capture,
@@ -50,7 +50,7 @@ use self::{
     sqlite::Databases,
     ties::{Source, Thread, Tie, Ties},
 };
-use super::{Seen, files::FileCall, protocols::secrets, session::Peer};
+use super::{Observation, files::FileCall, protocols::secrets, session::Peer};
 use crate::{script::ParsedPlan, system::HostSpec};
 
 /// Of the tokens in the paths of one run.
@@ -102,7 +102,7 @@ pub(crate) struct Observer {
     stacks: BTreeMap<(usize, u32), Stack>,
     /// That of the last call.
     stack: Stack,
-    announced: Announced,
+    announcements: Announcements,
     node_hosts: BTreeSet<NodeName>,
     ties: Ties,
     servers: Servers,
@@ -178,7 +178,7 @@ impl Observer {
                 self.connections.stop(host);
                 self.files.stop(host);
                 self.servers.stop(host);
-                self.announced.stop(host);
+                self.announcements.stop(host);
                 self.machines.get(host).into_iter().for_each(|machine| self.sqlite.stop(machine));
             }
             _ => {}
@@ -186,32 +186,35 @@ impl Observer {
     }
 
     /// Takes what the supervisor has seen beside the records.
-    pub(crate) fn see(&mut self, at_us: u64, seen: Seen) {
+    pub(crate) fn see(&mut self, at_us: u64, observation: Observation) {
         (self.now, self.ties.now_us) = (Timestamp(at_us), at_us);
         // A plan that has not had to wait for its programs begins without a record.
         self.has_begun |= at_us > 0;
-        match seen {
-            Seen::Connected { sockets, hosts, ports } => self.connected(sockets, hosts, ports),
-            Seen::Refused { socket, hosts, port } => self.refused(socket, hosts, port),
-            Seen::Reply(socket, text) => self.connections.expect(socket, text),
-            Seen::Released(socket) => self.released(socket),
-            Seen::Loading(host, bytes) => {
+        match observation {
+            Observation::Connected { sockets, hosts, ports } => self.connected(sockets, hosts, ports),
+            Observation::Refused { socket, hosts, port } => self.refused(socket, hosts, port),
+            Observation::Reply(socket, text) => self.connections.expect(socket, text),
+            Observation::Released(socket) => self.released(socket),
+            Observation::Loading(host, bytes) => {
                 if let Some(call) = Call::decode(&bytes) {
                     self.on_sqlite(host, None, &FileCall::of(&call));
                 }
             }
-            Seen::Datagram { from, to } => self.servers.hear(to, from, Tie::default()),
-            Seen::RunsNode(host) => self.node_hosts.extend(self.names.get(host).cloned()),
-            Seen::Announced(host, line) => self.announced.take(host, at_us, &line),
-            Seen::Waits(host, waits) => self.waits(host, waits),
-            Seen::Stack(host, number, stack) => {
+            Observation::Datagram { from, to } => self.servers.receive(to, from, Tie::default()),
+            Observation::RunsNode(host) => self.node_hosts.extend(self.names.get(host).cloned()),
+            Observation::Announced(host, line) => self.announcements.take(host, at_us, &line),
+            Observation::Waits(host, waits) => self.waits(host, waits),
+            Observation::Stack(host, number, stack) => {
                 self.stacks.insert((host, number), stack.iter().map(Frame::from).collect());
             }
-            Seen::Call(host, bytes) => {
+            Observation::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };
                 let thread = Thread { host, process: call.process, number: call.thread };
-                self.stack =
-                    self.stacks.get(&(host, call.stack)).cloned().unwrap_or_else(|| self.announced.blocking(thread));
+                self.stack = self
+                    .stacks
+                    .get(&(host, call.stack))
+                    .cloned()
+                    .unwrap_or_else(|| self.announcements.blocking(thread));
                 match call.verb {
                     Verb::Wake => self.ties.stray(thread),
                     Verb::Print => drop(self.printers.insert(host, thread)),
@@ -281,7 +284,7 @@ impl Observer {
         (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
         (action.host, action.process, action.thread) = (self.name(thread.host), thread.process, thread.number);
         (action.request, action.cause, action.is_guess) = (tie.request, tie.cause, tie.is_guess);
-        if let Some(stack) = self.announced.stack_of(thread, self.now.0, &action) {
+        if let Some(stack) = self.announcements.stack_of(thread, self.now.0, &action) {
             action.meaning.stack = stack;
         }
         self.mask(thread.host, &mut action);

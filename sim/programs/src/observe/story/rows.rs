@@ -210,7 +210,7 @@ mod tests {
         }
     }
 
-    fn told(pages: &mut SeenPages, written: Contents) -> String {
+    fn story(pages: &mut SeenPages, written: Contents) -> String {
         let action = super::super::actions::of_transaction("db", Operation::Commit, &pages.commit(written));
         action.text.replace("commits to db: ", "")
     }
@@ -233,9 +233,9 @@ mod tests {
             after("update t set n = -300 where n = 590; delete from t where n = 2; insert into t values (0.5, 'x')");
         let expected =
             ["updates t row 590: n 590 → -300", "inserts into t (n 0.5, password ***)", "deletes from t (n 2)"];
-        assert_eq!(told(&mut pages, file.clone()), expected.join("; "));
+        assert_eq!(story(&mut pages, file.clone()), expected.join("; "));
         assert_eq!(
-            told(&mut pages, after("update t set password = zeroblob(70000), n = 7 where n = 0.5")),
+            story(&mut pages, after("update t set password = zeroblob(70000), n = 7 where n = 0.5")),
             "updates t row 601: n 0.5 → 7, …"
         );
         for seed in 0..200 {
@@ -243,7 +243,7 @@ mod tests {
             for (page, drawn) in damaged.values_mut().zip((seed * 9..).map(mix)) {
                 page[(page_bytes - 100 + drawn as usize % 220) % page_bytes] = (drawn >> 32) as u8;
             }
-            assert!(told(&mut pages, damaged).matches(" t ").count() <= 8);
+            assert!(story(&mut pages, damaged).matches(" t ").count() <= 8);
         }
     }
 }

@@ -16,25 +16,25 @@ pub(super) struct Servers {
 struct Open {
     step: u64,
     /// Whom each host has last heard for it.
-    heard: BTreeMap<usize, usize>,
+    contacts: BTreeMap<usize, usize>,
     /// Whom its client has last heard at all, while it had no other operation.
     last: Option<usize>,
 }
 
 impl Servers {
     pub(super) fn begin(&mut self, client: usize, process: &str, step: u64) {
-        self.open.insert((client, process.to_owned()), Open { step, heard: BTreeMap::new(), last: None });
+        self.open.insert((client, process.to_owned()), Open { step, contacts: BTreeMap::new(), last: None });
     }
 
     /// A host gets a response to a call with this tie.
-    pub(super) fn hear(&mut self, host: usize, server: usize, tie: Tie) {
+    pub(super) fn receive(&mut self, host: usize, server: usize, tie: Tie) {
         if host == server {
             return;
         }
         let has_one = self.open.keys().filter(|(client, _)| *client == host).count() == 1;
         for ((client, _), open) in &mut self.open {
             if tie.request == Some(open.step) && !tie.is_guess {
-                open.heard.insert(host, server);
+                open.contacts.insert(host, server);
             }
             if has_one && *client == host {
                 open.last = Some(server);
@@ -43,9 +43,9 @@ impl Servers {
     }
 
     pub(super) fn end(&mut self, client: usize, process: &str) {
-        let Some(Open { step, heard, last }) = self.open.remove(&(client, process.to_owned())) else { return };
-        if let Some(server) = heard.get(&client).copied().or(last) {
-            self.of_operations.insert(step, [server].into_iter().chain(heard.get(&server).copied()).collect());
+        let Some(Open { step, contacts, last }) = self.open.remove(&(client, process.to_owned())) else { return };
+        if let Some(server) = contacts.get(&client).copied().or(last) {
+            self.of_operations.insert(step, [server].into_iter().chain(contacts.get(&server).copied()).collect());
         }
     }
 

@@ -78,9 +78,9 @@ impl Observer {
             }
             Some(Progress::Reads(number)) => {
                 let table = database.pages.read(number, call.data);
-                self.tell_reading(thread, &key, &mut database, table);
+                self.add_reading(thread, &key, &mut database, table);
             }
-            Some(Progress::Begins) => self.tell_reading(thread, &key, &mut database, None),
+            Some(Progress::Begins) => self.add_reading(thread, &key, &mut database, None),
             Some(Progress::Spills) | None => {}
         }
         self.sqlite.all.insert(key, database);
@@ -89,7 +89,7 @@ impl Observer {
     }
 
     /// All that a thread reads for one request is one action.
-    fn tell_reading(
+    fn add_reading(
         &mut self,
         thread: Option<Thread>,
         key: &(String, String),
@@ -106,9 +106,9 @@ impl Observer {
         });
         self.sqlite.readers.of(reading.action).reads(&self.stack, table.as_ref().map(|(name, _)| name.to_lowercase()));
         if let Some((name, rows)) = table
-            && !reading.tables.iter().any(|told| told.0 == name && (rows.is_none() || told.1 == rows))
+            && !reading.tables.iter().any(|items| items.0 == name && (rows.is_none() || items.1 == rows))
         {
-            reading.tables.retain(|told| told.0 != name || told.1.is_some());
+            reading.tables.retain(|items| items.0 != name || items.1.is_some());
             reading.tables.push((name, rows));
             self.update(thread.host, reading.action, actions::of_reading(&key.1, &reading.tables));
         }

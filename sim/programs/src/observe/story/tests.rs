@@ -21,7 +21,7 @@ fn numbers(mut seed: u64) -> impl FnMut(usize) -> usize {
 }
 
 /// The messages of each way.
-fn told(script: &Script, mut piece: impl FnMut(usize) -> usize) -> [Vec<String>; 2] {
+fn story(script: &Script, mut piece: impl FnMut(usize) -> usize) -> [Vec<String>; 2] {
     let (mut conversation, mut all) = (Conversation::default(), Vec::new());
     for (way, bytes) in script {
         let mut rest = &bytes[..];
@@ -46,19 +46,19 @@ fn check(script: &Script, pipelined: usize, expected: &[(&str, &str)]) {
     let sent = |way| script[pipelined..].iter().filter(|it| it.0 == way).flat_map(|it| it.1.clone()).collect();
     at_once.extend([0, 1].map(|way| (way, sent(way))));
     for script in [script, &at_once] {
-        assert_eq!(told(script, |all| all), expected);
-        assert_eq!(told(script, |_| 1), expected);
+        assert_eq!(story(script, |all| all), expected);
+        assert_eq!(story(script, |_| 1), expected);
         for seed in 0..1_000 {
             let (mut below, mut damaged) = (numbers(seed), script.clone());
-            assert_eq!(told(script, |all| 1 + below(all)), expected, "seed {seed}");
+            assert_eq!(story(script, |all| 1 + below(all)), expected, "seed {seed}");
             let from = below(script.len());
             for _ in 0..=below(6) {
                 let bytes = &mut damaged[from + below(script.len() - from)].1;
                 let (at, byte) = (below(bytes.len()), [0, 1, 0xfe, 0xff, b'9', below(256) as u8][below(6)]);
                 bytes.splice(at..=at, vec![byte; if below(4) == 0 { 1 + below(12) } else { 1 }]);
             }
-            let [before, _] = told(&script[..from].to_vec(), |all| all);
-            assert!(told(&damaged, |all| 1 + below(all))[0].starts_with(&before), "seed {seed}");
+            let [before, _] = story(&script[..from].to_vec(), |all| all);
+            assert!(story(&damaged, |all| 1 + below(all))[0].starts_with(&before), "seed {seed}");
         }
     }
 }

@@ -33,8 +33,8 @@ use dacapo_harness::{
 use self::calls::{Call, Calls};
 use super::{
     Run, SECOND_NS, US_NS, host,
-    http_end::{self, HttpEnd, Received},
-    network::Intercepted,
+    http_end::{self, HttpEnd, ReadProgress},
+    network::MockConnection,
 };
 use crate::{
     observe::protocols::http::Message,
@@ -66,7 +66,7 @@ pub(super) struct Mocks {
     /// The attempts that a provider may carry out later, by their connections.
     deferred: BTreeMap<u64, Rc<Attempt>>,
     /// By the time of arrival, then by number.
-    travelling: BTreeMap<(u64, u64), Travelling>,
+    travelling: BTreeMap<(u64, u64), InFlight>,
     jobs: Vec<(Job, HttpEnd)>,
     last_number: u64,
 }
@@ -90,7 +90,7 @@ struct Attempt {
     way_us: u64,
 }
 
-enum Travelling {
+enum InFlight {
     Request(Rc<Attempt>, Fate),
     /// Without a response, that connection is closed.
     Response(u64, Option<Message>),
@@ -191,7 +191,7 @@ impl Run<'_> {
             "note: no mock has the name {outside}, and only calls to mocks get the faults of external services; add \
              bus:outside(\"{outside}\") to the workload"
         );
-        self.tell(&Line::Advice(advice))
+        self.report(&Line::Advice(advice))
     }
 
     /// The log is about to lose what follows this position. Warns of the first call whose whole workflow goes with that.
@@ -220,10 +220,10 @@ impl Run<'_> {
             && entry.key().0 <= self.now_ns
         {
             match entry.remove() {
-                Travelling::Request(attempt, fate) => self.reach_provider(attempt, fate)?,
-                Travelling::Response(connection, None) => _ = self.mocks.close(connection),
-                Travelling::Response(connection, Some(response)) => self.mocks.close(connection).respond(&response),
-                Travelling::BrokenResponse(connection, response) => self.mocks.close(connection).break_off(&response),
+                InFlight::Request(attempt, fate) => self.reach_provider(attempt, fate)?,
+                InFlight::Response(connection, None) => _ = self.mocks.close(connection),
+                InFlight::Response(connection, Some(response)) => self.mocks.close(connection).respond(&response),
+                InFlight::BrokenResponse(connection, response) => self.mocks.close(connection).break_off(&response),
             }
         }
         self.catch_up_providers()?;
@@ -238,29 +238,29 @@ impl Run<'_> {
                 network.has_run(mock, &world);
             }
             self.mail.append(&mut self.network.touched);
-            self.tell_news()?;
+            self.report_news()?;
         }
         Ok(())
     }
 
     /// Returns whether anything has arrived.
     fn take_requests(&mut self) -> bool {
-        for Intercepted { fd, caller, mock, port } in std::mem::take(&mut self.network.intercepted) {
+        for MockConnection { fd, caller, mock, port } in std::mem::take(&mut self.network.intercepted) {
             let connection = self.mocks.next_number();
             self.mocks.asking.insert(connection, (Route { caller, mock, port }, HttpEnd::of_server(fd)));
         }
         let mut has_received = false;
         for (connection, (route, mut end)) in std::mem::take(&mut self.mocks.asking) {
             let received = end.receive();
-            has_received |= !matches!(received, Received::Nothing);
+            has_received |= !matches!(received, ReadProgress::Nothing);
             match received {
-                Received::Nothing | Received::Part => drop(self.mocks.asking.insert(connection, (route, end))),
-                Received::Closed => {}
-                Received::NotHttp => self.end(Ending::Unusable(format!(
+                ReadProgress::Nothing | ReadProgress::Part => drop(self.mocks.asking.insert(connection, (route, end))),
+                ReadProgress::Closed => {}
+                ReadProgress::NotHttp => self.end(Ending::Unusable(format!(
                     "{} sends something other than HTTP/1 to the mock {}; give it the address http://{1}",
                     self.names[route.caller], self.specs[route.mock].service
                 ))),
-                Received::Whole(request) => {
+                ReadProgress::Whole(request) => {
                     self.mocks.waiting.insert(connection, end);
                     self.begin_attempt(connection, route, request);
                 }
@@ -285,7 +285,7 @@ impl Run<'_> {
             if is_of_server { self.call_faults(route).on_the_way(&id, sender) } else { (0, vec![Fate::Answered]) };
         let attempt = Rc::new(Attempt { connection, route, request, call, id, way_us });
         for fate in fates {
-            self.send_on_way(way_us, Travelling::Request(Rc::clone(&attempt), fate));
+            self.send_on_way(way_us, InFlight::Request(Rc::clone(&attempt), fate));
         }
     }
 
@@ -305,7 +305,7 @@ impl Run<'_> {
         self.request.plan.settings.duration_us.saturating_sub(self.plan_us())
     }
 
-    fn send_on_way(&mut self, takes_us: u64, what: Travelling) {
+    fn send_on_way(&mut self, takes_us: u64, what: InFlight) {
         let arrives_ns = self.now_ns + takes_us.min(self.until_healed_us()) * US_NS;
         let number = self.mocks.next_number();
         self.mocks.travelling.insert((arrives_ns, number), what);
@@ -374,13 +374,13 @@ impl Run<'_> {
         for (job, mut end) in std::mem::take(&mut self.mocks.jobs) {
             let has_sent = end.flush();
             let received = end.receive();
-            if has_sent || !matches!(received, Received::Nothing) {
+            if has_sent || !matches!(received, ReadProgress::Nothing) {
                 self.mail.insert(job.attempt.route.mock);
             }
             match received {
-                Received::Nothing | Received::Part => self.mocks.jobs.push((job, end)),
-                Received::Whole(response) => self.finish_job(job, Some(response))?,
-                Received::Closed | Received::NotHttp => self.finish_job(job, None)?,
+                ReadProgress::Nothing | ReadProgress::Part => self.mocks.jobs.push((job, end)),
+                ReadProgress::Whole(response) => self.finish_job(job, Some(response))?,
+                ReadProgress::Closed | ReadProgress::NotHttp => self.finish_job(job, None)?,
             }
         }
         Ok(())

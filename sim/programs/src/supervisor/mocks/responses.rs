@@ -17,7 +17,7 @@ use dacapo_harness::{
 use dacapo_service::outside::{BODY_BYTES_MAX, MockResponse, Reply};
 use serde::de::IgnoredAny;
 
-use super::{Attempt, Job, Travelling, calls::Call};
+use super::{Attempt, InFlight, Job, calls::Call};
 use crate::{observe::protocols::http::Message, run_request::Ending, supervisor::Run, system::MockKind};
 
 /// For so long after the faults, a call is repeated that the mock itself lets fail.
@@ -64,7 +64,7 @@ impl Run<'_> {
             Returned::OfFault(reply) => (attempt.way_us, Some(message_of(reply))),
             Returned::BrokenOff(reply) => {
                 let response = of_mock.unwrap_or_else(|| message_of(reply));
-                self.send_on_way(attempt.way_us, Travelling::BrokenResponse(attempt.connection, response));
+                self.send_on_way(attempt.way_us, InFlight::BrokenResponse(attempt.connection, response));
                 return Ok(());
             }
             Returned::Lost => (u64::MAX, None),
@@ -74,7 +74,7 @@ impl Run<'_> {
             headers.retain(|(name, _)| name != "retry-after");
             headers.push(("retry-after".into(), pause.as_millis().div_ceil(1_000).to_string()));
         }
-        self.send_on_way(takes_us, Travelling::Response(attempt.connection, response));
+        self.send_on_way(takes_us, InFlight::Response(attempt.connection, response));
         Ok(())
     }
 

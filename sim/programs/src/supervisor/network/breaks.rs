@@ -72,15 +72,15 @@ impl Network {
 
     /// Says when keepalive next looks at an end, if it does.
     pub(super) fn plan_probe(&mut self, id: u64, way: usize, world: &World<'_>) {
-        let Some(Connection { ends, heard_ns, .. }) = self.connections.get_mut(&id) else { return };
+        let Some(Connection { ends, received_ns, .. }) = self.connections.get_mut(&id) else { return };
         let Some(end) = &mut ends[way] else { return };
         end.probe.take().and_then(|due| self.agenda.remove(&due));
         let Some([idle_ns, interval_ns, _]) = end.tuning.keepalive.map(|all| all.map(|s| u64::from(s) * SECOND_NS))
         else {
             return;
         };
-        let is_idle = *heard_ns + idle_ns <= world.now_ns;
-        let due_ns = if is_idle { world.now_ns + interval_ns } else { *heard_ns + idle_ns };
+        let is_idle = *received_ns + idle_ns <= world.now_ns;
+        let due_ns = if is_idle { world.now_ns + interval_ns } else { *received_ns + idle_ns };
         end.probe = Some((due_ns, self.next + 1));
         self.at(due_ns, Event::Probe { connection: id, end: way });
     }
@@ -89,10 +89,10 @@ impl Network {
     pub(super) fn probes(&mut self, id: u64, way: usize, world: &World<'_>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let is_answered = connection.is_answered(way, world);
-        let Connection { ends, flows, gone, heard_ns, .. } = connection;
+        let Connection { ends, flows, gone, received_ns, .. } = connection;
         let Some(end) = &mut ends[way] else { return };
         let Some([idle, _, probes_max]) = end.tuning.keepalive else { return };
-        let silence_ns = world.now_ns - *heard_ns;
+        let silence_ns = world.now_ns - *received_ns;
         let is_over = timeout_ns(end.tuning).map_or(end.probes >= probes_max, |most_ns| silence_ns >= most_ns);
         // What is sent again has a time-out of its own.
         if silence_ns < u64::from(idle) * SECOND_NS || flows[way].is_busy() {
@@ -104,7 +104,7 @@ impl Network {
         } else if gone[1 - way] {
             return self.hears_reset(id, way, world);
         } else {
-            (end.probes, *heard_ns) = (0, world.now_ns);
+            (end.probes, *received_ns) = (0, world.now_ns);
         }
         self.plan_probe(id, way, world);
     }

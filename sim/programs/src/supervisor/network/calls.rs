@@ -11,10 +11,10 @@ use dacapo_preload::{
 use rustix::net::{RecvFlags, recv};
 
 use super::{
-    Connection, End, Event, Host, Intercepted, Network, News, SECOND_NS, Socket, World, is_loopback, tls::Tls,
+    Connection, End, Event, Host, MockConnection, Network, News, SECOND_NS, Socket, World, is_loopback, tls::Tls,
 };
 use crate::{
-    run_request::Seen,
+    run_request::Observation,
     supervisor::process::{hand_over, pair},
 };
 
@@ -26,14 +26,14 @@ const LOOPBACK: u32 = 0x7f00_0001;
 
 /// The supervisor's side of a socket that has no connection.
 #[derive(Debug)]
-pub(super) struct Unconnected {
+pub(super) struct UnconnectedSocket {
     pub(super) fd: OwnedFd,
     pub(super) tuning: Tuning,
     /// The connections that it was given as a listener.
     pub(super) handed: u64,
 }
 
-impl Unconnected {
+impl UnconnectedSocket {
     pub(super) fn new(fd: OwnedFd) -> Self {
         Self { fd, tuning: Tuning::default(), handed: 0 }
     }
@@ -55,7 +55,7 @@ pub(super) struct Call {
     /// The process of all customers calls as each of them.
     from: Host,
     to: Option<Host>,
-    told: Told,
+    notice: Told,
     identity: u64,
     began_ns: u64,
     tries: u32,
@@ -68,10 +68,10 @@ impl End {
 }
 
 impl Network {
-    pub(super) fn listens(&mut self, socket: Socket, told: Told) {
-        let listeners = self.listeners.entry((socket.0, told.port)).or_default();
+    pub(super) fn listens(&mut self, socket: Socket, notice: Told) {
+        let listeners = self.listeners.entry((socket.0, notice.port)).or_default();
         listeners.retain(|listener| listener.socket != socket);
-        listeners.push(Listener { socket, address: told.address, families: told.families });
+        listeners.push(Listener { socket, address: notice.address, families: notice.families });
     }
 
     /// A socket without `SO_REUSEADDR` cannot have a port that connections have, or had less than a minute ago.
@@ -89,19 +89,19 @@ impl Network {
         }
     }
 
-    pub(super) fn calls(&mut self, socket: Socket, mut told: Told, world: &World<'_>) {
-        let to = self.route(socket.0, &mut told, world);
+    pub(super) fn calls(&mut self, socket: Socket, mut notice: Told, world: &World<'_>) {
+        let to = self.route(socket.0, &mut notice, world);
         if to.is_none() {
-            self.news.push(News::Outside { from: socket.0, address: told.address, port: told.port });
+            self.news.push(News::Outside { from: socket.0, address: notice.address, port: notice.port });
         }
-        let from = world.sender(socket.0, self.addresses.get(&told.local[0]));
+        let from = world.sender(socket.0, self.addresses.get(&notice.local[0]));
         if from != socket.0 {
-            self.lanes.connects((from, told.local[1]), world.now_ns);
+            self.lanes.connects((from, notice.local[1]), world.now_ns);
         }
         let count = self.calls.entry((from, to.unwrap_or(usize::MAX))).or_default();
         *count += 1;
         self.exchanges.calls(socket.0, world.now_ns);
-        let call = Call { socket, from, to, told, identity: *count, began_ns: world.now_ns, tries: 0 };
+        let call = Call { socket, from, to, notice, identity: *count, began_ns: world.now_ns, tries: 0 };
         self.at(world.now_ns + world.latency_ns(from, to.unwrap_or(from), call.identity, 0), Event::Call(call));
     }
 
@@ -115,7 +115,7 @@ impl Network {
         let Call { socket, from, identity, .. } = call;
         let fails = |error: i32| Event::Answer { socket, fate: error as u32, connection: None };
         let Some(to) = call.to else { return self.at(world.now_ns, fails(errno::ENETUNREACH)) };
-        let to = self.listening(to, call.told.port, world).unwrap_or(to);
+        let to = self.listening(to, call.notice.port, world).unwrap_or(to);
         let refuses = world.refuses(from, to);
         if world.link(from, to) != LinkState::Open
             || refuses == Some(true)
@@ -127,10 +127,10 @@ impl Network {
         // On one host both ends are connected at once.
         let is_at_once = world.are_together(from, to) && world.behaviour.linux_network;
         let back_ns = world.now_ns + if is_at_once { 0 } else { world.latency_ns(to, from, identity, 1) };
-        let (port, has_tls) = self.public_port(to, &call.told, world).unwrap_or((call.told.port, false));
-        let taken = Call { told: Told { port, ..call.told }, ..call };
+        let (port, has_tls) = self.public_port(to, &call.notice, world).unwrap_or((call.notice.port, false));
+        let taken = Call { notice: Told { port, ..call.notice }, ..call };
         let Some(listener) = self.listener(to, &taken).filter(|_| refuses.is_none()) else {
-            self.news.push(News::Seen(Seen::Refused { socket, hosts: [from, to], port: call.told.port }));
+            self.news.push(News::Seen(Observation::Refused { socket, hosts: [from, to], port: call.notice.port }));
             return self.at(back_ns, fails(errno::ECONNREFUSED));
         };
         match self.connect(listener, &taken, has_tls, back_ns, world) {
@@ -143,7 +143,7 @@ impl Network {
 
     fn calls_again(&mut self, mut call: Call, world: &World<'_>) {
         // Nobody repeats the call of a socket that is closed.
-        let Some(Unconnected { tuning, .. }) = self.sockets.get(&call.socket) else { return };
+        let Some(UnconnectedSocket { tuning, .. }) = self.sockets.get(&call.socket) else { return };
         let ends_ns = call.began_ns + super::breaks::timeout_ns(*tuning).unwrap_or(CALLING_MAX_NS).min(CALLING_MAX_NS);
         let again_ns = world.now_ns + (SECOND_NS << call.tries.min(4));
         call.tries += 1;
@@ -160,12 +160,12 @@ impl Network {
         let takes = |listener: &&Listener| {
             let is_for = match listener.address {
                 0 => true,
-                address if is_loopback(address) => is_loopback(call.told.address),
-                address => address == call.told.address,
+                address if is_loopback(address) => is_loopback(call.notice.address),
+                address => address == call.notice.address,
             };
-            is_for && listener.families & call.told.families != 0
+            is_for && listener.families & call.notice.families != 0
         };
-        let all: Vec<&Listener> = self.listeners.get(&(host, call.told.port))?.iter().filter(takes).collect();
+        let all: Vec<&Listener> = self.listeners.get(&(host, call.notice.port))?.iter().filter(takes).collect();
         Some(all.get(call.identity as usize % all.len().max(1))?.socket)
     }
 
@@ -178,7 +178,7 @@ impl Network {
         back_ns: u64,
         world: &World<'_>,
     ) -> io::Result<u64> {
-        let (to, Told { address, port, local: [_, own_port], families, .. }) = (socket.0, call.told);
+        let (to, Told { address, port, local: [_, own_port], families, .. }) = (socket.0, call.notice);
         let is_intercepted = call.from != to && self.mock_port(to, world) == Some(port);
         let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::NotFound)?;
         let accepted =
@@ -195,7 +195,7 @@ impl Network {
         let (theirs, ours) = pair()?;
         let caller = Caller { address: address(call.from), port: own_port, own: address(to), number, families };
         if is_intercepted {
-            self.intercepted.push(Intercepted { fd: theirs, caller: call.from, mock: to, port });
+            self.intercepted.push(MockConnection { fd: theirs, caller: call.from, mock: to, port });
         } else {
             hand_over(&listener.fd, &caller, &theirs)?;
             listener.handed += 1;
@@ -210,7 +210,7 @@ impl Network {
             flows: Default::default(),
             gone: [false; 2],
             muted_by: None,
-            heard_ns: world.now_ns,
+            received_ns: world.now_ns,
             identity: call.identity,
             tls,
         };
@@ -218,7 +218,7 @@ impl Network {
         connection.flows[1].last_ns = back_ns;
         self.met.insert(connection.hosts);
         let Connection { hosts, ports, .. } = connection;
-        self.news.push(News::Seen(Seen::Connected { sockets: [call.socket, (to, number)], hosts, ports }));
+        self.news.push(News::Seen(Observation::Connected { sockets: [call.socket, (to, number)], hosts, ports }));
         self.connections.insert(id, connection);
         self.watch(id, 1);
         self.tune(id, 1, tuning, world);
@@ -227,7 +227,7 @@ impl Network {
 
     /// The caller hears what became of its call.
     pub(super) fn answered(&mut self, socket: Socket, fate: u32, connection: Option<u64>, world: &World<'_>) {
-        let Some(Unconnected { fd, tuning, .. }) = self.sockets.remove(&socket) else {
+        let Some(UnconnectedSocket { fd, tuning, .. }) = self.sockets.remove(&socket) else {
             return connection.into_iter().for_each(|id| self.caller_has_left(id, world));
         };
         world.set_fate(socket, fate);

@@ -12,7 +12,7 @@ use dacapo_preload::{
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::{Host, MS_NS, News, Socket, World, is_loopback, name_server};
-use crate::run_request::Seen;
+use crate::run_request::Observation;
 
 /// A datagram under way.
 #[derive(Debug)]
@@ -51,9 +51,9 @@ impl Datagrams {
     }
 
     /// It receives from now on.
-    pub(super) fn receives(&mut self, socket: Socket, told: Told) {
+    pub(super) fn receives(&mut self, socket: Socket, notice: Told) {
         if let Some(receiver) = self.sockets.get_mut(&socket) {
-            receiver.own = Some(([told.address, told.port], told.local, told.families));
+            receiver.own = Some(([notice.address, notice.port], notice.local, notice.families));
         }
     }
 
@@ -165,7 +165,7 @@ impl Datagrams {
             let stamp = Stamp { address: sender[0], port: sender[1], families: stamp.families, error: 0 };
             let whole = [stamp.as_bytes(), bytes].concat();
             if world.specs.get(to).is_some_and(|spec| spec.is_client) {
-                news.push(News::Seen(Seen::Datagram { from: from.0, to }));
+                news.push(News::Seen(Observation::Datagram { from: from.0, to }));
             }
             // If there is no room, it is lost.
             return Ok(send(&receiver.fd, &whole, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok().map(|_| to));
@@ -173,8 +173,8 @@ impl Datagrams {
         // A sender that has one peer hears that nobody is there.
         let sender = self.sockets.get(from).filter(|sender| sender.own.is_some_and(|own| own.1 != [0; 2]));
         let refused = Stamp { families: SHORT, error: errno::ECONNREFUSED as u32, ..Stamp::default() };
-        let told = sender
+        let sent = sender
             .and_then(|sender| send(&sender.fd, refused.as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok());
-        Ok(told.map(|_| from.0))
+        Ok(sent.map(|_| from.0))
     }
 }

@@ -42,7 +42,7 @@ use rustix::event::epoll;
 
 pub(super) use self::world::World;
 use self::{
-    calls::{Call, Listener, Unconnected},
+    calls::{Call, Listener, UnconnectedSocket},
     datagrams::{Datagram, Datagrams},
     exchanges::Exchanges,
     streams::Flow,
@@ -70,7 +70,7 @@ pub(super) enum News {
     /// The first bytes of a message that begins like one of HTTP.
     Message { from: Host, to: Host, line: String },
     /// A connection is made or refused.
-    Seen(crate::run_request::Seen),
+    Seen(crate::run_request::Observation),
     /// A program calls an address that no host has.
     Outside { from: Host, address: u32, port: u32 },
     /// A program has asked the name server for a name that no host has.
@@ -82,7 +82,7 @@ pub(super) enum News {
 }
 
 /// The listener's end of a new connection to a mock.
-pub(super) struct Intercepted {
+pub(super) struct MockConnection {
     pub(super) fd: OwnedFd,
     pub(super) caller: Host,
     pub(super) mock: Host,
@@ -115,7 +115,7 @@ struct Connection {
     /// The fault that has made it half open. While that lasts, the end that is gone sends no reset.
     muted_by: Option<u32>,
     /// When something last arrived.
-    heard_ns: u64,
+    received_ns: u64,
     /// For latencies: depends on who calls whom, not on other connections.
     identity: u64,
     /// Only the caller speaks TLS.
@@ -143,7 +143,7 @@ enum Event {
 pub(super) struct Network {
     epoll: OwnedFd,
     /// Sockets that are not connected yet, and listeners.
-    sockets: BTreeMap<Socket, Unconnected>,
+    sockets: BTreeMap<Socket, UnconnectedSocket>,
     /// By host and port.
     listeners: BTreeMap<(Host, u32), Vec<Listener>>,
     /// Until when a port of a host is in `TIME_WAIT`.
@@ -176,7 +176,7 @@ pub(super) struct Network {
     pub(super) lanes: lanes::Lanes,
     /// The hosts whose connections the supervisor accepts, and those that it has yet to take.
     pub(super) mocks: BTreeSet<Host>,
-    pub(super) intercepted: Vec<Intercepted>,
+    pub(super) intercepted: Vec<MockConnection>,
 }
 
 impl Network {
@@ -247,18 +247,18 @@ impl Network {
     }
 
     /// Takes what a process of a host has told of a socket, perhaps with its other end.
-    pub(super) fn hear(&mut self, host: Host, told: Told, fd: Option<OwnedFd>, world: &World<'_>) {
-        let socket = (host, told.socket);
-        match (Tell::of(told.what), fd) {
-            (Some(Tell::Socket), Some(fd)) => drop(self.sockets.insert(socket, Unconnected::new(fd))),
-            (Some(Tell::Listen), _) => self.listens(socket, told),
-            (Some(Tell::Connect), _) => self.calls(socket, told, world),
-            (Some(Tell::Close), _) if told.port == ABORTS => self.aborts(socket),
+    pub(super) fn receive(&mut self, host: Host, notice: Told, fd: Option<OwnedFd>, world: &World<'_>) {
+        let socket = (host, notice.socket);
+        match (Tell::of(notice.what), fd) {
+            (Some(Tell::Socket), Some(fd)) => drop(self.sockets.insert(socket, UnconnectedSocket::new(fd))),
+            (Some(Tell::Listen), _) => self.listens(socket, notice),
+            (Some(Tell::Connect), _) => self.calls(socket, notice, world),
+            (Some(Tell::Close), _) if notice.port == ABORTS => self.aborts(socket),
             (Some(Tell::Close), _) => self.closes(socket, world),
             (Some(Tell::Datagrams), Some(fd)) => self.datagrams.made(socket, fd),
-            (Some(Tell::Bind), _) => self.datagrams.receives(socket, told),
-            (None, _) if told.what == TUNED => self.tunes(socket, world),
-            (None, _) if told.what == WANTS_PORT => self.wants_port(socket, told.port, world),
+            (Some(Tell::Bind), _) => self.datagrams.receives(socket, notice),
+            (None, _) if notice.what == TUNED => self.tunes(socket, world),
+            (None, _) if notice.what == WANTS_PORT => self.wants_port(socket, notice.port, world),
             _ => {}
         }
     }

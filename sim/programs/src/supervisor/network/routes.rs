@@ -12,26 +12,26 @@ use crate::{
 const PUBLIC_PORTS: [(u32, bool); 5] = [(25, false), (80, false), (443, true), (465, true), (587, false)];
 
 impl Network {
-    /// The host that is called, if one has the address. `told` becomes what that host sees.
-    pub(super) fn route(&self, caller: Host, told: &mut Told, world: &World<'_>) -> Option<Host> {
-        let to = if is_loopback(told.address) {
+    /// The host that is called, if one has the address. `notice` becomes what that host sees.
+    pub(super) fn route(&self, caller: Host, notice: &mut Told, world: &World<'_>) -> Option<Host> {
+        let to = if is_loopback(notice.address) {
             let is_of_machine =
-                world.has_mode(caller, &Mode::Host) && self.listening(caller, told.port, world).is_none();
+                world.has_mode(caller, &Mode::Host) && self.listening(caller, notice.port, world).is_none();
             let mut others = (0..world.specs.len()).filter(|n| is_of_machine && !world.are_together(caller, *n));
-            let Some((to, port)) = others.find_map(|n| Some((n, world.specs[n].published_as(told.port as u16)?)))
+            let Some((to, port)) = others.find_map(|n| Some((n, world.specs[n].published_as(notice.port as u16)?)))
             else {
                 return Some(caller);
             };
-            (told.port, told.families) = (port.into(), SHORT);
+            (notice.port, notice.families) = (port.into(), SHORT);
             to
-        } else if told.address == GATEWAY.to_bits() {
-            let (to, port) = self.behind_gateway(told.port, world)?;
-            told.port = port;
+        } else if notice.address == GATEWAY.to_bits() {
+            let (to, port) = self.behind_gateway(notice.port, world)?;
+            notice.port = port;
             to
         } else {
-            *self.addresses.get(&told.address)?
+            *self.addresses.get(&notice.address)?
         };
-        told.address = own_address(world.specs, to);
+        notice.address = own_address(world.specs, to);
         world.has_route(caller, to).then_some(to)
     }
 
@@ -58,19 +58,19 @@ impl Network {
     }
 
     /// The port at which a stand-in takes a call to one at which it does not listen, and whether the caller speaks TLS.
-    pub(super) fn public_port(&self, host: Host, told: &Told, world: &World<'_>) -> Option<(u32, bool)> {
+    pub(super) fn public_port(&self, host: Host, notice: &Told, world: &World<'_>) -> Option<(u32, bool)> {
         if let Some(own) = self.mock_port(host, world)
-            && !is_loopback(told.address)
-            && !PUBLIC_PORTS.contains(&(told.port, true))
-            && !self.listeners.contains_key(&(host, told.port))
+            && !is_loopback(notice.address)
+            && !PUBLIC_PORTS.contains(&(notice.port, true))
+            && !self.listeners.contains_key(&(host, notice.port))
         {
             return Some((own, false));
         }
         let spec =
-            world.specs.get(host).filter(|it| !it.network.public_names.is_empty() && !is_loopback(told.address))?;
-        let (_, has_tls) = PUBLIC_PORTS.into_iter().find(|(port, _)| *port == told.port)?;
+            world.specs.get(host).filter(|it| !it.network.public_names.is_empty() && !is_loopback(notice.address))?;
+        let (_, has_tls) = PUBLIC_PORTS.into_iter().find(|(port, _)| *port == notice.port)?;
         let own = spec.port.map(u32::from).or_else(|| self.first_port(host))?;
         let is_plain = !PUBLIC_PORTS.contains(&(own, true));
-        (is_plain && !self.listeners.contains_key(&(host, told.port))).then_some((own, has_tls))
+        (is_plain && !self.listeners.contains_key(&(host, notice.port))).then_some((own, has_tls))
     }
 }

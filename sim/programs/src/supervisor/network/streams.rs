@@ -39,7 +39,7 @@ enum Part {
 }
 
 #[derive(Debug)]
-struct Travelling {
+struct InFlight {
     part: Part,
     sent_ns: u64,
     due_ns: u64,
@@ -53,7 +53,7 @@ struct Travelling {
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own: how far both ends are")]
 pub(super) struct Flow {
-    travelling: VecDeque<Travelling>,
+    travelling: VecDeque<InFlight>,
     travelling_bytes: usize,
     /// All bytes that were taken from the sender, and those of them that have arrived.
     taken_bytes: usize,
@@ -239,7 +239,12 @@ impl Network {
             if closes {
                 let is_paused = world.faults.paused_until(&world.hosts[to].name).is_some();
                 if is_paused || connection.flows[1].travelling_bytes > 0 || !connection.is_answered(way, world) {
-                    self.exchanges.gives_up(from, id, world.now_ns.saturating_sub(connection.heard_ns), world.now_ns);
+                    self.exchanges.gives_up(
+                        from,
+                        id,
+                        world.now_ns.saturating_sub(connection.received_ns),
+                        world.now_ns,
+                    );
                 }
             }
             self.exchanges.sends(from, id, closes, world.now_ns);
@@ -282,11 +287,11 @@ impl Network {
         flow.takes_ns = world.latency_ns(from, to, connection.identity, nth);
         let due_ns = (sent_ns + flow.takes_ns).max(flow.last_ns);
         flow.last_ns = due_ns;
-        flow.travelling.push_back(Travelling { part, sent_ns, due_ns, nth, tries: 0, piece });
+        flow.travelling.push_back(InFlight { part, sent_ns, due_ns, nth, tries: 0, piece });
         if let Some((bytes, gap_ns)) = rest {
             flow.last_ns += gap_ns;
             let (part, due_ns) = (Part::Bytes(bytes), flow.last_ns);
-            flow.travelling.push_back(Travelling { part, sent_ns, due_ns, nth: !nth, tries: 0, piece: None });
+            flow.travelling.push_back(InFlight { part, sent_ns, due_ns, nth: !nth, tries: 0, piece: None });
         }
         if is_first {
             self.at(due_ns, Event::Arrival { connection: id, way });
@@ -311,12 +316,12 @@ impl Network {
             flow.give_up();
             return self.at(due_ns, Event::Reset { connection: id, end: way });
         }
-        connection.heard_ns = now_ns;
+        connection.received_ns = now_ns;
         connection.ends.iter_mut().flatten().for_each(|end| end.probes = 0);
         let mut last_piece = None;
         while flow.travelling.front().is_some_and(|first| first.due_ns <= now_ns)
             && !flow.is_held()
-            && let Some(Travelling { part, piece, .. }) = flow.travelling.pop_front()
+            && let Some(InFlight { part, piece, .. }) = flow.travelling.pop_front()
         {
             last_piece = piece;
             if way == 1 {

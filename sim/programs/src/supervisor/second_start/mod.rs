@@ -70,7 +70,7 @@ impl Run<'_> {
             watch.compare_files(&files);
         }
         watch.found.readings = self.read_each_store()?;
-        self.tell(&Line::SecondStart(watch.found))?;
+        self.report(&Line::SecondStart(watch.found))?;
         Ok(Ending::Done)
     }
 

@@ -52,11 +52,11 @@ struct Mapping {
 }
 
 /// Shared memory that was moved, by its former path and inode: its new file, and the ranges that were copied.
-type Moved = BTreeMap<(PathBuf, u64), (File, Vec<Range<usize>>)>;
+type MovedMemory = BTreeMap<(PathBuf, u64), (File, Vec<Range<usize>>)>;
 
 impl Memory {
     pub(super) fn take(processes: &[Remote<'_>], tree: &mut Tree, store: &mut Store) -> io::Result<Self> {
-        let (mut memory, mut moved) = (Self::default(), Moved::new());
+        let (mut memory, mut moved) = (Self::default(), MovedMemory::new());
         store.count(private_bytes(std::process::id())?)?;
         for (place, process) in processes.iter().enumerate() {
             store.count(private_bytes(process.pid)?)?;
@@ -184,7 +184,7 @@ impl Mapping {
         process.lend(file, |fd| self.replace(process, fd))
     }
 
-    fn move_to_file(&self, process: &Remote<'_>, moved: &mut Moved) -> io::Result<()> {
+    fn move_to_file(&self, process: &Remote<'_>, moved: &mut MovedMemory) -> io::Result<()> {
         let (file, copied) = match moved.entry((self.path.clone(), self.inode)) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert((memfd_create("shared", MemfdFlags::CLOEXEC)?.into(), Vec::new())),

@@ -75,7 +75,7 @@ impl<'a> Snapshot<'a> {
         let mut own = descriptors::of_supervisor()?;
         own.retain(|fd| *fd != shared);
         for life in &lives {
-            ensure(life.told().is_empty(), "a socket that the network does not know yet")?;
+            ensure(life.notices().is_empty(), "a socket that the network does not know yet")?;
             own.retain(|fd| life.control_sockets().iter().all(|socket| socket.as_raw_fd() != *fd));
         }
         let mut store = Store::new(bytes_max)?;
@@ -109,7 +109,7 @@ impl<'a> Snapshot<'a> {
         branch.serve()?;
         for life in &self.lives {
             life.kill();
-            drop(life.told());
+            drop(life.notices());
             ensure(!life.page.life().has_seen_rebuilder(), "a program asks who is at the other end of a Unix socket")?;
         }
         Ok(Side::Keeper)

@@ -28,7 +28,7 @@ pub(super) struct Store {
     file: File,
     held_bytes: u64,
     bytes_max: u64,
-    unnamed: Vec<Unnamed>,
+    unnamed: Vec<AnonymousFile>,
 }
 
 /// What a file has held.
@@ -40,7 +40,7 @@ pub(super) struct Content {
 }
 
 /// A file in memory, or a deleted one. It is rolled back in place, so its mappings stay valid.
-struct Unnamed {
+struct AnonymousFile {
     file: File,
     /// What `/proc` calls it.
     label: PathBuf,
@@ -99,13 +99,13 @@ impl Store {
     /// Takes note of a file without a name. Returns a path by which the keeper and its branches can open it.
     pub(super) fn add_unnamed(&mut self, file: &File) -> io::Result<PathBuf> {
         let (label, status) = (fs::read_link(link_to(file))?, file.metadata()?);
-        let is_same = |known: &&Unnamed| (known.status.dev(), known.status.ino()) == (status.dev(), status.ino());
+        let is_same = |known: &&AnonymousFile| (known.status.dev(), known.status.ino()) == (status.dev(), status.ino());
         if let Some(known) = self.unnamed.iter().find(is_same) {
             return Ok(link_to(&known.file));
         }
         let file = open_own(&link_to(file), OFlags::RDWR)?;
         let (path, seals) = (link_to(&file), fcntl_get_seals(&file).ok());
-        self.unnamed.push(Unnamed { file, label, status, seals, content: Content::default() });
+        self.unnamed.push(AnonymousFile { file, label, status, seals, content: Content::default() });
         Ok(path)
     }
 
@@ -123,7 +123,7 @@ impl Store {
     }
 
     pub(super) fn roll_back_unnamed(&self) -> io::Result<()> {
-        for Unnamed { file, status, seals, content, .. } in &self.unnamed {
+        for AnonymousFile { file, status, seals, content, .. } in &self.unnamed {
             let is_as_before = file.metadata()?.nlink() == status.nlink() && fcntl_get_seals(file).ok() == *seals;
             ensure(is_as_before, "a temporary file that gets a name or a seal")?;
             if !seals.is_some_and(|seals| seals.contains(SealFlags::WRITE)) {

@@ -9,7 +9,7 @@ use dacapo_preload::{
 
 use crate::{
     run_request::Line,
-    supervisor::{Run, inbox::Heard},
+    supervisor::{Run, inbox::InboxItem},
     tables::copying::activity::{Activity, Actor},
 };
 
@@ -20,19 +20,19 @@ impl Run<'_> {
         self.follow_file_of_test(&call)?;
         let actor = actor_of(&call);
         match call.kind {
-            StepKind::Listens => self.tell(&Line::Activity(Activity::Listens(actor, call.result as u16)))?,
+            StepKind::Listens => self.report(&Line::Activity(Activity::Listens(actor, call.result as u16)))?,
             StepKind::Connects => _ = self.tables.dumper.callers.insert(call.result as u32, actor),
             // It has to keep its place among the lines.
-            StepKind::Reports => self.hosts[n].unheard.push(Heard::Message(Message::Step(bytes))),
+            StepKind::Reports => self.hosts[n].unread.push(InboxItem::Message(Message::Step(bytes))),
             _ => self.tables.dumper.take_call_on_file(&call, actor),
         }
         Ok(())
     }
 
     /// Tells who writes the next line of a hook.
-    pub(in crate::supervisor) fn tell_reporter(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(in crate::supervisor) fn report_reporter(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some(call) = StepCall::decode(bytes) else { return Ok(()) };
-        self.tell(&Line::Activity(Activity::Reports(actor_of(&call))))
+        self.report(&Line::Activity(Activity::Reports(actor_of(&call))))
     }
 }
 

@@ -27,7 +27,7 @@ impl Run<'_> {
                 link.finish()?;
             }
         }
-        self.tell(&Line::Report(match question {
+        self.report(&Line::Report(match question {
             Question::Catalogue => Report::Catalogue(catalogue),
             Question::Counters(_) => Report::Counters(counters),
         }))

@@ -23,11 +23,11 @@ use crate::{
     supervisor::Run,
     tables::{
         copying::{
-            Access, DatabaseName, Dumped, Known, ROWS_MAX, SQLITE,
+            Access, DatabaseDump, DatabaseName, ROWS_MAX, SQLITE, SchemaCache,
             activity::{Activity, Actor},
             database_of_client,
+            digests::{Change, TableDigests},
             placing::Target,
-            told::{Change, Told},
         },
         sqlite,
     },
@@ -58,10 +58,10 @@ pub(in crate::supervisor) struct Dumper {
     /// The databases whose rows the hook of the last request tells itself; none before the first.
     pub(super) of_hook: Option<Vec<String>>,
     at_start: BTreeMap<usize, Vec<Target>>,
-    known: BTreeMap<DatabaseName, Known>,
+    known: BTreeMap<DatabaseName, SchemaCache>,
     /// Of the last dump of each database of a server.
     digests: BTreeMap<DatabaseName, u64>,
-    told: Told,
+    table_digests: TableDigests,
     notes: BTreeSet<String>,
 }
 
@@ -86,7 +86,7 @@ struct HookLine {
     databases: Option<Vec<String>>,
 }
 
-type Dumps = Vec<(DatabaseName, Dumped)>;
+type Dumps = Vec<(DatabaseName, DatabaseDump)>;
 
 impl Dumper {
     /// Takes a call on a file that the test has made.
@@ -159,7 +159,7 @@ impl Run<'_> {
         let mut peer = known.unwrap_or_else(|| self.peer_of(packet));
         match &mut peer {
             Peer::Http if self.tables.dumper.serving.is_empty() => {
-                self.tell_service_disk(caller, false)?;
+                self.report_service_disk(caller, false)?;
                 self.dump_for_outside_request()?;
             }
             Peer::Server(nth, database) => {
@@ -217,9 +217,9 @@ impl Run<'_> {
         // The database that was used last is the likeliest, so guesses come first.
         used.sort_by_key(|(peer, _)| !matches!(peer, Peer::Server(_, None)));
         for (peer, actors) in used {
-            for (name, dumped) in self.dump_peer(peer, of_hook)? {
-                let name = self.tell_rows_of_test(name, dumped, change)?;
-                self.tell(&Line::Activity(Activity::Used(name, actors.clone())))?;
+            for (name, dump) in self.dump_peer(peer, of_hook)? {
+                let name = self.report_rows_of_test(name, dump, change)?;
+                self.report(&Line::Activity(Activity::Used(name, actors.clone())))?;
             }
         }
         Ok(())
@@ -233,7 +233,7 @@ impl Run<'_> {
             Peer::Server(nth, None) if of_hook.is_empty() => {
                 let earlier = self.tables.dumper.digests.clone();
                 let all = self.dump_server(nth)?.into_iter();
-                all.filter(|(name, dumped)| earlier.get(name) != Some(&dumped.digest())).collect()
+                all.filter(|(name, dump)| earlier.get(name) != Some(&dump.digest())).collect()
             }
             Peer::File(name) if of_hook.is_empty() => Dumps::from_iter(self.dump_file_of_test(name)?),
             _ => Dumps::new(),
@@ -256,20 +256,25 @@ impl Run<'_> {
         let name = DatabaseName { service: String::new(), ..self.servers()[nth].database(database) };
         let dumper = &self.tables.dumper;
         let is_idle = dumper.serving.is_empty() && dumper.asking.is_empty();
-        if is_idle || dumper.told.has(&name) || dumper.left_to_hook().contains(&name.name) {
+        if is_idle || dumper.table_digests.has(&name) || dumper.left_to_hook().contains(&name.name) {
             return Ok(());
         }
-        let Some((_, dumped)) = self.dump_database(nth, database)? else { return Ok(()) };
-        let name = self.tell_rows_of_test(name, dumped, Change::Any)?;
-        self.tell(&Line::Activity(Activity::Opens(name)))
+        let Some((_, dump)) = self.dump_database(nth, database)? else { return Ok(()) };
+        let name = self.report_rows_of_test(name, dump, Change::Any)?;
+        self.report(&Line::Activity(Activity::Opens(name)))
     }
 
     /// Such rows belong to no service yet. Returns the name under which they are told.
-    fn tell_rows_of_test(&mut self, name: DatabaseName, dumped: Dumped, change: Change) -> io::Result<DatabaseName> {
+    fn report_rows_of_test(
+        &mut self,
+        name: DatabaseName,
+        dump: DatabaseDump,
+        change: Change,
+    ) -> io::Result<DatabaseName> {
         let name = DatabaseName { service: String::new(), ..name };
-        let news = self.news(vec![(name.clone(), dumped)], change)?;
+        let news = self.news(vec![(name.clone(), dump)], change)?;
         if !news.is_empty() {
-            self.tell(&Line::Rows(news))?;
+            self.report(&Line::Rows(news))?;
         }
         Ok(name)
     }
@@ -315,7 +320,7 @@ impl Run<'_> {
             }
         }
         let news = self.news(dumps, Change::Any)?;
-        self.tell(&Line::Rows(news))
+        self.report(&Line::Rows(news))
     }
 
     fn has_written_file_of_service(&mut self) -> bool {
@@ -328,7 +333,7 @@ impl Run<'_> {
         })
     }
 
-    fn dump_file_of_test(&mut self, name: String) -> io::Result<Option<(DatabaseName, Dumped)>> {
+    fn dump_file_of_test(&mut self, name: String) -> io::Result<Option<(DatabaseName, DatabaseDump)>> {
         let test = self.specs.len() - 1;
         let files = self.files_of(test);
         let Some(path) = files.path_of(test, Path::new(&name)) else { return Ok(None) };
@@ -355,28 +360,28 @@ impl Run<'_> {
         Ok(dumps)
     }
 
-    fn dump_database(&mut self, nth: usize, database: &str) -> io::Result<Option<(DatabaseName, Dumped)>> {
+    fn dump_database(&mut self, nth: usize, database: &str) -> io::Result<Option<(DatabaseName, DatabaseDump)>> {
         let name = self.servers()[nth].database(database);
         let mut known = self.tables.dumper.known.remove(&name).unwrap_or_default();
         let at_start = self.tables.dumper.at_start.get(&nth).cloned().unwrap_or_default();
-        let dumped = self.visit(nth, |server, visit| server.dump(visit, database, &mut known, &at_start))?;
+        let dump = self.visit(nth, |server, visit| server.dump(visit, database, &mut known, &at_start))?;
         // The test may have dropped it.
-        if dumped.is_err() && self.visit(nth, Access::database_names)?.is_ok_and(|all| !all.contains(&name.name)) {
+        if dump.is_err() && self.visit(nth, Access::database_names)?.is_ok_and(|all| !all.contains(&name.name)) {
             return Ok(None);
         }
         self.tables.dumper.known.insert(name.clone(), known);
-        self.tables.dumper.digests.extend(dumped.iter().map(|dumped| (name.clone(), dumped.digest())));
-        self.or_note(name, dumped.map_err(|why| why.to_string()))
+        self.tables.dumper.digests.extend(dump.iter().map(|dump| (name.clone(), dump.digest())));
+        self.or_note(name, dump.map_err(|why| why.to_string()))
     }
 
     fn news(&mut self, dumps: Dumps, change: Change) -> io::Result<Vec<TableRows>> {
         let mut news = Vec::new();
-        for (name, dumped) in dumps {
-            for (_, table) in &dumped.too_large {
+        for (name, dump) in dumps {
+            for (_, table) in &dump.too_large {
                 let limit = grouped(ROWS_MAX as u64);
                 self.note(format!("fixtures do not follow `{table}`, which has more than {limit} rows"))?;
             }
-            news.extend(self.tables.dumper.told.news(&name, dumped, change));
+            news.extend(self.tables.dumper.table_digests.news(&name, dump, change));
         }
         Ok(news)
     }
@@ -384,16 +389,16 @@ impl Run<'_> {
     fn or_note(
         &mut self,
         name: DatabaseName,
-        dumped: Result<Dumped, String>,
-    ) -> io::Result<Option<(DatabaseName, Dumped)>> {
-        match dumped {
-            Ok(dumped) => Ok(Some((name, dumped))),
+        dump: Result<DatabaseDump, String>,
+    ) -> io::Result<Option<(DatabaseName, DatabaseDump)>> {
+        match dump {
+            Ok(dump) => Ok(Some((name, dump))),
             Err(why) => self.note(format!("fixtures may lack rows of {}: {why}", name.name)).map(|()| None),
         }
     }
 
     fn note(&mut self, text: String) -> io::Result<()> {
-        if self.tables.dumper.notes.insert(text.clone()) { self.tell(&Line::NoteOnRows(text)) } else { Ok(()) }
+        if self.tables.dumper.notes.insert(text.clone()) { self.report(&Line::NoteOnRows(text)) } else { Ok(()) }
     }
 }
 
@@ -403,5 +408,5 @@ fn begins_request(bytes: &[u8]) -> bool {
 }
 
 fn digest_of_all(dumps: &Dumps) -> u64 {
-    dumps.iter().map(|(_, dumped)| dumped.digest()).fold(0, u64::wrapping_add)
+    dumps.iter().map(|(_, dump)| dump.digest()).fold(0, u64::wrapping_add)
 }

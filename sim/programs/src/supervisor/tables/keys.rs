@@ -122,7 +122,7 @@ impl Run<'_> {
         let changes = self.visit_redis(place, &|session, server| server.mirror.dump(session, now_us))?;
         self.redis(place).is_unreadable = changes.is_err();
         let address = Address { host: self.specs[place.0].name.to_string(), port: place.1 };
-        self.tell(&Line::Store(self.plan_us(), StoreNews::Keys(address, changes.map_err(|why| why.to_string()))))
+        self.report(&Line::Store(self.plan_us(), StoreNews::Keys(address, changes.map_err(|why| why.to_string()))))
     }
 
     fn load_redis(&mut self, place: Place, fixtures: &[&KeyFixture]) -> io::Result<Result<(), Failure>> {

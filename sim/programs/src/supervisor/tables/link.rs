@@ -133,7 +133,7 @@ impl Link for HostLink<'_, '_> {
 
     fn was_down(&self) -> bool {
         let host = &self.run.hosts[self.host];
-        host.life > 1 || host.process.is_none()
+        host.incarnation > 1 || host.process.is_none()
     }
 
     fn await_recovery(&mut self) -> bool {

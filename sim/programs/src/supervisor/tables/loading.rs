@@ -11,10 +11,10 @@ use dacapo_preload::message::Message;
 use super::{SqliteFile, shown_name};
 use crate::{
     disk::MachineFiles,
-    hosted::{Hosted, Note},
+    host_message::{HostMessage, Note},
     run_request::Line,
-    script::Unloaded,
-    supervisor::{Run, SECOND_NS, US_NS, host, inbox::Heard, process::Code, snapshot},
+    script::LoadFailure,
+    supervisor::{Run, SECOND_NS, US_NS, host, inbox::InboxItem, process::Code, snapshot},
     tables::{
         copying::{
             self, DatabaseName, SQLITE, Source,
@@ -63,13 +63,14 @@ type Loaded<Why = String> = io::Result<Result<(), Why>>;
 
 impl Loader {
     /// Takes what is heard of a host if it belongs to the loading of a file, and returns whether it does.
-    pub(in crate::supervisor) fn takes(&mut self, host: usize, heard: &Heard, has_health_check: bool) -> bool {
-        let (Some(writer), Heard::Message(message)) = (self.writer.as_mut().filter(|it| it.host == host), heard) else {
+    pub(in crate::supervisor) fn takes(&mut self, host: usize, item: &InboxItem, has_health_check: bool) -> bool {
+        let (Some(writer), InboxItem::Message(message)) = (self.writer.as_mut().filter(|it| it.host == host), item)
+        else {
             return false;
         };
         match message {
             Message::Hosted(bytes) => {
-                if let Ok(Hosted::Note(Note::Written(result))) = serde_json::from_slice(bytes) {
+                if let Ok(HostMessage::Note(Note::Written(result))) = serde_json::from_slice(bytes) {
                     writer.result = Some(result);
                 }
             }
@@ -77,7 +78,7 @@ impl Loader {
                 writer.has_ended = true;
             }
             Message::Step(_) => {}
-            _ => return super::is_call_on_file(heard),
+            _ => return super::is_call_on_file(item),
         }
         true
     }
@@ -101,13 +102,13 @@ impl Run<'_> {
         self.set_time(fixture.time_us);
         let mut result = Ok(());
         for source in &named {
-            result = result.and(self.load_named(source)?.map_err(|why| Unloaded { is_of_other_kind: false, why }));
+            result = result.and(self.load_named(source)?.map_err(|why| LoadFailure { is_of_other_kind: false, why }));
         }
         if !unnamed.is_empty() {
             result = result.and(self.load_by_tables(&unnamed)?);
         }
-        result = result.and(self.load_keys(&keys)?.map_err(|why| Unloaded { is_of_other_kind: false, why }));
-        result.or_else(|unloaded| self.tell(&Line::Unloaded(id, unloaded)))
+        result = result.and(self.load_keys(&keys)?.map_err(|why| LoadFailure { is_of_other_kind: false, why }));
+        result.or_else(|unloaded| self.report(&Line::Unloaded(id, unloaded)))
     }
 
     fn set_time(&mut self, time_us: Option<u64>) {
@@ -136,7 +137,7 @@ impl Run<'_> {
         }
     }
 
-    fn load_by_tables(&mut self, sources: &[Source<'_>]) -> Loaded<Unloaded> {
+    fn load_by_tables(&mut self, sources: &[Source<'_>]) -> Loaded<LoadFailure> {
         let (mut targets, mut unread) = (std::mem::take(&mut self.tables.loader.targets), None);
         // Each search costs more than the one before.
         if placed(&targets, sources).is_empty() {
@@ -153,7 +154,7 @@ impl Run<'_> {
         for ((target, place), source) in chosen {
             let is_of_other_kind = target.name.kind != source.name.kind;
             let loaded = self.load_into(&target.name, place, source)?;
-            result = result.and(loaded.map_err(|why| Unloaded { is_of_other_kind, why }));
+            result = result.and(loaded.map_err(|why| LoadFailure { is_of_other_kind, why }));
         }
         self.tables.loader.targets = targets;
         Ok(result)
@@ -211,7 +212,7 @@ impl Run<'_> {
                 Source::all(&Vec::from_iter(&tables)).iter().try_for_each(|it| copying::sqlite::load(&path, it));
             // The service may not have synced the file that these rows build on.
             rustix::fs::sync();
-            Hosted::Note(Note::Written(result)).send();
+            HostMessage::Note(Note::Written(result)).send();
             // What a process does at its usual end depends on the heap that it has inherited.
             snapshot::exit(0)
         };
@@ -243,12 +244,12 @@ fn placed<'a>(targets: &'a [(Target, Place)], sources: &'a [Source<'a>]) -> Vec<
     targets.iter().filter_map(|it| Some((it, placing::by_tables(&it.0, &all, sources)?))).collect()
 }
 
-fn unplaced(targets: &[(Target, Place)], sources: &[Source<'_>], unread: Option<String>) -> Unloaded {
+fn unplaced(targets: &[(Target, Place)], sources: &[Source<'_>], unread: Option<String>) -> LoadFailure {
     let is_of_same_kind =
         |(target, _): &(Target, Place)| sources.iter().any(|source| source.name.kind == target.name.kind);
     let lacking =
         "no database of the services has the tables of the test; let a service or its `prepare` step make them";
-    Unloaded {
+    LoadFailure {
         is_of_other_kind: unread.is_none() && !targets.is_empty() && !targets.iter().any(is_of_same_kind),
         why: unread.unwrap_or_else(|| lacking.to_owned()),
     }

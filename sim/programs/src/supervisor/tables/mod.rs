@@ -23,7 +23,7 @@ use dacapo_preload::{
 
 use self::link::HostLink;
 pub(super) use self::sharing::binds;
-use super::{Run, host, inbox::Heard};
+use super::{Run, host, inbox::InboxItem};
 use crate::{
     disk::{MachineFiles, Store, Viewer},
     run_request::{Ending, Line, Task},
@@ -31,7 +31,7 @@ use crate::{
     system::{CodeSpec, HostSpec},
     tables::{
         copying::{Access, DatabaseName, SQLITE},
-        fixtures::{RawReading, Wanted},
+        fixtures::{FixtureQuery, RawReading},
         log,
         logins::Accounts,
         server::{Product, Server, Visit},
@@ -67,8 +67,8 @@ struct SqliteFile {
 
 impl TableReader {
     /// What a server logs and does to its files while it is read is not the application's work.
-    pub(super) fn hides(&self, host: usize, heard: &Heard) -> bool {
-        self.connected == Some(host) && (matches!(heard, Heard::Line(_)) || is_call_on_file(heard))
+    pub(super) fn hides(&self, host: usize, item: &InboxItem) -> bool {
+        self.connected == Some(host) && (matches!(item, InboxItem::Line(_)) || is_call_on_file(item))
     }
 
     /// Whether a server works for a fixture, which is in no footprint.
@@ -106,7 +106,7 @@ impl<'a> Run<'a> {
         {
             log::read(bus.events(), &mut raw.reading);
         }
-        self.tell(&Line::Tables(raw))
+        self.report(&Line::Tables(raw))
     }
 
     /// Reads each database by itself. Returns it after the hosts that may have written to it.
@@ -123,7 +123,7 @@ impl<'a> Run<'a> {
                     writers.extend(viewers(&files, &path).map(|(host, _)| host.place));
                 }
                 let mut raw = RawReading::empty(Part::Before);
-                if writers.iter().any(|n| self.hosts[*n].life > 0) {
+                if writers.iter().any(|n| self.hosts[*n].incarnation > 0) {
                     self.read_store(&files, &path, &store, &mut raw)?;
                 }
                 all.push((writers, raw));
@@ -138,14 +138,14 @@ impl<'a> Run<'a> {
     }
 
     /// The whole of a run in which only one server starts.
-    pub(super) fn read_fixtures(&mut self, wanted: &Wanted) -> io::Result<Ending> {
-        let server = &wanted.database.server;
+    pub(super) fn read_fixtures(&mut self, query: &FixtureQuery) -> io::Result<Ending> {
+        let server = &query.database.server;
         let files = &self.files_of(server.host);
         let mut link = HostLink::to(server, self);
-        let result = Visit { server, files, link: &mut link }.read_fixtures(wanted);
+        let result = Visit { server, files, link: &mut link }.read_fixtures(query);
         link.finish()?;
         match result {
-            Ok(dump) => self.tell(&Line::Fixtures(dump)).map(|()| Ending::Done),
+            Ok(dump) => self.report(&Line::Fixtures(dump)).map(|()| Ending::Done),
             Err(why) => Ok(Ending::Unusable(why.to_string())),
         }
     }
@@ -271,11 +271,11 @@ fn viewers<'a>(files: &'a MachineFiles<'a>, path: &Path) -> impl Iterator<Item =
         .filter_map(move |host| Some((host, host.name_of(path)?)))
 }
 
-fn is_call_on_file(heard: &Heard) -> bool {
+fn is_call_on_file(item: &InboxItem) -> bool {
     let is_of_socket = |call: Call<'_>| {
         matches!(call.verb, Verb::Connect | Verb::Send | Verb::SendFile | Verb::Receive | Verb::Hangup)
     };
-    matches!(heard, Heard::Message(Message::Observed(call)) if !Call::decode(call).is_some_and(is_of_socket))
+    matches!(item, InboxItem::Message(Message::Observed(call)) if !Call::decode(call).is_some_and(is_of_socket))
 }
 
 fn arguments(spec: &HostSpec) -> &[String] {

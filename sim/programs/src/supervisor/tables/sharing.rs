@@ -16,7 +16,7 @@ use crate::{
 
 impl Run<'_> {
     /// A test that has passed with a server of its own keeps its own copy of the file.
-    pub(in crate::supervisor) fn tell_service_disk_at_end(
+    pub(in crate::supervisor) fn report_service_disk_at_end(
         &mut self,
         test: &HostSpec,
         has_failed: bool,
@@ -24,13 +24,13 @@ impl Run<'_> {
         if self.tables.dumper.has_asked_itself && !has_failed {
             Ok(())
         } else {
-            self.tell_service_disk(test, has_failed)
+            self.report_service_disk(test, has_failed)
         }
     }
 
     /// Ends the recording if the test has to run on another disk, before a service can fail for lack of its rows.
     /// A test client that gets along with its own copy of the file keeps that.
-    pub(super) fn tell_service_disk(&mut self, test: &HostSpec, has_failed: bool) -> io::Result<()> {
+    pub(super) fn report_service_disk(&mut self, test: &HostSpec, has_failed: bool) -> io::Result<()> {
         let dumper = &self.tables.dumper;
         let has_moved = self.specs.iter().any(|other| !other.is_test && other.machine == test.machine);
         if has_moved || dumper.files.is_empty() || (dumper.of_hook.is_some() && !has_failed) {
@@ -40,7 +40,7 @@ impl Run<'_> {
         let shared = self.machines.files(self.specs).iter().find_map(|files| service_disk(files, test, &names));
         let Some(disk) = shared else { return Ok(()) };
         self.end(Ending::Done);
-        self.tell(&Line::ServiceDisk(disk))
+        self.report(&Line::ServiceDisk(disk))
     }
 }
 

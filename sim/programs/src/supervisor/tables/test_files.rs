@@ -32,6 +32,6 @@ impl Run<'_> {
             StepKind::Lock if made.remove(&*path) => StoreNews::FileIsDatabase(path.into_owned()),
             _ => return Ok(()),
         };
-        self.tell(&Line::Store(self.plan_us(), news))
+        self.report(&Line::Store(self.plan_us(), news))
     }
 }

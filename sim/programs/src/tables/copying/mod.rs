@@ -13,16 +13,16 @@
 //! | `placing` | which database of the services gets the rows of which database of the test |
 //! | `server`, `postgres`, `mysql` | what is the same for all servers; the statements of each |
 //! | `sqlite` | loads a file, in a process of the service's host |
-//! | `told` | which dumped tables are news |
+//! | `digests` | which dumped tables are news |
 
 pub(crate) mod activity;
+pub(crate) mod digests;
 mod mysql;
 pub(crate) mod placing;
 mod postgres;
 mod server;
 #[cfg(feature = "sqlite")]
 pub(crate) mod sqlite;
-pub(crate) mod told;
 
 #[cfg(not(feature = "sqlite"))]
 pub(crate) mod sqlite {
@@ -37,7 +37,7 @@ use dacapo_harness::plan::TableRows;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-pub(crate) use self::server::{Access, Known, database_of_client};
+pub(crate) use self::server::{Access, SchemaCache, database_of_client};
 use super::values;
 use crate::{root::MountSpec, system::HostSpec};
 
@@ -68,7 +68,7 @@ pub(crate) struct Source<'a> {
 
 /// What was read of one database. Its tables do not name it yet.
 #[derive(Debug, Default)]
-pub(crate) struct Dumped {
+pub(crate) struct DatabaseDump {
     pub(crate) tables: Vec<TableRows>,
     /// The tables that have more than [`ROWS_MAX`] rows.
     pub(crate) too_large: BTreeSet<TableName>,
@@ -115,7 +115,7 @@ impl<'a> Source<'a> {
     }
 }
 
-impl Dumped {
+impl DatabaseDump {
     pub(super) fn add(
         &mut self,
         name: TableName,

@@ -6,7 +6,7 @@ use dacapo_harness::plan::TableRows;
 use serde_json::Value;
 
 use super::{
-    Cell, DatabaseName, Dumped, MYSQL, POSTGRES, ROWS_MAX, Source, TableName, name_of, next_id, placing::Target,
+    Cell, DatabaseDump, DatabaseName, MYSQL, POSTGRES, ROWS_MAX, Source, TableName, name_of, next_id, placing::Target,
     text_or_bytes,
 };
 use crate::tables::{
@@ -80,7 +80,7 @@ pub(crate) struct Access {
 
 /// What earlier dumps have found out about a database.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct SchemaCache {
     catalogue: Catalogue,
     definitions: Vec<String>,
     too_large: BTreeSet<TableName>,
@@ -148,21 +148,21 @@ impl Access {
         &mut self,
         visit: &mut Visit<'_>,
         database: &str,
-        known: &mut Known,
+        schema: &mut SchemaCache,
         at_start: &[Target],
-    ) -> Result<Dumped, Failure> {
+    ) -> Result<DatabaseDump, Failure> {
         let copying = self.server.product.copying();
-        let (catalogue, definitions, mut dumped) = visit.in_session(&mut self.logins, Some(database), &|session| {
+        let (catalogue, definitions, mut dump) = visit.in_session(&mut self.logins, Some(database), &|session| {
             let catalogue = catalogue(copying, session)?;
             let has_all = |target: &Target| catalogue.keys().all(|name| target.tables.contains(name));
-            let dumped = dump(copying, session, &catalogue, &known.too_large)?;
-            let is_new = catalogue != known.catalogue && !at_start.iter().any(has_all);
-            let definitions = if is_new { copying.definitions(session)? } else { known.definitions.clone() };
-            Ok((catalogue, definitions, dumped))
+            let dump = dump(copying, session, &catalogue, &schema.too_large)?;
+            let is_new = catalogue != schema.catalogue && !at_start.iter().any(has_all);
+            let definitions = if is_new { copying.definitions(session)? } else { schema.definitions.clone() };
+            Ok((catalogue, definitions, dump))
         })?;
-        dumped.define(definitions.clone());
-        *known = Known { catalogue, definitions, too_large: dumped.too_large.clone() };
-        Ok(dumped)
+        dump.define(definitions.clone());
+        *schema = SchemaCache { catalogue, definitions, too_large: dump.too_large.clone() };
+        Ok(dump)
     }
 
     /// Makes the database if it is missing.
@@ -218,7 +218,7 @@ fn dump(
     session: &mut Session<'_>,
     catalogue: &Catalogue,
     too_large: &BTreeSet<TableName>,
-) -> Result<Dumped, Failure> {
+) -> Result<DatabaseDump, Failure> {
     let tables: Vec<_> =
         catalogue.iter().filter(|(name, it)| it.root.is_empty() && !too_large.contains(name)).collect();
     let (mut selects, mut sequences) = (Vec::new(), BTreeSet::new());
@@ -236,14 +236,14 @@ fn dump(
         }
     }
     let next_ids = session.next_ids(copying, &sequences)?;
-    let mut dumped = Dumped { tables: Vec::new(), too_large: too_large.clone() };
+    let mut dump = DatabaseDump { tables: Vec::new(), too_large: too_large.clone() };
     for ((name, Shape { fields, .. }), rows) in tables.into_iter().zip(rows) {
-        let Some(table) = dumped.add(name.clone(), fields.iter().map(|it| it.name.clone()).collect(), rows) else {
+        let Some(table) = dump.add(name.clone(), fields.iter().map(|it| it.name.clone()).collect(), rows) else {
             continue;
         };
         table.next_ids = fields.iter().filter_map(|it| Some((it.name.clone(), *next_ids.get(&it.sequence)?))).collect();
     }
-    Ok(dumped)
+    Ok(dump)
 }
 
 fn load(product: Product, session: &mut Session<'_>, source: &Source<'_>) -> Result<(), Failure> {

@@ -22,12 +22,12 @@ const EXPIRY_ERROR_US: u64 = 100_000;
 #[derive(Debug, Default)]
 pub(crate) struct Mirror {
     known: BTreeMap<Key, Content>,
-    used: Used,
-    used_earlier: Used,
+    used: UsedKeys,
+    used_earlier: UsedKeys,
 }
 
 #[derive(Debug, Default)]
-struct Used {
+struct UsedKeys {
     keys: BTreeSet<Key>,
     /// Those in which any key may have changed.
     databases: BTreeSet<u32>,

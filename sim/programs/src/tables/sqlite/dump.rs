@@ -13,7 +13,7 @@ use crate::observe::sqlite::{
 };
 use crate::tables::{
     Files,
-    copying::{Dumped, TableName, bytes_value},
+    copying::{DatabaseDump, TableName, bytes_value},
 };
 
 /// The tables of a database; none if it is damaged.
@@ -22,7 +22,7 @@ pub(crate) fn table_names(files: &dyn Files, path: &Path) -> BTreeSet<TableName>
     objects.into_iter().filter(Object::has_rows).map(|table| (String::new(), table.name)).collect()
 }
 
-pub(crate) fn dump(files: &dyn Files, path: &Path) -> Result<Dumped, String> {
+pub(crate) fn dump(files: &dyn Files, path: &Path) -> Result<DatabaseDump, String> {
     let (database, objects) = open(files, path).ok_or(DAMAGED)?;
     let read = |table: &Object| {
         let definition = Definition::of(&table.sql).ok_or("a CREATE TABLE is not understood")?;
@@ -31,12 +31,12 @@ pub(crate) fn dump(files: &dyn Files, path: &Path) -> Result<Dumped, String> {
         Ok::<_, String>((definition, rows))
     };
     let sequences = objects.iter().find(|it| it.name == "sqlite_sequence").map(read).transpose()?.unwrap_or_default().1;
-    let mut dumped = Dumped::default();
+    let mut dump = DatabaseDump::default();
     for object in objects.iter().filter(|it| it.has_rows()) {
         let name = (String::new(), object.name.clone());
         let (definition, rows) = match read(object) {
             Err(why) if why == crate::tables::too_many_rows() => {
-                dumped.too_large.insert(name);
+                dump.too_large.insert(name);
                 continue;
             }
             found => found?,
@@ -45,12 +45,12 @@ pub(crate) fn dump(files: &dyn Files, path: &Path) -> Result<Dumped, String> {
         columns.extend(definition.hides_rowid().then(|| "rowid".to_owned()));
         let key = definition.rowid_column.map(|place| columns[place].clone());
         let last_id = sequences.iter().find(|row| row[0] == object.name).and_then(|row| row.get(1)?.as_i64());
-        if let Some(table) = dumped.add(name, columns, rows) {
+        if let Some(table) = dump.add(name, columns, rows) {
             table.next_ids.extend(key.zip(last_id.map(|id| id.saturating_add(1))));
         }
     }
-    dumped.define(objects.into_iter().filter(|it| !it.name.starts_with("sqlite_")).map(|it| it.sql).collect());
-    Ok(dumped)
+    dump.define(objects.into_iter().filter(|it| !it.name.starts_with("sqlite_")).map(|it| it.sql).collect());
+    Ok(dump)
 }
 
 fn open(files: &dyn Files, path: &Path) -> Option<(Database, Vec<Object>)> {

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use self::memory::Memory;
 use self::outline::{Block, Outline, last_fixed_segment, words};
-use super::learn::{Learned, Step};
+use super::learn::{Step, TestModel};
 use crate::{
     script::{AccessKind, Resource},
     sources::{Checkout, OwnFunction},
@@ -49,7 +49,7 @@ pub(super) struct Signature {
 
 /// What the replay of the test shows of a route.
 #[derive(Default)]
-struct Observed<'a> {
+struct RouteEvidence<'a> {
     /// A digest for each different request.
     statements: BTreeSet<u32>,
     functions: Vec<OwnFunction>,
@@ -57,14 +57,14 @@ struct Observed<'a> {
 }
 
 /// The signature of each route of the application in this folder.
-pub(super) fn signatures(learned: &Learned, hosts: &[HostSpec], project: &Path) -> BTreeMap<String, Signature> {
-    let (mut checkout, mut routes) = (Checkout::around(project, hosts), BTreeMap::<&str, Observed<'_>>::new());
-    for id in learned.ids().filter(|id| !learned.providers.contains(&learned.request(*id).service)) {
-        let step = learned.step(id);
+pub(super) fn signatures(model: &TestModel, hosts: &[HostSpec], project: &Path) -> BTreeMap<String, Signature> {
+    let (mut checkout, mut routes) = (Checkout::around(project, hosts), BTreeMap::<&str, RouteEvidence<'_>>::new());
+    for id in model.ids().filter(|id| !model.providers.contains(&model.request(*id).service)) {
+        let step = model.step(id);
         let observed = routes.entry(&step.route).or_default();
-        observed.statements.insert(statements(step, &learned.housekeeping));
+        observed.statements.insert(statements(step, &model.housekeeping));
         observed.written_tables.extend(step.footprint.writes().into_iter().filter_map(table));
-        for seen in learned.frames.iter().filter(|seen| seen.request.1 == id) {
+        for seen in model.frames.iter().filter(|seen| seen.request.1 == id) {
             let Some(host) = hosts.iter().find(|host| host.service == seen.service) else { continue };
             let frames: Vec<_> = seen.frames.iter().map(Into::into).collect();
             observed.functions.extend(checkout.own_functions(host.name.as_str(), &frames));
@@ -75,7 +75,7 @@ pub(super) fn signatures(learned: &Learned, hosts: &[HostSpec], project: &Path) 
 
 /// `sources` has the texts of the application's files, by path.
 fn with_sources(
-    routes: &BTreeMap<&str, Observed<'_>>,
+    routes: &BTreeMap<&str, RouteEvidence<'_>>,
     sources: &BTreeMap<String, String>,
 ) -> BTreeMap<String, Signature> {
     let mut outline = Outline::default();
@@ -112,7 +112,7 @@ impl<'a> File<'a> {
     }
 }
 
-impl Observed<'_> {
+impl RouteEvidence<'_> {
     fn blocks<'a>(&self, route: &str, outline: &Outline<'a>) -> Vec<Block<'a>> {
         if self.functions.is_empty() {
             return outline.handlers(route);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The words after which the name of a definition follows.
 const DEFINING: [&str; 8] = ["class", "def", "enum", "fn", "fun", "func", "function", "struct"];
 
-/// The same outside of any block.
+/// The words after which a definition's name follows only outside of any block.
 const DECLARING: [&str; 5] = ["const", "let", "static", "type", "var"];
 
 /// What looks like the head of a method, and is none.

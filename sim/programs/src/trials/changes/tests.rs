@@ -63,7 +63,7 @@ async fn fill() {
 
 fn without_stacks(files: &[(&str, &str)]) -> BTreeMap<String, Signature> {
     let sources = files.iter().map(|(path, text)| (path.to_string(), text.to_string())).collect();
-    with_sources(&ROUTES.map(|route| (route, Observed::default())).into(), &sources)
+    with_sources(&ROUTES.map(|route| (route, RouteEvidence::default())).into(), &sources)
 }
 
 /// Each route runs the middleware and a handler, which have these digests.
@@ -72,7 +72,7 @@ fn with_stacks(middleware: u64, handlers: [u64; 3]) -> BTreeMap<String, Signatur
     let mut routes = BTreeMap::new();
     for (route, handler) in ROUTES.into_iter().zip(handlers) {
         let functions = vec![function("middleware", middleware), function(route, handler)];
-        routes.insert(route, Observed { functions, ..Observed::default() });
+        routes.insert(route, RouteEvidence { functions, ..RouteEvidence::default() });
     }
     with_sources(&routes, &BTreeMap::new())
 }

@@ -18,7 +18,7 @@ use super::{
 impl Suite {
     /// Each request and rival of the test, with the trials that try it.
     pub fn claims(&self) -> Claims {
-        let mut claimant = Claimant::new(&self.surveyor.learned, &self.sent);
+        let mut claimant = Claimant::new(&self.analyser.model, &self.sent);
         for (ids, reason) in &self.pairs.unchosen {
             claimant.add_rival(Rival::Pair(*ids), reason.clone());
         }
@@ -27,27 +27,27 @@ impl Suite {
         for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
             claimant.add_rival(Rival::Pair(ids), without_turn.clone());
         }
-        for ((seed, target), survey) in (1..).zip(&self.targets).zip(&self.surveys) {
-            match survey.get() {
-                Some(Ok(survey)) => {
-                    claimant.add_target(target, survey.trial.tried[0], survey.trial.untested.as_deref());
-                    claimant.add_trial(&super::races::twice(&survey.trial), Some(seed));
+        for ((seed, target), analysis) in (1..).zip(&self.targets).zip(&self.analyses) {
+            match analysis.get() {
+                Some(Ok(analysis)) => {
+                    claimant.add_target(target, analysis.trial.tried[0], analysis.trial.untested.as_deref());
+                    claimant.add_trial(&super::races::twice(&analysis.trial), Some(seed));
                 }
                 Some(Err(_)) => claimant.add_failed_target(target),
                 None => claimant.add_target(target, target.requests[0], None),
             }
         }
-        let surveyed = self.surveyed_rivals();
-        for alike in self.surveyor.learned.writing_refusals() {
-            let reason = surveyed.get(&Rival::Copy(alike[0])).cloned();
+        let analysed = self.analysed_rivals();
+        for alike in self.analyser.model.writing_refusals() {
+            let reason = analysed.get(&Rival::Copy(alike[0])).cloned();
             claimant.add_refusals(&alike, reason.unwrap_or_else(Reason::pending));
         }
-        for (rival, reason) in surveyed {
+        for (rival, reason) in analysed {
             claimant.add_rival(rival, reason);
         }
         for track in self.tracks.all() {
             let backlog = lock(&track.backlog);
-            backlog.tell(&mut claimant);
+            backlog.add_claims(&mut claimant);
             if backlog.awaits_targets() {
                 for rival in self.rivalries_of(&track.route).iter().filter_map(Rivalry::rival) {
                     claimant.add_rival(rival, Reason::pending());
@@ -66,16 +66,16 @@ impl Suite {
         claimant.finish()
     }
 
-    /// A pair is surveyed in the tracks of both its routes. The weightier reason counts.
-    fn surveyed_rivals(&self) -> BTreeMap<Rival, Reason> {
-        let mut all: Vec<_> = self.tracks.all().flat_map(|track| lock(&track.backlog).surveyed.clone()).collect();
+    /// A pair is analysed in the tracks of both its routes. The weightier reason counts.
+    fn analysed_rivals(&self) -> BTreeMap<Rival, Reason> {
+        let mut all: Vec<_> = self.tracks.all().flat_map(|track| lock(&track.backlog).analysed.clone()).collect();
         all.sort();
         all.into_iter().collect()
     }
 
     /// Why a circumstance or a refusal does not make its route a tested one: the route is untested otherwise, or all changes are.
     pub(super) fn why_untested(&self, route: &str) -> Option<String> {
-        let trials = || self.surveys.iter().filter_map(|survey| Some(&survey.get()?.as_ref().ok()?.trial));
+        let trials = || self.analyses.iter().filter_map(|analysis| Some(&analysis.get()?.as_ref().ok()?.trial));
         if let Some(why) = trials().filter(|trial| trial.route == route).map(|trial| &trial.untested).min() {
             return why.clone();
         }
@@ -86,18 +86,18 @@ impl Suite {
 }
 
 impl Backlog {
-    /// Remembers why a rival has no trial, if its survey gives it none.
-    pub(super) fn note_survey(&mut self, rival: Option<Rival>, drafts: &Result<Drafts, String>) {
+    /// Remembers why a rival has no trial, if its analysis gives it none.
+    pub(super) fn note_analysis(&mut self, rival: Option<Rival>, drafts: &Result<Drafts, String>) {
         let Some(rival) = rival else { return };
         let reason = match drafts {
             Ok(Drafts { why_none: Some(reason), .. }) => reason.clone(),
             Ok(_) => Reason::new(Weight::Harmless, "it cannot come between two statements that conflict with it"),
             Err(_) => Reason::new(Weight::Gap, "a baseline run of the two has failed"),
         };
-        self.surveyed.push((rival, reason));
+        self.analysed.push((rival, reason));
     }
 
-    fn tell(&self, claimant: &mut Claimant<'_>) {
+    fn add_claims(&self, claimant: &mut Claimant<'_>) {
         for batch in &self.batches {
             if let Batch::Reads(candidates) = batch {
                 claimant.add_rival(Rival::OtherRead(candidates[0].id), Reason::pending());
@@ -107,7 +107,7 @@ impl Backlog {
             match entry {
                 Entry::Ready(Draft { form: Form::Circumstance { .. }, .. }) => {}
                 Entry::Ready(draft) => claimant.add_trial(&draft.trial, None),
-                Entry::Unsurveyed(rivalry) => {
+                Entry::Unanalysed(rivalry) => {
                     if let Some(rival) = rivalry.rival() {
                         claimant.add_rival(rival, Reason::pending());
                     }
@@ -118,7 +118,7 @@ impl Backlog {
 }
 
 impl Rivalry {
-    /// None if only its survey shows whether there is a rival. That one is known by its trials.
+    /// None if only its analysis shows whether there is a rival. That one is known by its trials.
     pub(super) fn rival(&self) -> Option<Rival> {
         match self {
             Self::EarlierIsHeld(pair) | Self::LaterIsHeld(pair) => Some(Rival::Pair(pair.ids)),

@@ -10,7 +10,7 @@ use dacapo_harness::plan::Trial;
 
 use crate::{
     script::{Access, AccessKind, Footprint, Resource, without_ids},
-    trials::learn::Learned,
+    trials::learn::TestModel,
 };
 
 /// The resources of a footprint, without the ids in their names.
@@ -20,7 +20,7 @@ pub(crate) struct Usage {
     pub(crate) writes: BTreeSet<Resource>,
 }
 
-impl Learned {
+impl TestModel {
     /// That of a request in the replay of the whole test.
     pub(super) fn usage(&self, id: u32) -> Usage {
         self.usage_in(&self.step(id).footprint)

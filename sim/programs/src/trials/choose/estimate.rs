@@ -1,6 +1,6 @@
 //! How long a campaign will take, before most of its trials are known.
 //!
-//! The target in the middle of the test stands for all. Of its calm runs, the slowest has started the programs, unless an earlier
+//! The target in the middle of the test stands for all. Of its baselines, the slowest has started the programs, unless an earlier
 //! snapshot has. The last ones have used a snapshot if that is possible. What findings add is not foreseen.
 
 use std::{collections::VecDeque, time::Duration};
@@ -10,18 +10,18 @@ use dacapo_harness::Family;
 use super::order::{Drafts, Form};
 use crate::script::Way;
 
-/// The calm runs that stand for trials. Strikes need them anyway. The faster counts, since one may include a cold start.
+/// The baselines that stand for trials. Crashes need them anyway. The faster counts, since one may include a cold start.
 pub(super) const TIMED_WAYS: [Way; 2] = [Way::Lost, Way::Unanswered];
 
-/// What was counted in whole campaigns: the trials of a pair, and the calm runs of a pair and of a target.
+/// What was counted in whole campaigns: the trials of a pair, and the baselines of a pair and of a target.
 const TRIALS_OF_PAIR: usize = 3;
-const CALM_RUNS_OF_PAIR: usize = 3;
-const CALM_RUNS_OF_TARGET: usize = 8;
+const BASELINES_OF_PAIR: usize = 3;
+const BASELINES_OF_TARGET: usize = 8;
 
 /// What a campaign has to do.
 pub(super) struct Size {
     pub(super) trials: usize,
-    calm_runs: usize,
+    baseline_runs: usize,
     /// Each trial that takes a host down has one, and so has each target's snapshot.
     starts: usize,
 }
@@ -30,18 +30,18 @@ impl Size {
     /// `sample` has the trials of one target, without those of its pairs.
     pub(super) fn of(sample: &Drafts, targets: usize, pairs: usize) -> Self {
         let forms = sample.lists.iter().flat_map(|(_, list)| list).map(|draft| &draft.form);
-        let kills = forms.clone().filter(|form| matches!(form, Form::Strike(strike) if strike.family != Family::Reset));
+        let kills = forms.clone().filter(|form| matches!(form, Form::Crash(crash) if crash.family != Family::Reset));
         Self {
             trials: targets * forms.count() + pairs * TRIALS_OF_PAIR,
-            calm_runs: targets * CALM_RUNS_OF_TARGET + pairs * CALM_RUNS_OF_PAIR,
+            baseline_runs: targets * BASELINES_OF_TARGET + pairs * BASELINES_OF_PAIR,
             starts: targets * (kills.count() + 1),
         }
     }
 
-    /// `times` are those of the sample's calm runs, the latest first, and then that of a start.
+    /// `times` are those of the sample's baselines, the latest first, and then that of a start.
     pub(super) fn time(&self, times: &VecDeque<Duration>) -> Option<Duration> {
         let (run, slowest) = (*times.iter().take(TIMED_WAYS.len()).min()?, times.iter().max()?);
-        Some(run * (self.trials + self.calm_runs) as u32 + slowest.saturating_sub(run) * self.starts as u32)
+        Some(run * (self.trials + self.baseline_runs) as u32 + slowest.saturating_sub(run) * self.starts as u32)
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn only_starts_cost_what_a_snapshot_saves() {
-        let size = Size { trials: 60, calm_runs: 40, starts: 10 };
+        let size = Size { trials: 60, baseline_runs: 40, starts: 10 };
         let seconds = |times: [u64; 3]| size.time(&times.map(Duration::from_secs).into()).unwrap().as_secs();
         assert_eq!([seconds([5, 1, 4]), seconds([5, 5, 4])], [140, 500]);
     }

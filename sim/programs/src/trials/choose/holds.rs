@@ -1,6 +1,6 @@
 //! The steps at which a request is held.
 //!
-//! A hold matters only between two accesses that conflict with the rival; elsewhere it equals a calm order. Two reads in a row
+//! A hold matters only between two accesses that conflict with the rival; elsewhere it equals a baseline order. Two reads in a row
 //! need no hold between them, unless the second may take a lock that comes too late for the first.
 //! The likeliest places are before the first write of something that was read, before the first write
 //! of all, and before the commits of those. The work before the response and the work after it each have such places.
@@ -85,12 +85,12 @@ pub(super) fn alone(footprint: &Footprint) -> Holds {
     let job = usage_of(&background.accesses);
     let mut holds = Holds::default();
     for phase in [foreground, background] {
-        for (place, told) in phase.accesses.iter().enumerate() {
+        for (place, access) in phase.accesses.iter().enumerate() {
             let may_start_job = has_job && !phase.is_background;
-            if told.has_lasting_effect() && (may_start_job || told.is_call_to_provider()) {
+            if access.has_lasting_effect() && (may_start_job || access.is_call_to_provider()) {
                 let rest = &phase.accesses[place + 1..];
-                let is_likely = told.is_call_to_provider() || job.conflicts_with(&usage_of(rest));
-                let next_write = rest.iter().find(|next| host(next) == host(told) && !next.writes.is_empty());
+                let is_likely = access.is_call_to_provider() || job.conflicts_with(&usage_of(rest));
+                let next_write = rest.iter().find(|next| host(next) == host(access) && !next.writes.is_empty());
                 holds.add(next_write.and_then(|next| phase.hold(next)), is_likely);
             }
         }

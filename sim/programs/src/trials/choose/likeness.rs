@@ -20,8 +20,8 @@ use crate::{
     observe::protocols::secrets::is_secret,
     script::{Access, AccessKind, Footprint, Resource, places::is_token, request},
     trials::{
-        learn::{Learned, routes},
-        record::Resized,
+        learn::{TestModel, routes},
+        record::Resizes,
     },
 };
 
@@ -33,7 +33,7 @@ pub(super) struct Likeness<'a> {
     accesses: BTreeSet<(&'a str, Resource)>,
     statements: BTreeSet<u64>,
     /// The accesses to SQLite all have one verb.
-    resized: &'a Resized,
+    resized: &'a Resizes,
     fields: BTreeSet<String>,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct Handler {
     fields: BTreeSet<String>,
 }
 
-impl Learned {
+impl TestModel {
     pub(super) fn likeness(&self, id: u32) -> Likeness<'_> {
         let (step, usage) = (self.step(id), self.usage(id));
         let on_written = self.statements(id).filter(|it| it.resources().any(|used| usage.writes.contains(used)));

@@ -1,6 +1,6 @@
 //! Which trials a test has, and their order.
 //!
-//! A *footprint* is what a request and its background work read and write in a calm run. Of the changing requests with one route
+//! A *footprint* is what a request and its background work read and write in a baseline. Of the changing requests with one route
 //! and footprint, one is the *target* (`targets`). Each target gets these trials:
 //!
 //! | trial | what is done | module |
@@ -16,15 +16,15 @@
 //! | | on a connection that the rival shares, an earlier reply waits instead | `replies` |
 //! | timing | it starts together with its copy or the next change; in few ways if the footprint is precise | `races` |
 //! | provider | each call gets a 503, silence, and a slow reply with the copy meanwhile | `providers` |
-//! | strike | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `strikes`, `equivalence` |
+//! | crash | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `crashes`, `equivalence` |
 //! | job | a scheduled job for which it leaves work is held for its peer or a request, and killed | `scheduled` |
 //! | webhook | it comes twice, and swapped with the next | `webhooks` |
 //!
 //! Besides, two reads of one route race with each other (`reads`), and a refused request that writes with its copy (`refusals`).
 //!
-//! A trial belongs to the route whose work is held or hit. Earlier jobs end before it begins (`survey`). A target whose effect no
+//! A trial belongs to the route whose work is held or hit. Earlier jobs end before it begins (`analysis`). A target whose effect no
 //! read, row or call shows is *untested*, and only races with its copy. The faults that a campaign leaves out are left out of
-//! strikes and providers; the other trials need none.
+//! crashes and providers; the other trials need none.
 //!
 //! `tracks` gives the trials their seeds, and `priority` orders the seeds so that changed routes come first.
 //!
@@ -32,8 +32,10 @@
 //! which trials lay beyond, and [`Suite::claims`] what has become of each request and rival.
 
 mod accounting;
+pub(super) mod analysis;
 mod claims;
 mod conflicts;
+pub(super) mod crashes;
 mod equivalence;
 mod estimate;
 mod holds;
@@ -51,8 +53,6 @@ mod scheduled;
 mod second_object;
 mod siblings;
 pub(super) mod slice;
-pub(super) mod strikes;
-pub(super) mod survey;
 pub(super) mod targets;
 mod tracks;
 mod users;
@@ -73,14 +73,14 @@ use dacapo_harness::{
 use dacapo_picture::words::count;
 
 use self::{
-    claims::Sent,
+    analysis::{Analyser, Analysis},
+    claims::SentRequests,
+    crashes::AllowedFaults,
     estimate::{Size, TIMED_WAYS},
     order::{Draft, Drafts, Form, Tier},
     pairs::{DISTANCE_MAX, Pair, Pairs},
     races::TIMINGS_OF_THREADS,
     siblings::Siblings,
-    strikes::Allowed,
-    survey::{Survey, Surveyor},
     targets::Target,
     tracks::Tracks,
     webhooks::{Delivery, EVENTS_OF_ROUTE_MAX, Webhooks},
@@ -88,10 +88,10 @@ use self::{
 use super::{
     Test,
     changes::Memory,
-    learn::{Learned, listed},
+    learn::{TestModel, listed},
     record::{
         Remarks,
-        cases::{Checker, Kept},
+        cases::{Checker, KeptRequests},
         har,
     },
     runs::Runs,
@@ -101,8 +101,8 @@ use crate::{
     script::{Answer, blank, races_two_reads, request},
 };
 
-/// The most strikes of one request. Those that are left out are the least likely.
-const STRIKES_MAX: usize = 200;
+/// The most crashes of one request. Those that are left out are the least likely.
+const CRASHES_MAX: usize = 200;
 
 /// So many calls of one request to providers fail.
 const CALLS_MAX: usize = 20;
@@ -113,16 +113,16 @@ const LONE_HOLDS_MAX: usize = 8;
 /// A test that was recorded and replayed.
 #[doc(hidden)]
 pub struct Suite {
-    surveyor: Surveyor,
-    allowed: Allowed,
+    analyser: Analyser,
+    allowed: AllowedFaults,
     /// The campaign is calm, or names its faults.
     is_narrowed: bool,
     targets: Vec<Target>,
-    sent: Sent,
+    sent: SentRequests,
     /// The routes of a test client that the service does not repeat, each with the reason.
     lost_routes: BTreeMap<String, String>,
     /// By the positions of the targets.
-    surveys: Vec<OnceLock<Result<Survey, String>>>,
+    analyses: Vec<OnceLock<Result<Analysis, String>>>,
     pairs: Pairs,
     webhooks: Webhooks,
     tracks: Tracks,
@@ -130,7 +130,7 @@ pub struct Suite {
     memory: OnceLock<Memory>,
 }
 
-/// Trials that are known only after further calm runs. Numbers are ids of requests.
+/// Trials that are known only after further baselines. Numbers are ids of requests.
 enum Rivalry {
     EarlierIsHeld(Pair),
     LaterIsHeld(Pair),
@@ -151,19 +151,19 @@ impl Suite {
     pub const DOUBT: &str = "a run from a snapshot has failed its check, so earlier ones may have hidden a finding; \
                              run again with DACAPO_SNAPSHOT_MB=0";
 
-    /// Records the test and learns from it. `change` gives all plans their settings; `tell` gets labels and lines for people, and
+    /// Records the test and learns from it. `change` gives all plans their settings; `print` gets labels and lines for people, and
     /// `save` a new recording as HAR.
     pub fn learn(
         runs: Arc<Runs>,
         scenario: &str,
         profile: &Profile,
         change: &dyn Fn(&mut Plan),
-        tell: &dyn Fn(&str, &str),
+        print: &dyn Fn(&str, &str),
         save: &dyn Fn(&str),
     ) -> Result<Self, String> {
         let is_named = profile.family_permille >= 1_000;
         let kinds: Vec<Family> =
-            strikes::KINDS.into_iter().filter(|kind| profile.families.contains_key(kind)).collect();
+            crashes::KINDS.into_iter().filter(|kind| profile.families.contains_key(kind)).collect();
         let mut blank = blank(scenario);
         blank.profile.insert_str(0, &profile.name);
         change(&mut blank);
@@ -175,36 +175,36 @@ impl Suite {
         } else {
             let (mut exchanges, mut remarks) = runs.record(&blank)?;
             runs.precompile(&mut blank);
-            Checker { runs: &runs, blank: &blank, tell }.complete(&mut exchanges, &mut remarks.omitted)?;
+            Checker { runs: &runs, blank: &blank, print }.complete(&mut exchanges, &mut remarks.omitted)?;
             save(&har::write(&exchanges));
             (exchanges, remarks)
         };
         for note in notes.into_iter().chain(note_on(&runs.test)) {
-            tell("note", &note);
+            print("note", &note);
         }
         if is_named && kinds.len() < profile.families.len() {
-            tell("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
+            print("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
         }
-        let checker = Checker { runs: &runs, blank: &blank, tell };
-        let mut sent = Sent::of(&mut exchanges, omitted);
-        let Kept { exchanges, lost_routes, read_elsewhere, unkept } = checker.keep(exchanges)?;
+        let checker = Checker { runs: &runs, blank: &blank, print };
+        let mut sent = SentRequests::of(&mut exchanges, omitted);
+        let KeptRequests { exchanges, lost_routes, read_elsewhere, unkept } = checker.keep(exchanges)?;
         sent.unkept = unkept;
         runs.progress.set_stage("replaying the test");
-        let mut learned = Learned::of(exchanges, read_elsewhere, &runs, &mut blank)?;
-        learned.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
-        let webhooks = Webhooks::of(&learned, &runs.test.webhooks)?;
-        learned.summary().iter().for_each(|(label, line)| tell(label, line));
-        webhooks.summary().iter().for_each(|line| tell("webhooks", line));
-        let providers = runs.hosts.iter().filter(|host| learned.providers.contains(&host.service));
+        let mut model = TestModel::of(exchanges, read_elsewhere, &runs, &mut blank)?;
+        model.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
+        let webhooks = Webhooks::of(&model, &runs.test.webhooks)?;
+        model.summary().iter().for_each(|(label, line)| print(label, line));
+        webhooks.summary().iter().for_each(|line| print("webhooks", line));
+        let providers = runs.hosts.iter().filter(|host| model.providers.contains(&host.service));
         let providers = providers.map(|host| host.name.clone()).collect();
-        let (targets, _) = learned.all_targets();
+        let (targets, _) = model.all_targets();
         Ok(Self {
-            allowed: Allowed { kinds, hosts: runs.hosts.clone(), providers },
+            allowed: AllowedFaults { kinds, hosts: runs.hosts.clone(), providers },
             is_narrowed: is_named || profile.families.is_empty(),
-            surveys: targets.iter().map(|_| OnceLock::new()).collect(),
-            pairs: learned.pairs(&targets),
-            tracks: Tracks::of(&learned, &targets),
-            surveyor: Surveyor { runs, blank, learned },
+            analyses: targets.iter().map(|_| OnceLock::new()).collect(),
+            pairs: model.pairs(&targets),
+            tracks: Tracks::of(&model, &targets),
+            analyser: Analyser { runs, blank, model },
             targets,
             sent,
             lost_routes,
@@ -215,34 +215,34 @@ impl Suite {
 
     /// Returns labels and lines that say which runs have used snapshots.
     pub fn use_of_snapshots(&self) -> Vec<(&'static str, String)> {
-        self.surveyor.runs.branches().summary()
+        self.analyser.runs.branches().summary()
     }
 
     /// Whether its trials, or their choice, may rest on wrong branches.
     pub fn is_in_doubt(&self) -> bool {
-        self.surveyor.runs.branches().are_in_doubt()
+        self.analyser.runs.branches().are_in_doubt()
     }
 
     /// Ends the processes of its snapshots, and removes their disks.
     pub fn end_snapshots(&self) {
-        self.surveyor.runs.branches().clear();
+        self.analyser.runs.branches().clear();
     }
 
-    /// Guesses how many trials there are, and how long they take in one job. That takes the calm runs of one target.
+    /// Guesses how many trials there are, and how long they take in one job. That takes the baselines of one target.
     pub fn estimate(&self) -> Option<(u64, Duration)> {
         let middle = self.targets.len().checked_sub(1)? / 2;
-        let progress = &self.surveyor.runs.progress;
+        let progress = &self.analyser.runs.progress;
         progress.set_stage("estimating the time");
         progress.take_times();
-        let survey = self.survey(middle).ok()?;
+        let analysis = self.analysis(middle).ok()?;
         for way in TIMED_WAYS {
-            self.surveyor.play(&survey.trial, way).ok()?;
+            self.analyser.play(&analysis.trial, way).ok()?;
         }
-        let mut sample = self.drafts_without_rival(survey);
-        sample.lists.extend(self.races_with_copy(survey).lists);
+        let mut sample = self.drafts_without_rival(analysis);
+        sample.lists.extend(self.races_with_copy(analysis).lists);
         let size = Size::of(&sample, self.targets.len(), self.pairs.chosen.len());
         let mut times = progress.take_times();
-        times.extend(self.surveyor.runs.branches().time_of_start());
+        times.extend(self.analyser.runs.branches().time_of_start());
         Some((size.trials as u64, size.time(&times)?))
     }
 
@@ -267,15 +267,15 @@ impl Suite {
         if self.pairs.has_distant {
             lines.push(format!("races of requests that are more than {DISTANCE_MAX} writes apart"));
         }
-        let noise = self.surveyor.runs.examined.noise().clone();
+        let noise = self.analyser.runs.trial_noise.noise().clone();
         lines.extend((!noise.is_empty()).then(|| format!("noise that only trials have shown: {}", listed(noise))));
         lines
     }
 
     /// Each route that is no read, with why it would have had no trial.
     pub fn routes(&self) -> BTreeMap<&str, &str> {
-        let learned = &self.surveyor.learned;
-        let steps = learned.own_requests().filter(|id| !learned.request(*id).is_read).map(|id| learned.step(id));
+        let model = &self.analyser.model;
+        let steps = model.own_requests().filter(|id| !model.request(*id).is_read).map(|id| model.step(id));
         let mut steps: Vec<_> = steps.filter(|step| !Answer::is_detour(step.recorded)).collect();
         // Of a route's requests, the last counts.
         steps.sort_by_key(|step| (step.changes, step.unrepeatable.is_some()));
@@ -283,7 +283,7 @@ impl Suite {
         let mut routes: BTreeMap<&str, &str> =
             steps.iter().map(|it| (it.route.as_str(), it.unrepeatable.as_deref().unwrap_or(why(it.changes)))).collect();
         for (position, _) in self.failed_targets() {
-            routes.insert(&learned.step(self.targets[position].requests[0]).route, claims::FAILS_CALMLY);
+            routes.insert(&model.step(self.targets[position].requests[0]).route, claims::BASELINE_FAILS);
         }
         for (route, reason) in &self.lost_routes {
             if !steps.iter().any(|step| step.changes && step.route == *route) {
@@ -295,7 +295,7 @@ impl Suite {
 
     /// The plan of a trial.
     pub fn plan(&self, seed: u64) -> Result<Plan, String> {
-        let Surveyor { runs, blank, learned } = &self.surveyor;
+        let Analyser { runs, blank, model } = &self.analyser;
         let Draft { trial, form } = self.draft(seed)?;
         let (mut plan, mut details, mut trial) =
             (Plan { seed, ..blank.clone() }, blank.details(), Trial::clone(&trial));
@@ -319,20 +319,20 @@ impl Suite {
                 plan.faults.extend(faults);
                 plan.settings.duration_us = lasting_us.unwrap_or(plan.settings.duration_us);
             }
-            Form::Strike(strike) => {
-                plan.mask.insert(strike.family, 1);
-                plan.faults.push(strike);
+            Form::Crash(crash) => {
+                plan.mask.insert(crash.family, 1);
+                plan.faults.push(crash);
             }
         }
         if trial.tries_refusal {
             trial.untested = self.why_untested(&trial.route);
         }
         if matches!(trial.aim, Some(Aim::Hold(_))) {
-            trial = self.surveyor.with_passable_hold(&trial, self.survey_of(trial.tried[0])).unwrap_or(trial);
+            trial = self.analyser.with_passable_hold(&trial, self.analysis_of(trial.tried[0])).unwrap_or(trial);
         }
         trial.secrets = request::secrets_in(&trial.requests);
-        trial.state_tables = learned.state_tables(&trial);
-        trial.doubtful_tables = learned.doubtful_tables(&trial);
+        trial.state_tables = model.state_tables(&trial);
+        trial.doubtful_tables = model.doubtful_tables(&trial);
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)
@@ -342,7 +342,7 @@ impl Suite {
     fn rivalries_of(&self, route: &str) -> Vec<Rivalry> {
         let mut rivalries = Vec::new();
         for &pair in &self.pairs.chosen {
-            let [earlier, later] = pair.ids.map(|id| self.surveyor.learned.step(id));
+            let [earlier, later] = pair.ids.map(|id| self.analyser.model.step(id));
             if route == if earlier.changes { &earlier.route } else { &later.route } {
                 rivalries.push(Rivalry::EarlierIsHeld(pair));
             }
@@ -350,25 +350,24 @@ impl Suite {
                 rivalries.push(Rivalry::LaterIsHeld(pair));
             }
         }
-        let repeated =
-            self.pairs.repeated.iter().filter(|[_, later]| self.surveyor.learned.step(*later).route == route);
+        let repeated = self.pairs.repeated.iter().filter(|[_, later]| self.analyser.model.step(*later).route == route);
         rivalries.extend(repeated.copied().map(Rivalry::Repetition));
         rivalries
     }
 
-    fn races_with_copy(&self, Survey { trial, footprint, .. }: &Survey) -> Drafts {
-        races::with_copy(trial, footprint, &self.surveyor.learned.usage_of_state(trial, footprint))
+    fn races_with_copy(&self, Analysis { trial, footprint, .. }: &Analysis) -> Drafts {
+        races::with_copy(trial, footprint, &self.analyser.model.usage_of_state(trial, footprint))
     }
 
-    /// Strikes, failures of providers, and holds for which nobody is sent.
-    fn drafts_without_rival(&self, Survey { trial, footprint, moments }: &Survey) -> Drafts {
+    /// Crashes, failures of providers, and holds for which nobody is sent.
+    fn drafts_without_rival(&self, Analysis { trial, footprint, moments }: &Analysis) -> Drafts {
         let (single, mut drafts) = (Arc::new(trial.clone()), Drafts::default());
-        let front = cast::instance(&self.surveyor.learned.request(trial.tried[0]).service, 0);
-        let strikes = strikes::of(&front, moments, footprint, &self.allowed);
-        let likely = drafts.at_most(STRIKES_MAX, strikes.likely);
-        let later = drafts.at_most(STRIKES_MAX - likely.len(), strikes.later);
-        drafts.add(Tier::Likely, &single, likely.into_iter().map(Form::Strike));
-        drafts.add(Tier::Later, &single, later.into_iter().map(Form::Strike));
+        let front = cast::instance(&self.analyser.model.request(trial.tried[0]).service, 0);
+        let crashes = crashes::of(&front, moments, footprint, &self.allowed);
+        let likely = drafts.at_most(CRASHES_MAX, crashes.likely);
+        let later = drafts.at_most(CRASHES_MAX - likely.len(), crashes.later);
+        drafts.add(Tier::Likely, &single, likely.into_iter().map(Form::Crash));
+        drafts.add(Tier::Later, &single, later.into_iter().map(Form::Crash));
 
         let failures = providers::failures(footprint, &self.allowed);
         let (alone, slow) = (drafts.at_most(2 * CALLS_MAX, failures.alone), drafts.at_most(CALLS_MAX, failures.slow));
@@ -384,25 +383,25 @@ impl Suite {
     }
 
     fn drafts_of_rivalry(&self, rivalry: Rivalry) -> Result<Drafts, String> {
-        let surveyor = &self.surveyor;
+        let analyser = &self.analyser;
         match rivalry {
-            Rivalry::EarlierIsHeld(pair) => surveyor.races_of_earlier(&self.single(pair.ids[0])?, pair),
+            Rivalry::EarlierIsHeld(pair) => analyser.races_of_earlier(&self.single(pair.ids[0])?, pair),
             Rivalry::LaterIsHeld(pair) => {
-                let drafts = surveyor.races_of_later(&self.single(pair.ids[0])?, pair)?;
+                let drafts = analyser.races_of_later(&self.single(pair.ids[0])?, pair)?;
                 let needs_earlier = drafts.lists.is_empty() && !self.pairs.repeated.contains(&pair.ids);
-                if needs_earlier && surveyor.learned.may_overwrite(pair.ids) {
+                if needs_earlier && analyser.model.may_overwrite(pair.ids) {
                     return self.drafts_of_rivalry(Rivalry::Repetition(pair.ids));
                 }
                 Ok(drafts)
             }
-            Rivalry::Repetition([earlier, later]) => surveyor.races_with_repetition(&self.single(later)?, earlier),
+            Rivalry::Repetition([earlier, later]) => analyser.races_with_repetition(&self.single(later)?, earlier),
             Rivalry::Sibling(siblings) => self.races_with_sibling(&siblings),
-            Rivalry::SecondObject(id) => surveyor.races_on_second_object(&self.single(id)?),
-            Rivalry::OtherUser(id) => surveyor.races_with_other_user(&self.single(id)?),
-            Rivalry::CopyOfVariant(id) => surveyor.race_of_variant(&self.single(id)?),
+            Rivalry::SecondObject(id) => analyser.races_on_second_object(&self.single(id)?),
+            Rivalry::OtherUser(id) => analyser.races_with_other_user(&self.single(id)?),
+            Rivalry::CopyOfVariant(id) => analyser.race_of_variant(&self.single(id)?),
             Rivalry::Webhook(Delivery { ids: [first, second], aim }) => {
                 let mut drafts = Drafts::default();
-                let trial = surveyor.learned.with_rival(&self.single(first)?, second);
+                let trial = analyser.model.with_rival(&self.single(first)?, second);
                 drafts.add(Tier::Likely, &Arc::new(trial), [Form::Aim(aim)]);
                 Ok(drafts)
             }
@@ -411,35 +410,35 @@ impl Suite {
 
     /// The trial of any request alone.
     fn single(&self, id: u32) -> Result<Trial, String> {
-        match self.survey_of(id) {
-            Some(survey) => Ok(survey.trial.clone()),
-            None => self.surveyor.shortest_trial(id),
+        match self.analysis_of(id) {
+            Some(analysis) => Ok(analysis.trial.clone()),
+            None => self.analyser.shortest_trial(id),
         }
     }
 
     /// None unless this request is the tried one of a target.
-    fn survey_of(&self, id: u32) -> Option<&Survey> {
+    fn analysis_of(&self, id: u32) -> Option<&Analysis> {
         let position = self.targets.iter().position(|target| target.candidates().contains(&id))?;
-        self.survey(position).ok().filter(|survey| survey.trial.tried == [id])
+        self.analysis(position).ok().filter(|analysis| analysis.trial.tried == [id])
     }
 
-    /// The positions of the targets whose surveys have failed so far, each with the reason.
+    /// The positions of the targets whose analyses have failed so far, each with the reason.
     fn failed_targets(&self) -> impl Iterator<Item = (usize, String)> {
-        let surveyed = (0..self.targets.len()).filter(|position| self.surveys[*position].get().is_some());
-        surveyed.filter_map(|position| Some((position, self.survey(position).err()?)))
+        let analysed = (0..self.targets.len()).filter(|position| self.analyses[*position].get().is_some());
+        analysed.filter_map(|position| Some((position, self.analysis(position).err()?)))
     }
 
-    fn survey(&self, position: usize) -> Result<&Survey, String> {
+    fn analysis(&self, position: usize) -> Result<&Analysis, String> {
         let target = &self.targets[position];
-        let survey = self.surveys[position].get_or_init(|| self.surveyor.of_target(target));
-        let route = &self.surveyor.learned.step(target.requests[0]).route;
-        survey.as_ref().map_err(|why| format!("a baseline run of {route} has failed: {why}"))
+        let analysis = self.analyses[position].get_or_init(|| self.analyser.of_target(target));
+        let route = &self.analyser.model.step(target.requests[0]).route;
+        analysis.as_ref().map_err(|why| format!("a baseline run of {route} has failed: {why}"))
     }
 }
 
 impl fmt::Debug for Suite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Suite").field("test", &self.surveyor.runs.test).finish_non_exhaustive()
+        f.debug_struct("Suite").field("test", &self.analyser.runs.test).finish_non_exhaustive()
     }
 }
 

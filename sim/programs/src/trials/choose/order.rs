@@ -13,7 +13,7 @@ use dacapo_harness::{
 
 use crate::trials::circumstances::Proposal;
 
-/// A trial without its number. Many share their requests, and so their calm runs.
+/// A trial without its number. Many share their requests, and so their baselines.
 #[derive(Debug, Clone)]
 pub(super) struct Draft {
     pub(super) trial: Arc<Trial>,
@@ -26,7 +26,7 @@ pub(super) enum Form {
     /// By the number of its schedule.
     Timing(usize),
     Aim(Aim),
-    Strike(Fault),
+    Crash(Fault),
     Circumstance {
         circumstance: Circumstance,
         faults: Vec<Fault>,

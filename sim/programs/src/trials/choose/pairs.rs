@@ -25,7 +25,7 @@ use super::{
 use crate::{
     observe::protocols::secrets::is_secret,
     script::{Resource, request},
-    trials::learn::Learned,
+    trials::learn::TestModel,
 };
 
 /// The most conflicting pairs for each target.
@@ -91,7 +91,7 @@ struct Rank {
     ids: [u32; 2],
 }
 
-impl Learned {
+impl TestModel {
     pub(crate) fn pairs(&self, targets: &[Target]) -> Pairs {
         let (racers, mut pairs) = (self.racers(targets), Pairs::default());
         pairs.has_distant =
@@ -305,7 +305,7 @@ impl Kind<'_> {
         if let Self::Change(target, _) = self { Some(target) } else { None }
     }
 
-    /// The same for all requests of a target.
+    /// The kind that all requests of its target share.
     const fn general(self) -> Self {
         if let Self::Change(target, _) = self { Self::Change(target, 0) } else { self }
     }

@@ -1,7 +1,7 @@
 //! The order in which a campaign runs its seeds, if it knows the [changes](crate::trials::changes) since the last one.
 //!
 //! 1. For each degree of change, the highest first: all trials of those routes in turn, and then their pairs in other tracks.
-//! 2. The first race of every other route, then its first strike, then its first pair.
+//! 2. The first race of every other route, then its first crash, then its first pair.
 //! 3. The rest, in ascending order.
 //!
 //! Each seed comes exactly once. If all routes are new, the order is the ascending one.
@@ -25,8 +25,8 @@ use crate::trials::changes::{Memory, signatures};
 
 /// Which trials of a track are sought.
 #[derive(Clone)]
-enum Sought<'a> {
-    Strike,
+enum TrialFilter<'a> {
+    Crash,
     Pair,
     PairWith(BTreeSet<&'a str>),
 }
@@ -38,7 +38,7 @@ impl Suite {
     }
 
     fn recall_in(&self, project: &Path, remembered: Option<&[u8]>) -> Vec<(&'static str, String)> {
-        let signatures = signatures(&self.surveyor.learned, &self.allowed.hosts, project);
+        let signatures = signatures(&self.analyser.model, &self.allowed.hosts, project);
         let mut faults: Vec<String> = self.allowed.kinds.iter().map(ToString::to_string).collect();
         faults.extend((!self.is_narrowed).then(|| "circumstances".to_owned()));
         let earlier = remembered.and_then(Memory::read);
@@ -69,9 +69,9 @@ impl Suite {
         let changed = groups.into_iter().flat_map(|routes| self.all_seeds_of(routes));
         let tracks = 0..self.tracks.of_routes.len();
         let races = tracks.clone().filter_map(|track| self.first_race_in(track));
-        let strikes = tracks.clone().filter_map(|track| self.search(track, Sought::Strike).next());
-        let pairs = tracks.filter_map(|track| self.search(track, Sought::Pair).next());
-        let mut all = changed.chain(races).chain(strikes).chain(pairs).chain(self.seeds_from(1)).peekable();
+        let crashes = tracks.clone().filter_map(|track| self.search(track, TrialFilter::Crash).next());
+        let pairs = tracks.filter_map(|track| self.search(track, TrialFilter::Pair).next());
+        let mut all = changed.chain(races).chain(crashes).chain(pairs).chain(self.seeds_from(1)).peekable();
         let opening = match all.peek() {
             Some(first) if self.shows_nothing(*first) => {
                 (1..=self.targets.len() as u64).find(|seed| !self.shows_nothing(*seed))
@@ -96,7 +96,7 @@ impl Suite {
             .collect()
     }
 
-    /// It leaves out a route that may have further trials, or has lost some to a failed calm run.
+    /// It leaves out a route that may have further trials, or has lost some to a failed baseline.
     fn seeds_of<'a>(&self, routes: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, BTreeSet<u64>> {
         let (mut seeds, mut open) = (BTreeMap::<&str, BTreeSet<u64>>::new(), BTreeSet::new());
         let failed: Vec<usize> = self.failed_targets().map(|(position, _)| position).collect();
@@ -129,7 +129,7 @@ impl Suite {
         let targets = own.iter().flat_map(|track| &tracks[*track].targets);
         let first_races: BTreeSet<u64> = targets.map(|target| *target as u64 + 1).collect();
         let whole_tracks = in_turn(own.into_iter().map(|track| self.seeds_in(track)).collect());
-        let pairs = others.into_iter().map(move |track| self.search(track, Sought::PairWith(routes.clone())));
+        let pairs = others.into_iter().map(move |track| self.search(track, TrialFilter::PairWith(routes.clone())));
         first_races.into_iter().chain(whole_tracks).chain(in_turn(pairs.collect()))
     }
 
@@ -144,34 +144,36 @@ impl Suite {
         }
     }
 
-    /// The seeds of such trials in a track. It makes no calm run once none of them can follow.
-    fn search<'a>(&'a self, position: usize, sought: Sought<'a>) -> impl Iterator<Item = u64> {
+    /// The seeds of such trials in a track. It makes no baseline once none of them can follow.
+    fn search<'a>(&'a self, position: usize, filter: TrialFilter<'a>) -> impl Iterator<Item = u64> {
         let track = &self.tracks.of_routes[position];
         let candidates = (0..).map_while(move |round| {
             let is_numbered = round < lock(&track.numbered).len();
-            if !is_numbered && !self.may_follow(track, &sought) {
+            if !is_numbered && !self.may_follow(track, &filter) {
                 return None;
             }
-            let is_sought = self.is_sought(&self.draft_in(position, round)?, &sought);
+            let is_sought = self.is_sought(&self.draft_in(position, round)?, &filter);
             Some(is_sought.then(|| self.seed_in(position, round)))
         });
         candidates.flatten()
     }
 
-    fn is_sought(&self, draft: &Draft, sought: &Sought<'_>) -> bool {
-        match sought {
-            Sought::Strike => matches!(draft.form, Form::Strike(_)),
-            Sought::Pair | Sought::PairWith(_) => self.pair_in(draft).is_some_and(|pair| sought.has_pair(pair)),
+    fn is_sought(&self, draft: &Draft, filter: &TrialFilter<'_>) -> bool {
+        match filter {
+            TrialFilter::Crash => matches!(draft.form, Form::Crash(_)),
+            TrialFilter::Pair | TrialFilter::PairWith(_) => {
+                self.pair_in(draft).is_some_and(|pair| filter.has_pair(pair))
+            }
         }
     }
 
-    fn may_follow(&self, track: &Track, sought: &Sought<'_>) -> bool {
-        if !matches!(sought, Sought::Strike) {
-            return self.waiting_pairs(track).into_iter().any(|pair| sought.has_pair(pair));
+    fn may_follow(&self, track: &Track, filter: &TrialFilter<'_>) -> bool {
+        if !matches!(filter, TrialFilter::Crash) {
+            return self.waiting_pairs(track).into_iter().any(|pair| filter.has_pair(pair));
         }
         let backlog = lock(&track.backlog);
         (backlog.awaits_targets() && !self.allowed.kinds.is_empty())
-            || backlog.queue.items().any(|entry| matches!(entry, Entry::Ready(draft) if self.is_sought(draft, sought)))
+            || backlog.queue.items().any(|entry| matches!(entry, Entry::Ready(draft) if self.is_sought(draft, filter)))
     }
 
     /// The routes of the pairs in a track that have no seeds yet.
@@ -183,25 +185,25 @@ impl Suite {
         }
         let of_entry = |entry: &Entry| match entry {
             Entry::Ready(draft) => self.pair_in(draft),
-            Entry::Unsurveyed(rivalry) => of_rivalry(rivalry),
+            Entry::Unanalysed(rivalry) => of_rivalry(rivalry),
         };
         backlog.queue.items().filter_map(of_entry).collect()
     }
 
     fn pair_in(&self, draft: &Draft) -> Option<[&str; 2]> {
-        self.routes_in(self.surveyor.learned.rival_in(&draft.trial)?)
+        self.routes_in(self.analyser.model.rival_in(&draft.trial)?)
     }
 
     fn routes_in(&self, rival: Rival) -> Option<[&str; 2]> {
         let Rival::Pair(ids) = rival else { return None };
-        Some(ids.map(|id| self.surveyor.learned.step(id).route.as_str()))
+        Some(ids.map(|id| self.analyser.model.step(id).route.as_str()))
     }
 }
 
-impl Sought<'_> {
+impl TrialFilter<'_> {
     fn has_pair(&self, pair: [&str; 2]) -> bool {
         match self {
-            Self::Strike => false,
+            Self::Crash => false,
             Self::Pair => true,
             Self::PairWith(routes) => pair.iter().any(|route| routes.contains(*route)),
         }

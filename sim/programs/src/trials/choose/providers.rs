@@ -7,7 +7,7 @@ use dacapo_harness::{
     plan::{Aim, Hold},
 };
 
-use super::{holds::Phase, strikes::Allowed};
+use super::{crashes::AllowedFaults, holds::Phase};
 use crate::script::{Access, Footprint, Resource};
 
 /// How long a slow call has taken when the copy is sent. Short locks have expired by then, and a timeout of 30 s has not.
@@ -23,7 +23,7 @@ pub(super) struct Failures {
 }
 
 /// The failures of the calls in a footprint.
-pub(super) fn failures(footprint: &Footprint, allowed: &Allowed) -> Failures {
+pub(super) fn failures(footprint: &Footprint, allowed: &AllowedFaults) -> Failures {
     let mut failures = Failures::default();
     for phase in Phase::both(footprint) {
         for call in phase.accesses.iter().filter(|access| may_fail(access, allowed)) {
@@ -36,7 +36,7 @@ pub(super) fn failures(footprint: &Footprint, allowed: &Allowed) -> Failures {
     failures
 }
 
-fn may_fail(access: &Access, allowed: &Allowed) -> bool {
+fn may_fail(access: &Access, allowed: &AllowedFaults) -> bool {
     let (Some(step), Some(Resource::Provider(provider))) = (&access.step, access.resources().next()) else {
         return false;
     };

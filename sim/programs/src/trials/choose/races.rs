@@ -8,14 +8,14 @@ use dacapo_harness::{
 };
 
 use super::{
+    analysis::Analyser,
     conflicts::Usage,
     holds::{self, Earliest, Holds},
     order::{Drafts, Form, Tier},
     pairs::Pair,
-    survey::Surveyor,
 };
 use crate::{
-    script::{Answer, Footprint, Part, Played, request::plain},
+    script::{Answer, Footprint, Part, ScriptRun, request::plain},
     trials::learn::flows,
 };
 
@@ -62,29 +62,29 @@ pub(super) fn twice(single: &Trial) -> Arc<Trial> {
     Arc::new(trial)
 }
 
-impl Surveyor {
+impl Analyser {
     /// The likeliest race of a request with its copy.
     pub(super) fn race_of_variant(&self, single: &Trial) -> Result<Drafts, String> {
-        let first = with_copy(single, &self.footprint(single)?, &self.learned.usage(single.tried[0])).take_first();
+        let first = with_copy(single, &self.footprint(single)?, &self.model.usage(single.tried[0])).take_first();
         Ok(Drafts { lists: vec![(Tier::Likely, Vec::from_iter(first))], ..Drafts::default() })
     }
 
     /// The races in which the earlier request of a pair is held, and those by timing. `single` tries that request alone.
     pub(super) fn races_of_earlier(&self, single: &Trial, pair: Pair) -> Result<Drafts, String> {
-        let (learned, mut drafts) = (&self.learned, Drafts::default());
-        let [own, mut rival] = pair.ids.map(|id| learned.usage(id));
-        let is_refused = learned.step(pair.ids[1]).is_refused;
+        let (model, mut drafts) = (&self.model, Drafts::default());
+        let [own, mut rival] = pair.ids.map(|id| model.usage(id));
+        let is_refused = model.step(pair.ids[1]).is_refused;
         let Meeting { trial, footprint_ahead } = if pair.conflicts || is_refused {
             self.meeting(single, pair.ids)?
         } else {
-            Meeting { trial: learned.with_rival(single, pair.ids[1]), footprint_ahead: None }
+            Meeting { trial: model.with_rival(single, pair.ids[1]), footprint_ahead: None }
         };
         let earliest = match footprint_ahead {
             Some(footprint) => {
-                rival.add(self.learned.usage_in(&footprint));
+                rival.add(self.model.usage_in(&footprint));
                 Earliest::Start
             }
-            None if learned.uses_response(pair.ids) => Earliest::Response,
+            None if model.uses_response(pair.ids) => Earliest::Response,
             None if is_refused => return Ok(none("the second is refused in either order, as with a wrong password")),
             None => Earliest::FirstEffect,
         };
@@ -110,10 +110,10 @@ impl Surveyor {
         let Meeting { trial, footprint_ahead: Some(footprint) } = self.meeting(single, pair.ids)? else {
             return Ok(none("the second does not succeed before the first"));
         };
-        if footprint.writes().is_empty() && self.learned.usage(pair.ids[1]).may_pass_for_logging() {
+        if footprint.writes().is_empty() && self.model.usage(pair.ids[1]).may_pass_for_logging() {
             return Ok(none("the second shows no write before the first"));
         }
-        let rival = self.learned.usage(pair.ids[0]);
+        let rival = self.model.usage(pair.ids[0]);
         let mut drafts = held(&Arc::new(Self::reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start));
         if holds::has_inner_race(&footprint, &rival) {
             drafts.add(Tier::Later, &Arc::new(trial), TIMINGS_OF_COMMITS.map(Form::Timing));
@@ -124,14 +124,14 @@ impl Surveyor {
     /// The likeliest races of a request with itself on a second object.
     pub(super) fn races_on_second_object(&self, single: &Trial) -> Result<Drafts, String> {
         let mut drafts = none("the test makes no such object");
-        for mut trial in self.learned.with_second_object(single) {
+        for mut trial in self.model.with_second_object(single) {
             let run = self.trace(&trial)?;
             flows::take_fallbacks(&mut trial.requests, &run);
             let is_made = trial.before.get(single.before.len()).is_none_or(|id| is_confirmed(&run, *id));
             let sent = |id| trial.request(id).map(|request| (plain(&request.path), plain(&request.body)));
             if is_made && is_confirmed(&run, trial.tried[0]) && sent(trial.tried[0]) != sent(trial.tried[1]) {
                 let footprint = Footprint::of(&run, Part::Tried(0), trial.tried[0]);
-                let (trial, usage) = (Arc::new(trial), self.learned.usage_in(&footprint));
+                let (trial, usage) = (Arc::new(trial), self.model.usage_in(&footprint));
                 drafts.add(Tier::Likely, &trial, holds::against(&footprint, &usage, Earliest::Start).likely);
                 drafts.add(Tier::Likely, &trial, (!usage.is_precise()).then_some(Form::Timing(0)));
                 drafts.why_none = None;
@@ -143,9 +143,9 @@ impl Surveyor {
 
     /// Sends as little before the two as lets each of them succeed when it comes first.
     fn meeting(&self, single: &Trial, ids: [u32; 2]) -> Result<Meeting, String> {
-        let shortest = self.learned.with_rival(single, ids[1]);
-        if !self.learned.uses_response(ids) {
-            for trial in [shortest.clone(), self.learned.with_prepared_rival(single, ids[1])] {
+        let shortest = self.model.with_rival(single, ids[1]);
+        if !self.model.uses_response(ids) {
+            for trial in [shortest.clone(), self.model.with_prepared_rival(single, ids[1])] {
                 let ahead = self.trace(&Self::reversed(&trial))?;
                 if self.succeeds(&ahead, ids[1]) && self.succeeds(&*self.trace(&trial)?, ids[0]) {
                     return Ok(Meeting { trial, footprint_ahead: Some(Footprint::of(&ahead, Part::Tried(0), ids[1])) });
@@ -161,14 +161,14 @@ impl Surveyor {
     }
 
     /// The status alone decides for a request whose write the run may not show.
-    fn may_succeed(&self, run: &Played, id: u32) -> bool {
-        self.succeeds(run, id) || is_confirmed(run, id) && self.learned.usage(id).may_pass_for_logging()
+    fn may_succeed(&self, run: &ScriptRun, id: u32) -> bool {
+        self.succeeds(run, id) || is_confirmed(run, id) && self.model.usage(id).may_pass_for_logging()
     }
 
     /// A refusal may have a good status. Then it does not write what the request otherwise writes.
-    fn succeeds(&self, run: &Played, id: u32) -> bool {
-        let must_write = self.learned.step(id).changes && !self.learned.usage(id).writes.is_empty();
-        let usage = self.learned.usage_in(&Footprint::of(run, Part::Tried(0), id));
+    fn succeeds(&self, run: &ScriptRun, id: u32) -> bool {
+        let must_write = self.model.step(id).changes && !self.model.usage(id).writes.is_empty();
+        let usage = self.model.usage_in(&Footprint::of(run, Part::Tried(0), id));
         is_confirmed(run, id) && !(must_write && usage.writes.is_empty())
     }
 
@@ -204,6 +204,6 @@ fn held(trial: &Arc<Trial>, holds: Holds) -> Drafts {
     drafts
 }
 
-fn is_confirmed(run: &Played, id: u32) -> bool {
+fn is_confirmed(run: &ScriptRun, id: u32) -> bool {
     run.answer_to(id).is_some_and(Answer::is_success)
 }

@@ -2,7 +2,7 @@
 //!
 //! A route gets one pair that differs in the user, one that differs in path or body, and one that differs in other headers. A read
 //! that the test sends as only one user is also sent as another. Two paths that differ in one segment and run the same statements
-//! count as one route, whatever their names. A pair is raced only if its calm responses differ, since nothing else can be mixed up.
+//! count as one route, whatever their names. A pair is raced only if its baseline responses differ, since nothing else can be mixed up.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,17 +12,17 @@ use dacapo_harness::{
 };
 
 use super::{
+    analysis::Analyser,
     holds::Phase,
     order::{Drafts, Form, Tier},
     races::TIMINGS_OF_THREADS,
-    survey::Surveyor,
     users::Users,
 };
 use crate::{
     script::{Footprint, Part, Way, request::plain},
     trials::{
         compare::Rules,
-        learn::{Learned, flows, gist::Deviation},
+        learn::{TestModel, flows, gist::Deviation},
     },
 };
 
@@ -47,7 +47,7 @@ enum Contrast {
     Headers,
 }
 
-impl Learned {
+impl TestModel {
     /// Lists of pairs. Of each list, the first pair with different responses is raced.
     pub(super) fn pairs_of_reads(&self) -> Vec<Vec<ReadPair>> {
         let (users, mut routes) = (Users::of(self), BTreeMap::<&str, Vec<u32>>::new());
@@ -150,12 +150,12 @@ impl Learned {
     }
 }
 
-impl Surveyor {
-    /// The races of the first of these pairs whose calm responses differ.
+impl Analyser {
+    /// The races of the first of these pairs whose baseline responses differ.
     pub(super) fn races_of_reads(&self, candidates: &[ReadPair]) -> Result<Drafts, String> {
         let mut drafts = Drafts::default();
         for pair in candidates {
-            let mut trial = self.learned.with_other_read(self.shortest_trial(pair.id)?, pair);
+            let mut trial = self.model.with_other_read(self.shortest_trial(pair.id)?, pair);
             let run = self.play(&trial, Way::InTurn(&[0, 1]))?;
             let Some((own, rival)) = run.of(Part::Tried(0)).zip(run.of(Part::Tried(1))).next() else { continue };
             let differences = Rules::of(&trial, &self.runs.test.ignored).between_responses([&run, &run], [own, rival]);

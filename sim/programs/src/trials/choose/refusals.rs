@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use dacapo_harness::tested::ledger::{Reason, Weight};
 
 use super::{
+    analysis::{Analyser, Analysis},
     order::Drafts,
     races,
-    survey::{Survey, Surveyor},
 };
-use crate::{script::Resource, trials::learn::Learned};
+use crate::{script::Resource, trials::learn::TestModel};
 
-impl Learned {
+impl TestModel {
     /// The refused requests that may write, in groups of which the first stands for all.
     pub(super) fn writing_refusals(&self) -> Vec<Vec<u32>> {
         let mut alike: BTreeMap<_, Vec<u32>> = BTreeMap::new();
@@ -33,18 +33,18 @@ impl Learned {
     }
 }
 
-impl Surveyor {
+impl Analyser {
     pub(super) fn races_of_refusal(&self, id: u32) -> Result<Drafts, String> {
         let mut slice = self.shortest_trial(id)?;
         slice.tries_refusal = true;
         slice.after.clear();
         slice.tidy();
-        let Survey { trial, footprint, .. } = self.of_slice(slice)?;
+        let Analysis { trial, footprint, .. } = self.of_slice(slice)?;
         if trial.untested.is_none() {
-            let drafts = races::with_copy(&trial, &footprint, &self.learned.usage_of_state(&trial, &footprint));
+            let drafts = races::with_copy(&trial, &footprint, &self.model.usage_of_state(&trial, &footprint));
             return Ok(Drafts { why_none: Some(Reason::pending()), ..drafts });
         }
-        let reason = if self.learned.effects(id).is_empty() {
+        let reason = if self.model.effects(id).is_empty() {
             Reason::new(Weight::Harmless, "it is refused in the test")
         } else {
             Reason::new(Weight::Named, "it writes when it is refused, but no read shows that")

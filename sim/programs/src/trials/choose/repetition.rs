@@ -11,15 +11,15 @@ use dacapo_harness::{
 };
 
 use super::{
+    analysis::Analyser,
     conflicts::Usage,
     holds::{self, Earliest},
     order::{Drafts, Tier},
-    survey::Surveyor,
 };
 use crate::{
     observe::protocols::secrets::is_secret,
     script::{AccessKind, Answer, Footprint, Part},
-    trials::learn::Learned,
+    trials::learn::TestModel,
 };
 
 /// Repetitions and siblings count their ids down from this one. Other requests that trials add count up from the end of the test.
@@ -28,7 +28,7 @@ pub(super) const LAST_ID: u32 = Trial::IDS as u32 - 1;
 /// Why two changes of different cases do not race.
 pub(super) const APART: &str = "they write the same, but never near each other in one case; send both in one";
 
-impl Learned {
+impl TestModel {
     /// Whether two changes write the same, other than the row that the first makes and the second names.
     pub(super) fn may_overwrite(&self, [first, second]: [u32; 2]) -> bool {
         let [own, other] = [first, second].map(|id| self.usage(id).writes);
@@ -47,7 +47,7 @@ impl Learned {
     }
 }
 
-impl Surveyor {
+impl Analyser {
     /// The likeliest holds of each for the other. `single` tries the later request alone.
     pub(super) fn races_with_repetition(&self, single: &Trial, earlier: u32) -> Result<Drafts, String> {
         let (later, id, mut drafts) = (single.tried[0], LAST_ID - earlier, Drafts::default());
@@ -57,27 +57,27 @@ impl Surveyor {
             original.clone()
         } else {
             drafts.why_none = Some(Reason::new(Weight::Gap, APART));
-            moved_beside(self.learned.request(earlier), single.request(later).expect("it is tried"))
+            moved_beside(self.model.request(earlier), single.request(later).expect("it is tried"))
         };
         (repetition.id, repetition.fixture) = (id, None);
         for (tried, [held, rival]) in [([id, later], [earlier, later]), ([later, id], [later, earlier])] {
             let mut trial = single.clone();
             trial.requests.push(repetition.clone());
             trial.tried = tried.into();
-            trial.route.clone_from(&self.learned.step(held).route);
+            trial.route.clone_from(&self.model.step(held).route);
             let run = self.trace(&trial)?;
             let footprint = Footprint::of(&run, Part::Tried(0), tried[0]);
             if !run.answer_to(tried[0]).is_some_and(Answer::is_success) {
                 break;
             }
             if footprint.writes().is_empty() {
-                if self.learned.usage(held).may_pass_for_logging() {
+                if self.model.usage(held).may_pass_for_logging() {
                     continue;
                 }
                 break;
             }
             drafts.why_none = None;
-            let holds = holds::against(&footprint, &self.learned.usage(rival), Earliest::Start);
+            let holds = holds::against(&footprint, &self.model.usage(rival), Earliest::Start);
             drafts.add(Tier::Later, &Arc::new(trial), holds.likely);
         }
         Ok(drafts)

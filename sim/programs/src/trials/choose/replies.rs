@@ -12,13 +12,13 @@
 use dacapo_harness::plan::{Aim, Hold, Step, Trial};
 
 use super::{
+    analysis::{Analyser, Analysis, without_rival},
     conflicts::Usage,
     races,
-    survey::{Survey, Surveyor, without_rival},
 };
 use crate::{
     observe::Point,
-    script::{Access, AccessKind, Move, REST_US, Script, Way, calm},
+    script::{Access, AccessKind, Move, REST_US, Script, Way, baseline},
 };
 
 /// Whose reply is held.
@@ -28,15 +28,15 @@ enum Reply<'a> {
     OfRival(&'a Step),
 }
 
-impl Surveyor {
+impl Analyser {
     /// The trial with a hold that its rival can get past; none if it stays as it is. If one of the short runs fails, so does the
-    /// trial itself, which then says why. `survey` is that of the held request, if that has one.
-    pub(super) fn with_passable_hold(&self, trial: &Trial, survey: Option<&Survey>) -> Option<Trial> {
+    /// trial itself, which then says why. `analysis` is that of the held request, if that has one.
+    pub(super) fn with_passable_hold(&self, trial: &Trial, analysis: Option<&Analysis>) -> Option<Trial> {
         let (Some(Aim::Hold(hold)), [_, _]) = (&trial.aim, &trial.tried[..]) else { return None };
         if *hold != Hold::of(hold.step.clone()) {
             return None;
         }
-        if survey.is_some_and(|it| self.lets_copy_pass(&it.trial, &it.footprint.accesses, &hold.step)) {
+        if analysis.is_some_and(|it| self.lets_copy_pass(&it.trial, &it.footprint.accesses, &hold.step)) {
             return None;
         }
         let mut unaimed = trial.clone();
@@ -78,7 +78,7 @@ impl Surveyor {
         short.tidy();
         let mut script = Script::of(&short, Way::AsTried, REST_US);
         while script.0.pop_if(|last| !matches!(last, Move::Meet(_))).is_some() {}
-        let run = self.runs.play_once(&calm(&self.blank, &short), script);
+        let run = self.runs.play_once(&baseline(&self.blank, &short), script);
         run.is_ok_and(|run| run.encounter.is_some_and(|encounter| encounter.is_rival_stuck))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 
-use crate::{observe::protocols::secrets::is_secret, trials::learn::Learned};
+use crate::{observe::protocols::secrets::is_secret, trials::learn::TestModel};
 
 /// The most requests that are repeated to prepare a second object, and the most reads of it.
 const CLONES_MAX: usize = 10;
@@ -23,7 +23,7 @@ struct Cloner {
     last_id: u32,
 }
 
-impl Learned {
+impl TestModel {
     /// Trials in which the tried request races with itself on a second object. The first that works is to be taken.
     pub(super) fn with_second_object(&self, single: &Trial) -> Vec<Trial> {
         let request = self.request(single.tried[0]);

@@ -7,7 +7,7 @@ use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 use crate::{
     observe::protocols::secrets::is_secret,
     script::{Answer, SHORT, request::plain},
-    trials::learn::{Learned, routes::without_envelope},
+    trials::learn::{TestModel, routes::without_envelope},
 };
 
 /// Of a longer recording, so many follow the tried one.
@@ -17,7 +17,7 @@ pub(crate) const AFTER_MAX: usize = 10;
 const LOOK_MAX: usize = 40;
 const LOOK_OF_ROUTE_MAX: usize = 4;
 
-impl Learned {
+impl TestModel {
     /// Trials of a request with ever more requests before it. The last has them all.
     pub(crate) fn slices(&self, id: u32) -> Vec<Trial> {
         let (first, last) = self.scene(id).into_inner();
@@ -76,8 +76,8 @@ impl Learned {
         let after = single.after.iter().copied().filter(|other| *other != rival && !before.contains(other)).collect();
         let mut race = self.trial(before.into_iter().collect(), vec![id, rival], after);
         for request in &mut race.requests {
-            if let Some(surveyed) = single.request(request.id) {
-                request.clone_from(surveyed);
+            if let Some(analysed) = single.request(request.id) {
+                request.clone_from(analysed);
             }
         }
         race

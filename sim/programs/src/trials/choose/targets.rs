@@ -15,13 +15,13 @@ use crate::{
     observe::protocols::http::Message,
     script::{Resource, SHORT, request::plain},
     system::HostSpec,
-    trials::learn::Learned,
+    trials::learn::TestModel,
 };
 
 /// The most targets of one route.
 pub(crate) const TARGETS_OF_ROUTE_MAX: usize = 12;
 
-/// So many requests of a target are surveyed in search of one whose effect shows.
+/// So many requests of a target are analysed in search of one whose effect shows.
 const CANDIDATES_MAX: usize = 3;
 
 /// So many requests of a target that send something else also race with their copies.
@@ -44,7 +44,7 @@ impl Target {
     }
 }
 
-impl Learned {
+impl TestModel {
     /// Finds the providers, and the first choice of each target.
     pub(crate) fn choose_targets(&mut self, hosts: &[HostSpec]) {
         self.providers = self.providers_among(hosts);

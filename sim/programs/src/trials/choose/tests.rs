@@ -62,7 +62,7 @@ pub(super) fn footprint(words: &str) -> Footprint {
 }
 
 /// Each line is `METHOD PATH BODY -> STATUS BODY -> FOOTPRINT`. Paths under `/bank` are those of a provider.
-pub(super) fn learned(lines: &[impl AsRef<str>]) -> Learned {
+pub(super) fn model(lines: &[impl AsRef<str>]) -> TestModel {
     let (mut exchanges, mut footprints) = (Vec::new(), Vec::new());
     for line in lines {
         let parts: Vec<&str> = line.as_ref().split("->").map(str::trim).collect();
@@ -83,12 +83,12 @@ pub(super) fn learned(lines: &[impl AsRef<str>]) -> Learned {
         });
         footprints.push(footprint(parts[2]));
     }
-    let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");
-    for (step, footprint) in learned.steps.iter_mut().zip(footprints) {
+    let mut model = TestModel::as_recorded(&exchanges, &[]).expect("no read is named");
+    for (step, footprint) in model.steps.iter_mut().zip(footprints) {
         step.footprint = footprint;
     }
-    learned.choose_targets(&[]);
-    learned
+    model.choose_targets(&[]);
+    model
 }
 
 fn points(holds: &[Hold]) -> String {
@@ -101,18 +101,18 @@ fn held(own: &str, rival: &str, earliest: Earliest) -> [String; 2] {
     [points(&holds.likely), points(&holds.later)]
 }
 
-fn conflicting(learned: &Learned) -> Vec<[u32; 2]> {
-    learned.pairs(&learned.all_targets().0).chosen.iter().filter(|pair| pair.conflicts).map(|pair| pair.ids).collect()
+fn conflicting(model: &TestModel) -> Vec<[u32; 2]> {
+    model.pairs(&model.all_targets().0).chosen.iter().filter(|pair| pair.conflicts).map(|pair| pair.ids).collect()
 }
 
-pub(super) fn allowed(kinds: &[Family]) -> Allowed {
+pub(super) fn allowed(kinds: &[Family]) -> AllowedFaults {
     let program = |name| Program { spec: ProgramSpec::new(ServiceName::of(name), 1, CodeSpec::Command(Vec::new())) };
     let hosts = ["app", "db", "bank"].map(program).iter().flat_map(Program::hosts).collect();
-    Allowed { kinds: kinds.to_vec(), hosts, providers: [NodeName::of("bank-0")].into() }
+    AllowedFaults { kinds: kinds.to_vec(), hosts, providers: [NodeName::of("bank-0")].into() }
 }
 
-/// The strikes of a request whose accesses all go to `peer`, by their kinds, such as `app2` for the second message of `app`.
-fn struck(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
+/// The crashes of a request whose accesses all go to `peer`, by their kinds, such as `app2` for the second message of `app`.
+fn crashes_of(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
     let (footprint, mut moments) = (footprint(words), Vec::new());
     for (nth, access) in (1..).zip(&footprint.accesses) {
         for (from, to) in [("app", peer), (peer, "app")] {
@@ -120,22 +120,22 @@ fn struck(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
             moments.push(Moment { host, point, nth, is_late: access.late_us.is_some() });
         }
     }
-    let strikes = strikes::of(&NodeName::of("app-0"), &moments, &footprint, &allowed(kinds));
-    let name = |strike: &Fault| match &strike.trigger {
+    let crashes = crashes::of(&NodeName::of("app-0"), &moments, &footprint, &allowed(kinds));
+    let name = |crash: &Fault| match &crash.trigger {
         dacapo_harness::Trigger::On { host, point, nth, .. } if point != ANSWER => {
             host.as_str().replace("-0", &nth.to_string())
         }
         _ => "response".to_owned(),
     };
     [Family::CrashInstance, Family::Reset].map(|kind| {
-        let all = strikes.likely.iter().chain(&strikes.later);
-        all.filter(|strike| strike.family == kind).map(name).collect::<Vec<_>>().join(" ")
+        let all = crashes.likely.iter().chain(&crashes.later);
+        all.filter(|crash| crash.family == kind).map(name).collect::<Vec<_>>().join(" ")
     })
 }
 
 #[test]
 fn one_request_of_each_route_and_footprint_is_tried_whatever_its_fields_are_called() {
-    let learned = learned(&[
+    let model = model(&[
         r#"POST /events {"what":"open"} -> 200 -> write:carts set:cart:ann"#,
         r#"POST /events {"what":"open","gift":"tea"} -> 200 -> write:carts set:cart:bob"#,
         r#"POST /events {"what":"pay"} -> 200 -> write:carts call:bank"#,
@@ -143,10 +143,10 @@ fn one_request_of_each_route_and_footprint_is_tried_whatever_its_fields_are_call
         "GET /bank/charges -> 200 ->",
         "GET /cart -> 200 -> read:carts",
     ]);
-    assert_eq!(learned.targets, [1, 3]);
-    let target = &learned.all_targets().0[0];
-    assert_eq!((target.candidates(), learned.variants(target, 1)), (&[1, 2][..], vec![2]));
-    let trial = &learned.slices(3)[0];
+    assert_eq!(model.targets, [1, 3]);
+    let target = &model.all_targets().0[0];
+    assert_eq!((target.candidates(), model.variants(target, 1)), (&[1, 2][..], vec![2]));
+    let trial = &model.slices(3)[0];
     assert_eq!((&trial.look, &trial.after), (&vec![6], &vec![4, 6]));
 }
 
@@ -194,19 +194,19 @@ fn bookkeeping_is_not_held_first_although_its_transaction_reads_all_tables() {
 
 #[test]
 fn a_request_that_writes_only_bookkeeping_is_held_at_its_last_write() {
-    let mut learned = learned(&[
+    let mut model = model(&[
         "POST /code -> 200 -> read:sessions,buckets write:buckets call:mail write:sessions",
         "POST /login -> 403 -> write:buckets,sessions",
     ]);
-    learned.whole.tables.insert(0, TableRows::default());
-    let own = &learned.step(1).footprint;
-    let holds = holds::against(own, &learned.usage_of_state(&learned.whole, own), Earliest::Start);
+    model.whole.tables.insert(0, TableRows::default());
+    let own = &model.step(1).footprint;
+    let holds = holds::against(own, &model.usage_of_state(&model.whole, own), Earliest::Start);
     assert_eq!(points(&holds.likely), "write:sessions call:mail");
 }
 
 #[test]
 fn refused_requests_and_writing_reads_are_rivals_and_copies_and_plain_reads_are_not() {
-    let learned = learned(&[
+    let model = model(&[
         "PUT /seat/ann -> 200 -> read:seats write:seats",
         "POST /notes -> 200 -> write:notes",
         "GET /seats -> 200 -> read:seats",
@@ -214,32 +214,32 @@ fn refused_requests_and_writing_reads_are_rivals_and_copies_and_plain_reads_are_
         "PUT /seat/ann -> 409 -> read:seats",
         "PUT /seat/bob -> 409 -> read:seats",
     ]);
-    assert_eq!(conflicting(&learned), [[1, 6], [1, 4]]);
+    assert_eq!(conflicting(&model), [[1, 6], [1, 4]]);
 }
 
 #[test]
 fn what_a_rival_needs_is_sent_before_both() {
-    let learned = learned(&[
+    let model = model(&[
         r#"POST /carts -> 201 {"id":"a1a1a1a1a1"} -> write:carts"#,
         "POST /carts/a1a1a1a1a1/buy -> 200 -> read:stock write:stock",
         r#"POST /carts -> 201 {"id":"b2b2b2b2b2"} -> write:carts"#,
         "POST /carts/b2b2b2b2b2/items -> 200 -> write:items",
         "POST /carts/b2b2b2b2b2/buy -> 409 -> read:stock",
     ]);
-    let single = &learned.slices(2)[0];
+    let single = &model.slices(2)[0];
     let parts = |trial: Trial| (trial.before, trial.tried, trial.after);
-    assert_eq!(parts(learned.with_rival(single, 5)), (vec![1, 3], vec![2, 5], vec![4]));
-    assert_eq!(parts(learned.with_prepared_rival(single, 5)), (vec![1, 3, 4], vec![2, 5], vec![]));
+    assert_eq!(parts(model.with_rival(single, 5)), (vec![1, 3], vec![2, 5], vec![4]));
+    assert_eq!(parts(model.with_prepared_rival(single, 5)), (vec![1, 3, 4], vec![2, 5], vec![]));
 }
 
 #[test]
 fn a_rival_that_needs_a_third_request_during_the_hold_is_counted() {
-    let learned = learned(&[
+    let model = model(&[
         r#"POST /posts -> 201 {"id":"a1a1a1a1a1"} -> write:posts | write:feeds"#,
         r#"GET /posts/a1a1a1a1a1 -> 200 {"nonce":"b2b2b2b2b2"} -> read:posts"#,
         "POST /purge/b2b2b2b2b2 -> 200 -> write:feeds",
     ]);
-    let pairs = learned.pairs(&learned.all_targets().0);
+    let pairs = model.pairs(&model.all_targets().0);
     assert_eq!((pairs.chosen.len(), pairs.unchosen.len()), (0, 1));
 }
 
@@ -263,21 +263,21 @@ fn a_request_that_only_appends_to_a_file_may_pass_for_logging() {
 
 #[test]
 fn a_change_of_what_each_read_saves_again_is_named_as_not_raced() {
-    let mut learned = learned(&[
+    let mut model = model(&[
         "POST /consent -> 200 -> read:sessions write:sessions",
         "POST /orders -> 200 -> read:sessions write:orders write:sessions",
         "GET /poll -> 200 -> read:sessions write:sessions",
     ]);
-    learned.housekeeping.insert(Resource::Table("sessions".to_owned()));
-    let unchosen = learned.pairs(&learned.all_targets().0).unchosen;
+    model.housekeeping.insert(Resource::Table("sessions".to_owned()));
+    let unchosen = model.pairs(&model.all_targets().0).unchosen;
     assert_eq!(unchosen.iter().map(|(ids, _)| *ids).collect::<Vec<_>>(), [[1, 3]]);
 }
 
 #[test]
 fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..100).map(|n| format!("POST /route{n} -> 200 -> read:all write:all")).collect();
-    let learned = learned(&lines);
-    let (chosen, left_out) = (conflicting(&learned), learned.pairs(&learned.all_targets().0).unchosen.len());
+    let model = model(&lines);
+    let (chosen, left_out) = (conflicting(&model), model.pairs(&model.all_targets().0).unchosen.len());
     assert_eq!((chosen.len(), chosen.len() + left_out), (100 * 2 * PAIRS_OF_TARGET_MAX, 100 * 99 / 2));
     assert_eq!(chosen.iter().flatten().collect::<BTreeSet<_>>().len(), 100);
 }
@@ -285,37 +285,37 @@ fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
 #[test]
 fn the_footprints_and_events_of_a_route_are_limited_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..20).map(|n| format!("POST /hooks {n} -> 200 -> write:table{n}")).collect();
-    let learned = learned(&lines);
-    assert_eq!(learned.all_targets().1, 20 - TARGETS_OF_ROUTE_MAX);
-    assert_eq!(Webhooks::of(&learned, &[]).expect("none is named").left_out, 20 - EVENTS_OF_ROUTE_MAX);
+    let model = model(&lines);
+    assert_eq!(model.all_targets().1, 20 - TARGETS_OF_ROUTE_MAX);
+    assert_eq!(Webhooks::of(&model, &[]).expect("none is named").left_out, 20 - EVENTS_OF_ROUTE_MAX);
 }
 
 #[test]
 fn a_second_object_is_made_prepared_and_read_like_the_first() {
-    let learned = learned(&[
+    let model = model(&[
         r#"POST /carts -> 201 {"id":"a1a1a1a1a1"} -> write:carts"#,
         "POST /carts/a1a1a1a1a1/items -> 200 -> write:items",
         "POST /carts/a1a1a1a1a1/buy -> 200 -> read:stock write:stock",
         "GET /carts/a1a1a1a1a1 -> 200 -> read:carts",
     ]);
-    let [trial] = &learned.with_second_object(&learned.slices(3)[0])[..] else { panic!("there is no other cart") };
+    let [trial] = &model.with_second_object(&model.slices(3)[0])[..] else { panic!("there is no other cart") };
     assert_eq!([&trial.before[..], &trial.tried, &trial.look], [&[1, 2, 5, 6][..], &[3, 7], &[4, 8]]);
     let source = |id| trial.request(id)?.pieces().find_map(Piece::source);
     assert_eq!([3, 6, 7, 8].map(source), [1, 5, 5, 5].map(Some));
-    assert!(learned.with_second_object(&learned.slices(1)[0]).is_empty());
+    assert!(model.with_second_object(&model.slices(1)[0]).is_empty());
 }
 
 #[test]
 fn webhooks_come_twice_and_swapped_and_only_named_ones_are_a_demand() {
-    let learned = learned(&[
+    let model = model(&[
         "POST /billing old -> 200 -> write:plans",
         "POST /hooks/mail -> 200 -> write:bounces",
         "POST /billing new -> 200 -> write:plans",
         "POST /plans -> 200 -> write:plans",
         "POST /expired -> 400 ->",
     ]);
-    assert!(Webhooks::of(&learned, &["/expired".to_owned()]).expect_err("it is refused").contains("is accepted"));
-    let webhooks = Webhooks::of(&learned, &["/billing".to_owned()]).expect("the route is known");
+    assert!(Webhooks::of(&model, &["/expired".to_owned()]).expect_err("it is refused").contains("is accepted"));
+    let webhooks = Webhooks::of(&model, &["/billing".to_owned()]).expect("the route is known");
     let expected = [
         ([1, 1], Aim::Twice { is_named: true }),
         ([1, 3], Aim::Swapped { is_named: true }),
@@ -324,15 +324,15 @@ fn webhooks_come_twice_and_swapped_and_only_named_ones_are_a_demand() {
     ];
     assert_eq!(webhooks.deliveries, expected.map(|(ids, aim)| Delivery { ids, aim }));
     assert!(webhooks.summary()[1].ends_with(r#"--test-webhook "POST /hooks/mail""#));
-    assert!(Webhooks::of(&learned, &["/biling".to_owned()]).expect_err("it is misspelt").contains("POST /billing"));
+    assert!(Webhooks::of(&model, &["/biling".to_owned()]).expect_err("it is misspelt").contains("POST /billing"));
 }
 
 #[test]
 fn equivalent_kills_are_dropped_and_no_reset_is() {
     const SALE: &str = "read:users read:seats pending:seats commit:seats read:seats";
-    assert_eq!(struck(SALE, "db", &strikes::KINDS), ["app4 response app1 db3", "db4 db1 db2 db3 db5"]);
-    assert_eq!(struck(SALE, "db", &[Family::CrashInstance]), ["app4 response app1 db3 db4", ""]);
-    assert_eq!(struck("send:db send:db", "db", &strikes::KINDS), ["app1 app2 response db1 db2", "db1 db2"]);
+    assert_eq!(crashes_of(SALE, "db", &crashes::KINDS), ["app4 response app1 db3", "db4 db1 db2 db3 db5"]);
+    assert_eq!(crashes_of(SALE, "db", &[Family::CrashInstance]), ["app4 response app1 db3 db4", ""]);
+    assert_eq!(crashes_of("send:db send:db", "db", &crashes::KINDS), ["app1 app2 response db1 db2", "db1 db2"]);
 }
 
 #[cfg(all(target_os = "linux", not(elsewhere)))]
@@ -349,19 +349,19 @@ fn a_transaction_of_sqlite_is_one_step_and_is_killed_before_in_and_after_its_com
 }
 
 #[test]
-fn a_job_is_struck_until_it_ends() {
+fn a_job_gets_crashes_until_it_ends() {
     let job = format!("| {} write:ledger", "read:jobs ".repeat(20));
-    assert_eq!(struck(&job, "db", &strikes::KINDS)[0], "response app21 app1 db20");
+    assert_eq!(crashes_of(&job, "db", &crashes::KINDS)[0], "response app21 app1 db20");
 }
 
 #[test]
 fn a_provider_is_never_killed_and_fails_only_where_connections_may() {
-    assert_eq!(struck("call:bank", "bank", &strikes::KINDS), ["app1 response", "bank1"]);
-    let failures = |allowed: &Allowed| {
+    assert_eq!(crashes_of("call:bank", "bank", &crashes::KINDS), ["app1 response", "bank1"]);
+    let failures = |allowed: &AllowedFaults| {
         let failures = providers::failures(&footprint("call:bank write:orders | call:bank"), allowed);
         (failures.alone.len(), failures.slow.len())
     };
-    let (mut spared, mut without) = (allowed(&strikes::KINDS), allowed(&strikes::KINDS));
+    let (mut spared, mut without) = (allowed(&crashes::KINDS), allowed(&crashes::KINDS));
     spared.hosts[2].program.is_spared = true;
     without.hosts[2].program.without.push(Family::Reset);
     assert_eq!(failures(&allowed(&[Family::Reset])), (4, 2));
@@ -379,7 +379,7 @@ fn lists_take_turns_and_the_likely_ones_end_first() {
 
 #[test]
 fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
-    let learned = learned(&[
+    let model = model(&[
         "POST /login -> 200 <form> -> read:buckets,users write:buckets",
         "POST /login -> 302 -> read:buckets,users write:buckets,sessions",
         "POST /invite -> 200 -> write:buckets",
@@ -390,16 +390,16 @@ fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
         "POST /name -> 200 -> write:users",
         "POST /address -> 200 -> write:users",
     ]);
-    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["users"]);
+    assert_eq!(Vec::from_iter(model.state_tables(&model.whole)), ["users"]);
 }
 
 #[test]
 fn an_empty_response_in_place_of_a_redirect_makes_no_table_bookkeeping() {
-    let learned = learned(&[
+    let model = model(&[
         "POST /pause -> 200 -> read:history write:jobs,history",
         "POST /pause -> 302 -> write:jobs,history,reminders",
     ]);
-    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["history"]);
+    assert_eq!(Vec::from_iter(model.state_tables(&model.whole)), ["history"]);
 }
 
 #[test]
@@ -412,11 +412,11 @@ fn a_long_request_is_held_before_the_first_write_of_each_table_that_it_has_read(
 
 #[test]
 fn routes_of_different_cases_are_no_rivals_for_their_sessions_alone() {
-    let mut learned = learned(&[
+    let mut model = model(&[
         "POST /join -> 200 -> write:sessions write:users",
         "POST /note -> 200 -> write:sessions write:notes",
         "POST /rename -> 200 -> write:users",
     ]);
-    learned.whole.session_tables.insert("sessions".to_owned());
-    assert_eq!(learned.strangers(&learned.all_targets().0, std::iter::empty()), [[1, 3]]);
+    model.whole.session_tables.insert("sessions".to_owned());
+    assert_eq!(model.strangers(&model.all_targets().0, std::iter::empty()), [[1, 3]]);
 }

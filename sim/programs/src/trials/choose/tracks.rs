@@ -1,13 +1,13 @@
 //! Gives trials their seeds. A seed depends on nothing but the test, the programs and the faults.
 //!
-//! 1. The first seeds are the likeliest race of each target with its copy, which finds most. If a target's calm run fails, its
+//! 1. The first seeds are the likeliest race of each target with its copy, which finds most. If a target's baseline fails, its
 //!    seed goes to one more timing of another target.
 //! 2. Then the routes take turns. Each has a *track*: its trials, the likeliest first (`order`), and then its circumstances.
 //!    A route whose track has ended leaves its turn empty, so some numbers are no seeds. In return, the seeds of one route are known
-//!    without the calm runs of any other, and a campaign can begin with any route.
+//!    without the baselines of any other, and a campaign can begin with any route.
 //! 3. The last track is that of the whole application: scheduled jobs, and the remaining circumstances.
 //!
-//! A calm run is made only when the next trial of a track needs it.
+//! A baseline is made only when the next trial of a track needs it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -24,19 +24,19 @@ use dacapo_harness::{
 
 use super::{
     Rivalry, Suite,
+    analysis::Analysis,
     claims::Rival,
     lock,
     order::{Draft, Drafts, Form, Queue, Tier},
     races,
     reads::ReadPair,
     siblings::SIBLINGS_MAX,
-    survey::Survey,
     targets::Target,
     users::Users,
 };
 use crate::trials::{
-    circumstances::{self, Ground},
-    learn::Learned,
+    circumstances::{self, TestFacts},
+    learn::TestModel,
 };
 
 /// All trials but the first race of each target.
@@ -54,7 +54,7 @@ pub(super) struct Track {
     /// The positions of the route's targets.
     pub(super) targets: Vec<usize>,
     pub(super) numbered: Mutex<Vec<Draft>>,
-    /// It stays locked during calm runs, and `numbered` does not.
+    /// It stays locked during baselines, and `numbered` does not.
     pub(super) backlog: Mutex<Backlog>,
 }
 
@@ -65,15 +65,15 @@ pub(super) struct Backlog {
     /// Each fills the queue when that is empty.
     pub(super) batches: VecDeque<Batch>,
     pub(super) beyond_limits: usize,
-    /// Why each rival that was surveyed would have no trial.
-    pub(super) surveyed: Vec<(Rival, Reason)>,
-    /// Why calm runs with rivals have failed.
+    /// Why each rival that was analysed would have no trial.
+    pub(super) analysed: Vec<(Rival, Reason)>,
+    /// Why baselines with rivals have failed.
     pub(super) failures: Vec<String>,
 }
 
 pub(super) enum Entry {
     Ready(Draft),
-    Unsurveyed(Rivalry),
+    Unanalysed(Rivalry),
 }
 
 /// Trials that are chosen together.
@@ -96,19 +96,19 @@ enum Slot {
 }
 
 impl Tracks {
-    pub(super) fn of(learned: &Learned, targets: &[Target]) -> Self {
+    pub(super) fn of(model: &TestModel, targets: &[Target]) -> Self {
         let mut tracks = Self { of_routes: Vec::new(), of_application: Track::default(), rounds: 0.into() };
         for (position, target) in targets.iter().enumerate() {
-            let track = tracks.entry(&learned.step(target.requests[0]).route);
+            let track = tracks.entry(&model.step(target.requests[0]).route);
             track.targets.push(position);
             lock(&track.backlog).batches = [Batch::Targets].into();
         }
-        for candidates in learned.pairs_of_reads() {
-            let track = tracks.entry(&learned.step(candidates[0].id).route);
+        for candidates in model.pairs_of_reads() {
+            let track = tracks.entry(&model.step(candidates[0].id).route);
             lock(&track.backlog).batches.push_back(Batch::Reads(candidates));
         }
-        for alike in learned.writing_refusals() {
-            let track = tracks.entry(&learned.step(alike[0]).route);
+        for alike in model.writing_refusals() {
+            let track = tracks.entry(&model.step(alike[0]).route);
             lock(&track.backlog).batches.push_back(Batch::Refusal(alike[0]));
         }
         lock(&tracks.of_application.backlog).batches = [Batch::Jobs, Batch::Circumstances].into();
@@ -156,7 +156,7 @@ impl Suite {
         let mut all = self.targets.len();
         for track in self.tracks.all() {
             let backlog = lock(&track.backlog);
-            if !backlog.batches.is_empty() || backlog.queue.items().any(|it| matches!(it, Entry::Unsurveyed(_))) {
+            if !backlog.batches.is_empty() || backlog.queue.items().any(|it| matches!(it, Entry::Unanalysed(_))) {
                 return None;
             }
             all += lock(&track.numbered).len() + backlog.queue.items().count();
@@ -214,10 +214,10 @@ impl Suite {
     }
 
     fn first_race(&self, position: usize) -> Result<Draft, String> {
-        match self.survey(position) {
-            Ok(survey) => Ok(self.races_with_copy(survey).take_first().expect("each request races with its copy")),
+        match self.analysis(position) {
+            Ok(analysis) => Ok(self.races_with_copy(analysis).take_first().expect("each request races with its copy")),
             Err(why) => {
-                let other = self.all_surveys().next().ok_or(why)?;
+                let other = self.all_analyses().next().ok_or(why)?;
                 Ok(Draft { trial: races::twice(&other.trial), form: Form::Timing(position % Trial::SCHEDULES) })
             }
         }
@@ -244,9 +244,9 @@ impl Suite {
         loop {
             match backlog.queue.pop() {
                 Some(Entry::Ready(draft)) => return Some(draft),
-                Some(Entry::Unsurveyed(rivalry)) => {
+                Some(Entry::Unanalysed(rivalry)) => {
                     let (rival, drafts) = (rivalry.rival(), self.drafts_of_rivalry(rivalry));
-                    backlog.note_survey(rival, &drafts);
+                    backlog.note_analysis(rival, &drafts);
                     match drafts {
                         Ok(drafts) => backlog.enqueue(drafts),
                         Err(why) => backlog.failures.push(why),
@@ -264,63 +264,65 @@ impl Suite {
     }
 
     fn add_targets(&self, Track { route, targets, .. }: &Track, backlog: &mut Backlog) {
-        let learned = &self.surveyor.learned;
-        let (users, mut surveys, mut last) = (Users::of(learned), Vec::new(), Vec::new());
+        let model = &self.analyser.model;
+        let (users, mut analyses, mut last) = (Users::of(model), Vec::new(), Vec::new());
         for &position in targets {
-            let Ok(survey) = self.survey(position) else { continue };
-            surveys.push(survey);
-            let (id, mut copies) = (survey.trial.tried[0], self.races_with_copy(survey));
+            let Ok(analysis) = self.analysis(position) else { continue };
+            analyses.push(analysis);
+            let (id, mut copies) = (analysis.trial.tried[0], self.races_with_copy(analysis));
             copies.take_first();
-            if survey.trial.untested.is_some() {
+            if analysis.trial.untested.is_some() {
                 // A race can still create something twice, or end a program.
                 last.extend(copies.into_all());
                 continue;
             }
-            backlog.enqueue(self.drafts_without_rival(survey));
+            backlog.enqueue(self.drafts_without_rival(analysis));
             backlog.enqueue(copies);
-            let variants = learned.variants(&self.targets[position], id).into_iter().map(Rivalry::CopyOfVariant);
+            let variants = model.variants(&self.targets[position], id).into_iter().map(Rivalry::CopyOfVariant);
             backlog.add_rivalries([Rivalry::SecondObject(id)].into_iter().chain(variants));
             if !users.others(id).is_empty() {
                 backlog.add_rivalries([Rivalry::OtherUser(id)]);
             }
         }
-        if surveys.iter().any(|survey| survey.trial.untested.is_none()) {
-            let deliveries = self.webhooks.deliveries.iter().filter(|it| learned.step(it.ids[0]).route == *route);
+        if analyses.iter().any(|analysis| analysis.trial.untested.is_none()) {
+            let deliveries = self.webhooks.deliveries.iter().filter(|it| model.step(it.ids[0]).route == *route);
             backlog.add_rivalries(deliveries.cloned().map(Rivalry::Webhook));
             backlog.add_rivalries(self.rivalries_of(route));
             self.add_siblings(targets, backlog);
         }
-        let ground = Ground { learned, allowed: &self.allowed, surveys };
-        last.extend(circumstances::of_route(&ground, route, self.is_narrowed).into_iter().map(Draft::from));
+        let facts = TestFacts { model, allowed: &self.allowed, analyses };
+        last.extend(circumstances::of_route(&facts, route, self.is_narrowed).into_iter().map(Draft::from));
         backlog.append(last);
     }
 
     fn add_siblings(&self, targets: &[usize], backlog: &mut Backlog) {
         let mut tested = Vec::new();
         for &position in targets {
-            let Some(survey) = self.survey(position).ok().filter(|it| it.trial.untested.is_none()) else { continue };
-            tested.push((position, survey));
-            match self.why_not_raced(survey) {
+            let Some(analysis) = self.analysis(position).ok().filter(|it| it.trial.untested.is_none()) else {
+                continue;
+            };
+            tested.push((position, analysis));
+            match self.why_not_raced(analysis) {
                 Ok(None) => {}
-                Ok(Some(reason)) => backlog.surveyed.push((Rival::Missing(survey.trial.tried[0]), reason)),
+                Ok(Some(reason)) => backlog.analysed.push((Rival::Missing(analysis.trial.tried[0]), reason)),
                 Err(why) => backlog.failures.push(why),
             }
         }
         for (nth, siblings) in self.siblings(&tested).into_iter().enumerate() {
             let (tier, rivalry) = (siblings.tier, Rivalry::Sibling(siblings));
             if nth < SIBLINGS_MAX {
-                backlog.queue.add(tier, [Entry::Unsurveyed(rivalry)]);
+                backlog.queue.add(tier, [Entry::Unanalysed(rivalry)]);
             } else if let Some(rival) = rivalry.rival() {
                 let why = format!("only {SIBLINGS_MAX} pairs of different requests are raced for one route");
-                backlog.surveyed.push((rival, Reason::new(Weight::Named, why)));
+                backlog.analysed.push((rival, Reason::new(Weight::Named, why)));
             }
         }
     }
 
     fn add_reads(&self, candidates: &[ReadPair], backlog: &mut Backlog) {
-        let drafts = self.surveyor.races_of_reads(candidates);
+        let drafts = self.analyser.races_of_reads(candidates);
         if !drafts.as_ref().is_ok_and(|it| it.why_none.is_none()) {
-            backlog.note_survey(Some(Rival::OtherRead(candidates[0].id)), &drafts);
+            backlog.note_analysis(Some(Rival::OtherRead(candidates[0].id)), &drafts);
         }
         match drafts {
             Ok(drafts) => backlog.append(drafts.into_all()),
@@ -329,8 +331,8 @@ impl Suite {
     }
 
     fn add_refusal(&self, id: u32, backlog: &mut Backlog) {
-        let drafts = self.surveyor.races_of_refusal(id);
-        backlog.note_survey(Some(Rival::Copy(id)), &drafts);
+        let drafts = self.analyser.races_of_refusal(id);
+        backlog.note_analysis(Some(Rival::Copy(id)), &drafts);
         match drafts {
             Ok(drafts) => backlog.enqueue(drafts),
             Err(why) => backlog.failures.push(why),
@@ -338,8 +340,8 @@ impl Suite {
     }
 
     fn add_jobs(&self, backlog: &mut Backlog) {
-        let surveys: Vec<&Survey> = self.all_surveys().collect();
-        let (drafts, failures) = self.surveyor.trials_of_jobs(&surveys, &self.allowed);
+        let analyses: Vec<&Analysis> = self.all_analyses().collect();
+        let (drafts, failures) = self.analyser.trials_of_jobs(&analyses, &self.allowed);
         backlog.beyond_limits += drafts.left_out;
         backlog.failures.extend(failures);
         backlog.append(drafts.into_all());
@@ -347,20 +349,20 @@ impl Suite {
 
     /// Those that no route's track has. A route has a circumstance once for its successes, and once for its refusals.
     fn add_remaining_circumstances(&self, backlog: &mut Backlog) {
-        let learned = &self.surveyor.learned;
+        let model = &self.analyser.model;
         let kind = |Draft { trial, form }: &Draft| {
             let Form::Circumstance { circumstance, .. } = form else { return None };
-            let is_refusal = trial.tried.iter().any(|id| learned.has_step(*id) && learned.step(*id).status >= 400);
+            let is_refusal = trial.tried.iter().any(|id| model.has_step(*id) && model.step(*id).status >= 400);
             Some((circumstance.property().name(), trial.route.clone(), is_refusal))
         };
         let taken: BTreeSet<_> = self.numbered().values().map(kind).collect();
-        let ground = Ground { learned, allowed: &self.allowed, surveys: self.all_surveys().collect() };
-        let all = circumstances::choose(&ground, self.is_narrowed).into_iter().map(Draft::from);
+        let facts = TestFacts { model, allowed: &self.allowed, analyses: self.all_analyses().collect() };
+        let all = circumstances::choose(&facts, self.is_narrowed).into_iter().map(Draft::from);
         backlog.append(all.filter(|draft| !taken.contains(&kind(draft))));
     }
 
-    fn all_surveys(&self) -> impl Iterator<Item = &Survey> {
-        (0..self.targets.len()).filter_map(|position| self.survey(position).ok())
+    fn all_analyses(&self) -> impl Iterator<Item = &Analysis> {
+        (0..self.targets.len()).filter_map(|position| self.analysis(position).ok())
     }
 }
 
@@ -382,7 +384,7 @@ impl Backlog {
     }
 
     fn add_rivalries(&mut self, rivalries: impl IntoIterator<Item = Rivalry>) {
-        self.queue.add(Tier::Likely, rivalries.into_iter().map(Entry::Unsurveyed));
+        self.queue.add(Tier::Likely, rivalries.into_iter().map(Entry::Unanalysed));
     }
 
     fn append(&mut self, drafts: impl IntoIterator<Item = Draft>) {

@@ -2,7 +2,7 @@
 //!
 //! *Credentials* are the headers that hold a secret, and those of the application's own in which the test sends one value to several
 //! routes. Other credentials come from any request to the service, or from another response of the route that has issued the request's
-//! own. That only proposes users. One is a rival if a calm run carries the request out for them.
+//! own. That only proposes users. One is a rival if a baseline carries the request out for them.
 
 use std::{
     cmp::Reverse,
@@ -16,15 +16,15 @@ use dacapo_harness::{
 };
 
 use super::{
+    analysis::Analyser,
     holds::{self, Earliest},
     order::{Drafts, Form, Tier},
-    survey::Surveyor,
     web_tokens::lasting_words,
 };
 use crate::{
     observe::protocols::secrets::is_secret,
-    script::{Footprint, Part, REST_US, Script, Way, calm, request::plain},
-    trials::learn::{Learned, flows},
+    script::{Footprint, Part, REST_US, Script, Way, baseline, request::plain},
+    trials::learn::{TestModel, flows},
 };
 
 /// So many other users are asked in search of one who may send a request.
@@ -40,7 +40,7 @@ pub(super) struct Credentials(Vec<(String, Vec<Piece>)>);
 
 /// Tells the users of a test apart.
 pub(super) struct Users<'a> {
-    learned: &'a Learned,
+    model: &'a TestModel,
     /// The names of the headers with credentials.
     headers: BTreeSet<&'a str>,
 }
@@ -90,9 +90,9 @@ impl Credentials {
 }
 
 impl<'a> Users<'a> {
-    pub(super) fn of(learned: &'a Learned) -> Self {
+    pub(super) fn of(model: &'a TestModel) -> Self {
         let (mut first_routes, mut headers) = (BTreeMap::new(), BTreeSet::new());
-        for request in &learned.whole.requests {
+        for request in &model.whole.requests {
             for header @ (name, _) in &request.headers {
                 let is_reused = *first_routes.entry(header).or_insert(&request.route) != &request.route;
                 if is_secret(name) || is_reused && !IMPERSONAL_HEADERS.iter().any(|begin| name.starts_with(begin)) {
@@ -100,7 +100,7 @@ impl<'a> Users<'a> {
                 }
             }
         }
-        Self { learned, headers }
+        Self { model, headers }
     }
 
     pub(super) fn is_credential(&self, header: &str) -> bool {
@@ -108,21 +108,21 @@ impl<'a> Users<'a> {
     }
 
     pub(super) fn credentials(&self, id: u32) -> Credentials {
-        let headers = self.learned.request(id).headers.iter();
+        let headers = self.model.request(id).headers.iter();
         Credentials(headers.filter(|(name, _)| self.is_credential(name)).cloned().collect())
     }
 
     /// The other users who might send this request, the likeliest first.
     pub(super) fn others(&self, id: u32) -> Vec<Credentials> {
-        let (learned, own) = (self.learned, self.credentials(id));
-        let (request, scene) = (learned.request(id), learned.scene(id));
+        let (model, own) = (self.model, self.credentials(id));
+        let (request, scene) = (model.request(id), model.scene(id));
         if own.0.is_empty() || request.is_signed {
             return Vec::new();
         }
-        let mut senders: Vec<u32> = learned.ids().collect();
-        senders.retain(|it| learned.request(*it).service == request.service && learned.step(*it).status != 401);
+        let mut senders: Vec<u32> = model.ids().collect();
+        senders.retain(|it| model.request(*it).service == request.service && model.step(*it).status != 401);
         senders.sort_by_cached_key(|it| {
-            let is_of_route = learned.step(*it).route == request.route;
+            let is_of_route = model.step(*it).route == request.route;
             (!scene.contains(it), !is_of_route, Reverse(self.credentials(*it).pieces().count()), it.abs_diff(id))
         });
         let mut others: Vec<Credentials> = Vec::new();
@@ -138,12 +138,12 @@ impl<'a> Users<'a> {
 
     /// The credentials that other log-ins or sign-ups have got, although the test may never send them.
     fn issued_like(&self, own: &Credentials, id: u32) -> Vec<Credentials> {
-        let learned = self.learned;
+        let model = self.model;
         let Some(issuer) = own.pieces().filter_map(Piece::source).max() else { return Vec::new() };
         let mut all = Vec::new();
-        for peer in learned.scene(id) {
-            let [usual, step] = [issuer, peer].map(|id| learned.step(id));
-            if (&step.route, step.status) != (&usual.route, usual.status) || learned.are_equal([issuer, peer]) {
+        for peer in model.scene(id) {
+            let [usual, step] = [issuer, peer].map(|id| model.step(id));
+            if (&step.route, step.status) != (&usual.route, usual.status) || model.are_equal([issuer, peer]) {
                 continue;
             }
             let mut other = own.clone();
@@ -154,7 +154,7 @@ impl<'a> Users<'a> {
     }
 }
 
-impl Learned {
+impl TestModel {
     /// Adds a request that the test does not have, and sends the sources of its values before the tried one. Returns its id.
     pub(super) fn add_request(&self, trial: &mut Trial, mut request: TrialRequest) -> u32 {
         let (tried, recorded) = (trial.tried[0], self.steps.len() as u32);
@@ -202,25 +202,25 @@ impl Learned {
     }
 }
 
-impl Surveyor {
+impl Analyser {
     /// The likeliest races of a request with itself as another user. There are none if all other users are refused.
     pub(super) fn races_with_other_user(&self, single: &Trial) -> Result<Drafts, String> {
         let (id, mut drafts) = (single.tried[0], Drafts::default());
-        let usage = self.learned.usage(id);
-        for user in Users::of(&self.learned).others(id) {
-            let mut trial = self.learned.with_other_user(single, &user);
+        let usage = self.model.usage(id);
+        for user in Users::of(&self.model).others(id) {
+            let mut trial = self.model.with_other_user(single, &user);
             let mut beginning = trial.clone();
             (beginning.look, beginning.after) = Default::default();
             let script = Script::of(&beginning, Way::InTurn(&[1]), REST_US).traced();
-            let alone = self.runs.play_once(&calm(&self.blank, &trial), script)?;
-            let rival = self.learned.usage_in(&Footprint::of(&alone, Part::Tried(1), trial.tried[1]));
+            let alone = self.runs.play_once(&baseline(&self.blank, &trial), script)?;
+            let rival = self.model.usage_in(&Footprint::of(&alone, Part::Tried(1), trial.tried[1]));
             // A redirect to the log-in has a good status too.
             let does_the_same = usage.writes.is_empty() || !rival.writes.is_empty();
-            if !does_the_same || !alone.of(Part::Tried(1)).any(|heard| heard.answer.is_good()) {
+            if !does_the_same || !alone.of(Part::Tried(1)).any(|response| response.answer.is_good()) {
                 continue;
             }
             let run = self.trace(&trial)?;
-            if !run.of(Part::Tried(0)).any(|heard| heard.answer.is_success()) {
+            if !run.of(Part::Tried(0)).any(|response| response.answer.is_success()) {
                 continue;
             }
             flows::take_fallbacks(&mut trial.requests, &run);

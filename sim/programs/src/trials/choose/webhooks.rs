@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_harness::plan::{Aim, TrialRequest};
 
 use super::targets::message;
-use crate::trials::learn::{Learned, listed, routes};
+use crate::trials::learn::{TestModel, listed, routes};
 
 /// So many events of one route are tried.
 pub(super) const EVENTS_OF_ROUTE_MAX: usize = 12;
@@ -39,20 +39,20 @@ struct Event {
 
 impl Webhooks {
     /// The error says which of the user's patterns fits no request.
-    pub(super) fn of(learned: &Learned, patterns: &[String]) -> Result<Self, String> {
-        let (events, mut webhooks) = (events(learned, patterns)?, Self::default());
+    pub(super) fn of(model: &TestModel, patterns: &[String]) -> Result<Self, String> {
+        let (events, mut webhooks) = (events(model, patterns)?, Self::default());
         let mut tried: BTreeMap<&str, usize> = BTreeMap::new();
         for (position, &Event { id, is_named }) in events.iter().enumerate() {
-            let route = &learned.step(id).route;
+            let route = &model.step(id).route;
             *webhooks.routes.entry(route.clone()).or_default() |= is_named;
             let tried = tried.entry(route).or_default();
-            if *tried >= EVENTS_OF_ROUTE_MAX && !learned.targets.contains(&id) {
+            if *tried >= EVENTS_OF_ROUTE_MAX && !model.targets.contains(&id) {
                 webhooks.left_out += 1;
                 continue;
             }
             *tried += 1;
             webhooks.deliveries.push(Delivery { ids: [id, id], aim: Aim::Twice { is_named } });
-            if let Some(next) = events[position + 1..].iter().find(|next| can_swap(learned, [id, next.id])) {
+            if let Some(next) = events[position + 1..].iter().find(|next| can_swap(model, [id, next.id])) {
                 let aim = Aim::Swapped { is_named: is_named && next.is_named };
                 webhooks.deliveries.push(Delivery { ids: [id, next.id], aim });
             }
@@ -81,11 +81,11 @@ impl Webhooks {
 }
 
 /// The different webhooks that change something.
-fn events(learned: &Learned, patterns: &[String]) -> Result<Vec<Event>, String> {
-    let fits = |pattern: &str, id| routes::is_named(pattern, &message(learned.request(id)), &learned.step(id).route);
-    let changing = || learned.own_requests().filter(|id| learned.step(*id).changes);
-    if let Some(pattern) = patterns.iter().find(|pattern| !learned.own_requests().any(|id| fits(pattern, id))) {
-        let known = listed(changing().map(|id| learned.step(id).route.clone()).collect());
+fn events(model: &TestModel, patterns: &[String]) -> Result<Vec<Event>, String> {
+    let fits = |pattern: &str, id| routes::is_named(pattern, &message(model.request(id)), &model.step(id).route);
+    let changing = || model.own_requests().filter(|id| model.step(*id).changes);
+    if let Some(pattern) = patterns.iter().find(|pattern| !model.own_requests().any(|id| fits(pattern, id))) {
+        let known = listed(changing().map(|id| model.step(id).route.clone()).collect());
         return Err(format!("{pattern:?} is named as a webhook, but the test sends no such request; it has {known}"));
     }
     if let Some(pattern) = patterns.iter().find(|pattern| !changing().any(|id| fits(pattern, id))) {
@@ -97,8 +97,8 @@ fn events(learned: &Learned, patterns: &[String]) -> Result<Vec<Event>, String> 
     let mut events: Vec<Event> = Vec::new();
     for id in changing() {
         let is_named = patterns.iter().any(|pattern| fits(pattern, id));
-        let is_webhook = is_named || looks_like_webhook(learned.request(id));
-        if is_webhook && !events.iter().any(|earlier| learned.are_equal([earlier.id, id])) {
+        let is_webhook = is_named || looks_like_webhook(model.request(id));
+        if is_webhook && !events.iter().any(|earlier| model.are_equal([earlier.id, id])) {
             events.push(Event { id, is_named });
         }
     }
@@ -112,8 +112,8 @@ fn looks_like_webhook(request: &TrialRequest) -> bool {
     request.method == "POST" && (is_signed || request.route.contains("hook") && !has_credentials)
 }
 
-fn can_swap(learned: &Learned, ids: [u32; 2]) -> bool {
-    let [one, other] = ids.map(|id| learned.usage(id));
+fn can_swap(model: &TestModel, ids: [u32; 2]) -> bool {
+    let [one, other] = ids.map(|id| model.usage(id));
     let may_conflict = one.conflicts_with(&other) || !one.is_precise() || !other.is_precise();
-    may_conflict && learned.are_independent(ids)
+    may_conflict && model.are_independent(ids)
 }

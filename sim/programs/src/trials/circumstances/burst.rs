@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use dacapo_core::finding::Verdict;
 use dacapo_harness::plan::{Circumstance, Trial};
 
-use super::{Account, Ground, Proposal, Rule};
+use super::{Account, Proposal, Rule, TestFacts};
 use crate::{
     script::{
-        Answer, Heard, Part, Played, Way,
+        Answer, Part, RunResponse, ScriptRun, Way,
         circumstance::{BURST_IN_TURN, WITHOUT_BURST},
     },
-    trials::judge::{Conditions, Judge, Judgement, Mismatch, Ruling},
+    trials::judge::{Anomaly, Conditions, Judge, Judgement, Mismatch},
 };
 
 /// Within this rest, a single worker serves a burst of requests that take ten seconds each.
@@ -40,17 +40,17 @@ impl Rule for Burst {
         true
     }
 
-    fn choose(&self, Ground { learned, surveys, .. }: &Ground<'_>) -> Vec<Proposal> {
-        let tested: Vec<&Trial> = surveys.iter().map(|it| &it.trial).filter(|it| it.untested.is_none()).collect();
+    fn choose(&self, TestFacts { model, analyses, .. }: &TestFacts<'_>) -> Vec<Proposal> {
+        let tested: Vec<&Trial> = analyses.iter().map(|it| &it.trial).filter(|it| it.untested.is_none()).collect();
         let (mut seen, mut proposals) = (BTreeSet::new(), Vec::new());
         let targets = tested.iter().map(|trial| (*trial, trial.tried[0]));
         let others = tested.iter().flat_map(|trial| trial.after.iter().chain(&trial.before).map(|id| (*trial, *id)));
         for (trial, id) in targets.chain(others) {
-            let (step, request) = (learned.step(id), learned.request(id));
+            let (step, request) = (model.step(id), model.request(id));
             // A burst compares no effect, so it must not make a route count as tested.
             let is_eligible = request.is_read || tested.iter().any(|it| it.route == step.route);
             let is_served = (200..500).contains(&step.status) && !Answer::is_detour(step.status);
-            let is_own = !learned.providers.contains(&request.service);
+            let is_own = !model.providers.contains(&request.service);
             if is_eligible && is_served && is_own && seen.insert((&step.route, step.status >= 400)) {
                 proposals.push(Proposal::of(ending_at(trial, id, &step.route), Circumstance::Burst));
             }
@@ -58,15 +58,15 @@ impl Rule for Burst {
         proposals
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
         if failures(run).is_empty() {
             return Ok(None);
         }
-        let mismatch = |run: &Played, way| {
-            let (calm, mut differences) = (judge.calm(way)?, Vec::new());
+        let mismatch = |run: &ScriptRun, way| {
+            let (baseline, mut differences) = (judge.baseline(way)?, Vec::new());
             for own in failures(run) {
-                if let Some(other) = calm.of(own.part).find(|it| it.id == own.id && !it.answer.has_failed()) {
-                    differences.extend(judge.rules.between_responses([run, &calm], [own, other]));
+                if let Some(other) = baseline.of(own.part).find(|it| it.id == own.id && !it.answer.has_failed()) {
+                    differences.extend(judge.rules.between_responses([run, &baseline], [own, other]));
                 }
             }
             Ok::<_, String>((!differences.is_empty()).then_some(Mismatch { way, differences }))
@@ -78,16 +78,16 @@ impl Rule for Burst {
         }
         // A leak may also end the program.
         let nearest = mismatch(run, BURST_IN_TURN).ok().flatten().unwrap_or(with_single);
-        Ok(Some(Ruling::of(Verdict::RecoversFromBurst, nearest)))
+        Ok(Some(Anomaly::of(Verdict::RecoversFromBurst, nearest)))
     }
 
-    fn tell(&self, _: &Trial, run: &Played, ruling: &Ruling) -> Account {
-        let hangs = failures(run).iter().any(|heard| heard.answer.body == Answer::TOO_LATE);
-        let (otherwise, pattern) = match ruling.nearest().map(|mismatch| mismatch.way) {
+    fn account(&self, _: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
+        let hangs = failures(run).iter().any(|response| response.answer.body == Answer::TOO_LATE);
+        let (otherwise, pattern) = match anomaly.nearest().map(|mismatch| mismatch.way) {
             Some(BURST_IN_TURN) => ("if they come in turn", if hangs { DEADLOCK } else { DAMAGE }),
             _ => ("if it comes once", LEAK),
         };
-        let exception = failures(run).iter().find_map(|heard| run.exceptions.of(heard.operation));
+        let exception = failures(run).iter().find_map(|response| run.exceptions.of(response.operation));
         let printed = exception.map(|line| format!(", and prints: {line}")).unwrap_or_default();
         Account {
             done: format!("was sent {} times at once", Circumstance::BURST),
@@ -111,7 +111,7 @@ fn ending_at(whole: &Trial, id: u32, route: &str) -> Trial {
 }
 
 /// The requests after the burst that have failed.
-fn failures(run: &Played) -> Vec<&Heard> {
-    let has_failed = |it: &&Heard| if it.is_read { it.answer.has_failed() } else { it.answer.is_unhandled() };
-    run.heard.iter().filter(|heard| heard.part >= Part::Look).filter(has_failed).collect()
+fn failures(run: &ScriptRun) -> Vec<&RunResponse> {
+    let has_failed = |it: &&RunResponse| if it.is_read { it.answer.has_failed() } else { it.answer.is_unhandled() };
+    run.responses.iter().filter(|response| response.part >= Part::Look).filter(has_failed).collect()
 }

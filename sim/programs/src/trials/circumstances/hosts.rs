@@ -15,14 +15,14 @@ use dacapo_harness::{
     plan::{Circumstance, Trial},
 };
 
-use super::Ground;
+use super::TestFacts;
 use crate::{
     observe::protocols::secrets::{self, masked},
-    script::{ANSWER, Call, HostReport, HostRole, LONG_REST_US, Played, Way, places::decoded, request},
+    script::{ANSWER, Call, HostReport, HostRole, LONG_REST_US, ScriptRun, Way, places::decoded, request},
     trials::{
-        choose::strikes,
+        choose::crashes,
         compare::Difference,
-        judge::{Conditions, Judge, Mismatch, Ruling},
+        judge::{Anomaly, Conditions, Judge, Mismatch},
     },
 };
 
@@ -45,12 +45,12 @@ pub(in crate::trials) enum Alteration {
 
 impl Alteration {
     /// `run` is that of the trial.
-    pub(in crate::trials) fn of(self, plan: &Plan, run: &Played) -> Plan {
+    pub(in crate::trials) fn of(self, plan: &Plan, run: &ScriptRun) -> Plan {
         let (mut altered, mut details) = (plan.clone(), plan.details());
         let trial = details.trial.get_or_insert_default();
         let mut restart = |host: &NodeName, nth| {
             let id = altered.faults.iter().map(|fault| fault.id).max().unwrap_or_default() + 1;
-            altered.faults.push(Fault { id, trigger: at(host, ANSWER, nth), ..strikes::when_idle(host) });
+            altered.faults.push(Fault { id, trigger: at(host, ANSWER, nth), ..crashes::when_idle(host) });
         };
         match (self, trial.circumstance().cloned()) {
             (Self::RestartedTwice, Some(Circumstance::Restart { host })) => restart(&host, 1),
@@ -68,25 +68,25 @@ impl Alteration {
     }
 }
 
-impl Ground<'_> {
+impl TestFacts<'_> {
     /// The first host of each service that has this role, and keeps running.
     pub(super) fn hosts_that_are(&self, role: HostRole) -> Vec<&HostReport> {
         let mut services = BTreeSet::new();
-        let firsts = self.learned.hosts.iter().filter(|host| services.insert(&host.service));
+        let firsts = self.model.hosts.iter().filter(|host| services.insert(&host.service));
         firsts.filter(|host| host.role == role && host.is_running).collect()
     }
 
     /// Trials that send a whole test. Of a suite, those are taken that have the most routes between them.
     pub(super) fn whole_tests(&self) -> Vec<Trial> {
         let mut scenes: BTreeMap<u32, &Trial> = BTreeMap::new();
-        for trial in self.surveys.iter().map(|survey| &survey.trial) {
-            let first = scenes.entry(*self.learned.scene(trial.tried[0]).start()).or_insert(trial);
+        for trial in self.analyses.iter().map(|analysis| &analysis.trial) {
+            let first = scenes.entry(*self.model.scene(trial.tried[0]).start()).or_insert(trial);
             if trial.tried < first.tried {
                 *first = trial;
             }
         }
         let routes = |trial: &Trial| -> BTreeSet<&str> {
-            self.learned.scene(trial.tried[0]).map(|id| self.learned.step(id).route.as_str()).collect()
+            self.model.scene(trial.tried[0]).map(|id| self.model.step(id).route.as_str()).collect()
         };
         let (mut covered, mut chosen) = (BTreeSet::new(), Vec::new());
         while chosen.len() < TESTS_MAX
@@ -101,11 +101,11 @@ impl Ground<'_> {
 
     /// The test around a tried request. It ends before a signed one, which needs the random numbers of the recording.
     fn whole_test(&self, single: &Trial) -> Option<Trial> {
-        let (learned, tried) = (self.learned, single.tried[0]);
-        let (mut trial, scene) = (learned.whole.clone(), learned.scene(tried));
-        for surveyed in self.surveys.iter().filter_map(|it| it.trial.request(it.trial.tried[0])) {
-            if let Some(request) = trial.requests.iter_mut().find(|request| request.id == surveyed.id) {
-                request.work_us = surveyed.work_us;
+        let (model, tried) = (self.model, single.tried[0]);
+        let (mut trial, scene) = (model.whole.clone(), model.scene(tried));
+        for analysed in self.analyses.iter().filter_map(|it| it.trial.request(it.trial.tried[0])) {
+            if let Some(request) = trial.requests.iter_mut().find(|request| request.id == analysed.id) {
+                request.work_us = analysed.work_us;
             }
         }
         let (mut ids, mut pauses_us) = (Vec::new(), 0);
@@ -119,8 +119,8 @@ impl Ground<'_> {
         let (last, place) = (*ids.last()?, ids.iter().position(|id| *id == tried)?);
         trial.before = single.before.iter().filter(|id| *id < scene.start()).chain(&ids[..place]).copied().collect();
         (trial.route, trial.tried, trial.after) = (single.route.clone(), vec![tried], ids[place + 1..].to_vec());
-        trial.look = learned.look(last, &|id| ids.contains(&id) || trial.before.contains(&id), &[], LOOK_MAX);
-        trial.look.retain(|read| !learned.request(*read).is_intrusive && !learned.request(*read).is_signed);
+        trial.look = model.look(last, &|id| ids.contains(&id) || trial.before.contains(&id), &[], LOOK_MAX);
+        trial.look.retain(|read| !model.request(*read).is_intrusive && !model.request(*read).is_signed);
         trial.untested.clone_from(&single.untested);
         trial.tidy();
         Some(trial)
@@ -150,35 +150,35 @@ fn content(call: &Call) -> String {
 }
 
 /// The run of the trial's script with longer waits.
-pub(super) fn patient(judge: &Judge<'_>, conditions: Conditions) -> Result<Arc<Played>, String> {
+pub(super) fn patient(judge: &Judge<'_>, conditions: Conditions) -> Result<Arc<ScriptRun>, String> {
     (judge.play)(conditions, Way::AsTried, LONG_REST_US)
 }
 
 /// None if nothing differs.
-pub(super) fn ruling(verdict: Verdict, way: Way, differences: Vec<Difference>) -> Option<Ruling> {
+pub(super) fn anomaly(verdict: Verdict, way: Way, differences: Vec<Difference>) -> Option<Anomaly> {
     let is_wrong = !differences.is_empty();
-    let mut ruling = Ruling::bare(verdict);
-    ruling.mismatches.push(Mismatch { way, differences });
-    is_wrong.then_some(ruling)
+    let mut anomaly = Anomaly::bare(verdict);
+    anomaly.mismatches.push(Mismatch { way, differences });
+    is_wrong.then_some(anomaly)
 }
 
 pub(super) fn at(host: &NodeName, point: &str, nth: u64) -> Trigger {
     Trigger::On { host: host.clone(), point: point.to_owned(), identity: None, nth }
 }
 
-pub(super) fn report<'a>(run: &'a Played, host: &NodeName) -> Option<&'a HostReport> {
+pub(super) fn report<'a>(run: &'a ScriptRun, host: &NodeName) -> Option<&'a HostReport> {
     run.hosts.iter().find(|report| report.name == *host)
 }
 
 /// The hosts that have connected to a store, and are none themselves.
-pub(super) fn callers<'a>(run: &'a Played, store: &NodeName) -> Vec<&'a HostReport> {
+pub(super) fn callers<'a>(run: &'a ScriptRun, store: &NodeName) -> Vec<&'a HostReport> {
     let all = report(run, store).into_iter().flat_map(|store| &store.callers).filter_map(|name| report(run, name));
     all.filter(|caller| caller.role != HostRole::Store).collect()
 }
 
-/// Whether a host is down at the end of a run, and not at that of its calm run.
-pub(super) fn stays_down(host: &NodeName, run: &Played, calm: &Played) -> bool {
-    [run, calm].map(|it| report(it, host).is_some_and(|host| host.is_running)) == [false, true]
+/// Whether a host is down at the end of a run, and not at that of its baseline.
+pub(super) fn stays_down(host: &NodeName, run: &ScriptRun, baseline: &ScriptRun) -> bool {
+    [run, baseline].map(|it| report(it, host).is_some_and(|host| host.is_running)) == [false, true]
 }
 
 /// Such as `worker stays down, and last wrote: connection refused`.

@@ -11,16 +11,16 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use dacapo_core::{ServiceName, finding::Verdict};
 use dacapo_harness::plan::{Circumstance, Trial};
 
-use super::{Account, Ground, Proposal, Rule};
+use super::{Account, Proposal, Rule, TestFacts};
 use crate::{
     script::{
-        HOURS_US, Heard, Part, Played, Resource,
+        HOURS_US, Part, Resource, RunResponse, ScriptRun,
         hours::{WITHOUT_HOURS, WITHOUT_LEAPS},
         in_words,
     },
     trials::{
-        judge::{Judge, Judgement, Mismatch, Ruling},
-        learn::Learned,
+        judge::{Anomaly, Judge, Judgement, Mismatch},
+        learn::TestModel,
     },
 };
 
@@ -30,12 +30,12 @@ const PATTERN: &str = "something that is kept between requests has expired, such
 pub(super) struct HoursPass;
 
 impl Rule for HoursPass {
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
-        let mut trials: Vec<&Trial> = ground.surveys.iter().map(|survey| &survey.trial).collect();
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
+        let mut trials: Vec<&Trial> = facts.analyses.iter().map(|analysis| &analysis.trial).collect();
         trials.sort_by_key(|trial| (trial.untested.is_some(), Reverse((trial.requests.len(), trial.look.len()))));
         let (mut reached, mut proposals) = (BTreeSet::new(), Vec::new());
         for trial in trials {
-            let services = services_of(ground.learned, trial);
+            let services = services_of(facts.model, trial);
             if !services.is_subset(&reached) {
                 reached.extend(services);
                 proposals.push(Proposal::of(trial.clone(), Circumstance::HoursPass { us: HOURS_US }));
@@ -44,21 +44,21 @@ impl Rule for HoursPass {
         proposals
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
-        if !after_the_wait(run).any(|heard| heard.answer.has_failed()) {
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
+        if !after_the_wait(run).any(|response| response.answer.has_failed()) {
             return Ok(None);
         }
-        let control = judge.calm(WITHOUT_HOURS)?;
+        let control = judge.baseline(WITHOUT_HOURS)?;
         let Some(pair) = first_failure(run, &control) else { return Ok(None) };
-        if run.waited.is_disturbed && first_failure(&*judge.calm(WITHOUT_LEAPS)?, &control).is_none() {
+        if run.waited.is_disturbed && first_failure(&*judge.baseline(WITHOUT_LEAPS)?, &control).is_none() {
             return Ok(None);
         }
         let differences = judge.rules.between_responses([run, &control], pair);
         let mismatch = (!differences.is_empty()).then_some(Mismatch { way: WITHOUT_HOURS, differences });
-        Ok(mismatch.map(|mismatch| Ruling { verdict: Verdict::WorksHoursLater, mismatches: vec![mismatch] }))
+        Ok(mismatch.map(|mismatch| Anomaly { verdict: Verdict::WorksHoursLater, mismatches: vec![mismatch] }))
     }
 
-    fn tell(&self, trial: &Trial, _: &Played, _: &Ruling) -> Account {
+    fn account(&self, trial: &Trial, _: &ScriptRun, _: &Anomaly) -> Account {
         let us = if let Some(Circumstance::HoursPass { us }) = trial.circumstance() { *us } else { HOURS_US };
         Account {
             done: format!(
@@ -73,11 +73,11 @@ impl Rule for HoursPass {
 }
 
 /// The services that the requests of a trial are sent to, and the providers that they call.
-fn services_of<'a>(learned: &'a Learned, trial: &Trial) -> BTreeSet<&'a ServiceName> {
+fn services_of<'a>(model: &'a TestModel, trial: &Trial) -> BTreeSet<&'a ServiceName> {
     let mut services = BTreeSet::new();
     for id in trial.sent() {
-        services.insert(&learned.request(id).service);
-        let footprint = &learned.step(id).footprint;
+        services.insert(&model.request(id).service);
+        let footprint = &model.step(id).footprint;
         for resource in footprint.reads().into_iter().chain(footprint.writes()) {
             if let Resource::Provider(provider) = resource {
                 services.insert(provider);
@@ -87,13 +87,13 @@ fn services_of<'a>(learned: &'a Learned, trial: &Trial) -> BTreeSet<&'a ServiceN
     services
 }
 
-fn after_the_wait(run: &Played) -> impl Iterator<Item = &Heard> {
-    let from_tried = run.heard.iter().skip_while(|heard| heard.part != Part::Tried(0));
-    from_tried.filter(|heard| matches!(heard.part, Part::Unheard | Part::Before))
+fn after_the_wait(run: &ScriptRun) -> impl Iterator<Item = &RunResponse> {
+    let from_tried = run.responses.iter().skip_while(|response| response.part != Part::Tried(0));
+    from_tried.filter(|response| matches!(response.part, Part::Unheard | Part::Before))
 }
 
 /// The first request that fails only after the wait, in both runs. A limit of the rate hides what it would get without.
-fn first_failure<'a>(run: &'a Played, control: &'a Played) -> Option<[&'a Heard; 2]> {
-    let mut pairs = after_the_wait(run).zip(after_the_wait(control)).map(<[&Heard; 2]>::from);
+fn first_failure<'a>(run: &'a ScriptRun, control: &'a ScriptRun) -> Option<[&'a RunResponse; 2]> {
+    let mut pairs = after_the_wait(run).zip(after_the_wait(control)).map(<[&RunResponse; 2]>::from);
     pairs.find(|[own, usual]| own.answer.has_failed() && !usual.answer.has_failed() && usual.answer.status != 429)
 }

@@ -1,13 +1,13 @@
-//! Circumstances: the test runs calmly, with one change that production has and that must not matter.
+//! Circumstances: the test runs as in a baseline, with one change that production has and that must not matter.
 //!
 //! Each is a [`Rule`] in a file of its own, which begins with its policy. A rule chooses its trials, judges their runs, and has
 //! the words for its findings. `script::circumstance` has its moves. All else is shared:
 //!
-//! * Such a trial tries one request, so it has the snapshots and calm runs of that request's strikes.
+//! * Such a trial tries one request, so it has the snapshots and baselines of that request's crashes.
 //! * The number of trials grows with routes or with hosts, and never with their product. They follow the other trials of their route,
 //!   or of all routes if they are about the whole application.
 //! * A calm campaign has none, and one that names its faults has only the circumstances of those.
-//! * Before a difference counts, its calm run is made again with another seed and clock, and what then differs is noise.
+//! * Before a difference counts, its baseline is made again with another seed and clock, and what then differs is noise.
 //! * A finding fails only a strict campaign. So does a program that ends only under a circumstance.
 
 mod burst;
@@ -26,11 +26,11 @@ use dacapo_harness::{
 };
 
 use super::{
-    choose::{strikes::Allowed, survey::Survey},
-    judge::{Judge, Judgement, Ruling},
-    learn::Learned,
+    choose::{analysis::Analysis, crashes::AllowedFaults},
+    judge::{Anomaly, Judge, Judgement},
+    learn::TestModel,
 };
-use crate::script::Played;
+use crate::script::ScriptRun;
 
 /// In the order of their seeds.
 const ALL: &[&dyn Rule] = &[
@@ -50,27 +50,27 @@ pub(super) trait Rule {
         false
     }
 
-    /// Whether the surveys of one route are enough to choose its trials of that route.
+    /// Whether the analyses of one route are enough to choose its trials of that route.
     fn is_of_route(&self) -> bool {
         false
     }
 
     /// Its trials for a test.
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal>;
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal>;
 
     /// What is wrong with the run of one of them.
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement;
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement;
 
     /// The words for that.
-    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account;
+    fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account;
 }
 
 /// What is known of a test when its circumstances are chosen.
-pub(super) struct Ground<'a> {
-    pub(super) learned: &'a Learned,
-    pub(super) allowed: &'a Allowed,
-    /// Of each target whose calm runs have succeeded, also if it is untested.
-    pub(super) surveys: Vec<&'a Survey>,
+pub(super) struct TestFacts<'a> {
+    pub(super) model: &'a TestModel,
+    pub(super) allowed: &'a AllowedFaults,
+    /// Of each target whose baselines have succeeded, also if it is untested.
+    pub(super) analyses: Vec<&'a Analysis>,
 }
 
 /// A trial of a circumstance, without its number.
@@ -88,7 +88,7 @@ pub(super) struct Proposal {
 pub(super) struct Account {
     /// The rest of a sentence that begins with the tried request, such as `was sent again`. Acceptances need the `was`.
     pub(super) done: String,
-    /// It follows what a calm run has, such as `if it is sent once`.
+    /// It follows what a baseline has, such as `if it is sent once`.
     pub(super) otherwise: &'static str,
     /// What is wrong, if the differences do not say it.
     pub(super) outcome: Option<String>,
@@ -97,14 +97,14 @@ pub(super) struct Account {
 }
 
 /// The trials of all circumstances, or only of those with a fault.
-pub(super) fn choose(ground: &Ground<'_>, only_faults: bool) -> Vec<Proposal> {
-    ALL.iter().filter(|rule| rule.has_fault() || !only_faults).flat_map(|rule| rule.choose(ground)).collect()
+pub(super) fn choose(facts: &TestFacts<'_>, only_faults: bool) -> Vec<Proposal> {
+    ALL.iter().filter(|rule| rule.has_fault() || !only_faults).flat_map(|rule| rule.choose(facts)).collect()
 }
 
-/// Those that need only the surveys of their own route.
-pub(super) fn of_route(ground: &Ground<'_>, route: &str, only_faults: bool) -> Vec<Proposal> {
+/// Those that need only the analyses of their own route.
+pub(super) fn of_route(facts: &TestFacts<'_>, route: &str, only_faults: bool) -> Vec<Proposal> {
     let rules = ALL.iter().filter(|rule| rule.is_of_route() && (rule.has_fault() || !only_faults));
-    rules.flat_map(|rule| rule.choose(ground)).filter(|proposal| proposal.trial.route == route).collect()
+    rules.flat_map(|rule| rule.choose(facts)).filter(|proposal| proposal.trial.route == route).collect()
 }
 
 /// None unless the trial has a circumstance.

@@ -15,16 +15,16 @@ use dacapo_harness::{
 };
 
 use super::{
-    Account, Ground, Proposal, Rule,
-    hosts::{self, Alteration, only, patient, ruling},
+    Account, Proposal, Rule, TestFacts,
+    hosts::{self, Alteration, anomaly, only, patient},
 };
 use crate::{
     left_out,
-    script::{Heard, HostRole, IDLE, Part, Played, Way},
+    script::{HostRole, IDLE, Part, RunResponse, ScriptRun, Way},
     trials::{
-        choose::strikes,
+        choose::crashes,
         compare::{CallExcess, Difference, Origin},
-        judge::{Conditions, Judge, Judgement, Ruling},
+        judge::{Anomaly, Conditions, Judge, Judgement},
     },
 };
 
@@ -44,9 +44,9 @@ impl Rule for Outage {
         true
     }
 
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
-        let (tests, mut proposals) = (ground.whole_tests(), Vec::new());
-        for host in ground.hosts_that_are(HostRole::Store).into_iter().map(|store| &store.name) {
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
+        let (tests, mut proposals) = (facts.whole_tests(), Vec::new());
+        for host in facts.hosts_that_are(HostRole::Store).into_iter().map(|store| &store.name) {
             let leave = |id: u32| Fault {
                 id,
                 family: Family::GracefulRestart,
@@ -54,8 +54,8 @@ impl Rule for Outage {
                 duration_us: AWAY_US,
                 what: Harm::Leave { host: host.clone() },
             };
-            let is_allowed = ground.allowed.admits(&mut strikes::when_idle(host))
-                && left_out::narrow(&mut leave(1), &ground.allowed.hosts);
+            let is_allowed = facts.allowed.admits(&mut crashes::when_idle(host))
+                && left_out::narrow(&mut leave(1), &facts.allowed.hosts);
             for trial in tests.iter().filter(|_| is_allowed) {
                 let away = Circumstance::Away { host: host.clone(), us: AWAY_US };
                 proposals.push(Proposal { faults: vec![leave(1), leave(2)], ..Proposal::of(trial.clone(), away) });
@@ -64,43 +64,45 @@ impl Rule for Outage {
         proposals
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
         let (store, _) = store_of(judge.trial);
         if why_untested(run, store).is_some() {
-            return Ok(Some(Ruling::bare(Verdict::StepIsMissed)));
+            return Ok(Some(Anomaly::bare(Verdict::StepIsMissed)));
         }
-        let has_victim = |run: &Played, calm: &Played| {
-            hosts::callers(calm, store).iter().any(|caller| hosts::stays_down(&caller.name, run, calm))
+        let has_victim = |run: &ScriptRun, baseline: &ScriptRun| {
+            hosts::callers(baseline, store).iter().any(|caller| hosts::stays_down(&caller.name, run, baseline))
         };
-        let calm = judge.calm(Way::AsTried)?;
-        let (early, is_down) = (damage(judge, run, &calm), has_victim(run, &calm));
+        let baseline = judge.baseline(Way::AsTried)?;
+        let (early, is_down) = (damage(judge, run, &baseline), has_victim(run, &baseline));
         if early.is_empty() && !is_down {
             return Ok(None);
         }
-        let [late, calm] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Calm)?];
+        let [late, baseline] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Baseline)?];
         // A recurring job has missed its ticks, and has recovered if it goes on in both runs.
-        let with_time = [judge.rules.between(run, &late), judge.rules.between(&*judge.calm(Way::AsTried)?, &calm)];
+        let with_time =
+            [judge.rules.between(run, &late), judge.rules.between(&*judge.baseline(Way::AsTried)?, &baseline)];
         let goes_on = |it: &Difference| with_time.iter().all(|all| all.iter().any(|other| other.is_at(it)));
-        let lasting = only(damage(judge, &late, &calm), |it| early.iter().any(|other| other.is_at(it)) && !goes_on(it));
-        if is_down && has_victim(&late, &calm) {
-            let found = ruling(Verdict::RecoversFromOutage, Way::AsTried, lasting);
-            return Ok(found.or(Some(Ruling::bare(Verdict::RecoversFromOutage))));
+        let lasting =
+            only(damage(judge, &late, &baseline), |it| early.iter().any(|other| other.is_at(it)) && !goes_on(it));
+        if is_down && has_victim(&late, &baseline) {
+            let found = anomaly(Verdict::RecoversFromOutage, Way::AsTried, lasting);
+            return Ok(found.or(Some(Anomaly::bare(Verdict::RecoversFromOutage))));
         }
         if lasting.is_empty() {
             return Ok(None);
         }
         let restarted = patient(judge, Conditions::Altered(Alteration::RestartedCallers))?;
-        let anyway = judge.rules.between(&restarted, &calm);
+        let anyway = judge.rules.between(&restarted, &baseline);
         let stays = |it: &Difference| {
             anyway.iter().any(|other| other.has_origin_of(it) && (other.is_breakdown() || !it.is_breakdown()))
         };
-        let (lost, mended): (Vec<_>, Vec<_>) = lasting.into_iter().partition(stays);
+        let (lost, fixed): (Vec<_>, Vec<_>) = lasting.into_iter().partition(stays);
         let lost = only(lost, |it| it.is_loss() || it.is_breakdown());
-        Ok(ruling(Verdict::RecoversFromOutage, Way::AsTried, mended)
-            .or_else(|| ruling(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
+        Ok(anomaly(Verdict::RecoversFromOutage, Way::AsTried, fixed)
+            .or_else(|| anomaly(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
     }
 
-    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account {
+    fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
         let (store, us) = store_of(trial);
         let name = store.as_str().trim_end_matches("-0");
         let done = match why_untested(run, store) {
@@ -108,12 +110,12 @@ impl Rule for Outage {
             None => format!("was sent in two rounds of its test, each after {name} was away for {} s", us / 1_000_000),
         };
         let mut account = Account { done, otherwise: "without the outage", outcome: None, pattern: None };
-        if ruling.verdict != Verdict::RecoversFromOutage {
+        if anomaly.verdict != Verdict::RecoversFromOutage {
             return account;
         }
         // A migration has ended before.
         let callers: Vec<_> = hosts::callers(run, store).into_iter().filter(|it| it.is_lasting).collect();
-        let fails = ruling.nearest().is_some_and(|mismatch| mismatch.differences.iter().any(Difference::is_breakdown));
+        let fails = anomaly.nearest().is_some_and(|mismatch| mismatch.differences.iter().any(Difference::is_breakdown));
         let mut words: Vec<String> = callers.iter().filter_map(|host| hosts::last_words(host, trial)).collect();
         let pattern = if callers.iter().all(|caller| caller.is_running) {
             words.insert(0, format!("it is still so 3 minutes after {name} is back, but not if its clients restart"));
@@ -127,11 +129,11 @@ impl Rule for Outage {
 }
 
 /// The differences that a lack of recovery can cause, in the order of the run.
-fn damage(judge: &Judge<'_>, run: &Played, calm: &Played) -> Vec<Difference> {
+fn damage(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Vec<Difference> {
     // Each attempt has two records.
-    let was_repeated = |heard: &Heard| run.steps.get(&heard.operation).is_some_and(|steps| steps.len() > 2);
-    let may_be_half_done = run.heard.iter().any(|heard| !heard.is_read && was_repeated(heard));
-    let mut all = only(judge.rules.between(run, calm), |it| match &it.origin {
+    let was_repeated = |response: &RunResponse| run.steps.get(&response.operation).is_some_and(|steps| steps.len() > 2);
+    let may_be_half_done = run.responses.iter().any(|response| !response.is_read && was_repeated(response));
+    let mut all = only(judge.rules.between(run, baseline), |it| match &it.origin {
         _ if may_be_half_done => it.is_breakdown(),
         Origin::Response { .. } => true,
         Origin::Table { name, .. } => judge.trial.is_state(name),
@@ -141,8 +143,8 @@ fn damage(judge: &Judge<'_>, run: &Played, calm: &Played) -> Vec<Difference> {
     all
 }
 
-fn why_untested(run: &Played, store: &NodeName) -> Option<&'static str> {
-    match hosts::report(run, store).filter(|_| run.struck.is_some()) {
+fn why_untested(run: &ScriptRun, store: &NodeName) -> Option<&'static str> {
+    match hosts::report(run, store).filter(|_| run.fault_step.is_some()) {
         None => Some("was never away"),
         Some(store) if !store.is_running || store.starts < 2 => Some("did not come back"),
         Some(_) => None,

@@ -2,7 +2,7 @@
 //!
 //! A value of a later read is *stale* if all of this holds:
 //!
-//! * It differs from the calm run, in which the change shows there. So a count of views is not stale.
+//! * It differs from the baseline, in which the change shows there. So a count of views is not stale.
 //! * It is what the early read has got, and what a run has that reads early and omits the change. So a read may use something up.
 //! * No row has it. So a read may store what it shows, as when the first view of an invoice fixes its address.
 //!
@@ -11,15 +11,15 @@
 use dacapo_core::finding::Verdict;
 use dacapo_harness::plan::{Circumstance, Trial};
 
-use super::{Account, Ground, Proposal, Rule};
+use super::{Account, Proposal, Rule, TestFacts};
 use crate::{
     script::{
-        Heard, LONG_REST_US, Part, Played, Way,
+        LONG_REST_US, Part, RunResponse, ScriptRun, Way,
         circumstance::{READS_ONLY, READS_TWICE, early_reads},
     },
     trials::{
         compare::{Change, Difference, Origin},
-        judge::{Conditions, Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, weight::table_of},
+        judge::{Anomaly, Conditions, Judge, Judgement, Mismatch, ONLY_FIRST, weight::table_of},
     },
 };
 
@@ -33,35 +33,35 @@ impl Rule for ReadsFirst {
         true
     }
 
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
-        let trials = ground.surveys.iter().map(|survey| &survey.trial);
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
+        let trials = facts.analyses.iter().map(|analysis| &analysis.trial);
         let trials = trials.filter(|trial| trial.untested.is_none() && !early_reads(trial).is_empty());
         trials.map(|trial| Proposal::of(trial.clone(), Circumstance::ReadsFirst)).collect()
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
-        let calm = judge.calm(ONLY_FIRST)?;
-        let all = judge.rules.between(run, &calm);
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
+        let baseline = judge.baseline(ONLY_FIRST)?;
+        let all = judge.rules.between(run, &baseline);
         let mut stale: Vec<Suspect<'_>> = all.iter().filter_map(|it| Suspect::of(judge, run, it)).collect();
         stale.retain(|it| it.is_as_early(run) && !all.iter().any(|row| has_value_of(row, it.difference)));
         if stale.is_empty() {
             return Ok(None);
         }
-        let (omitted, reads_only) = (judge.calm(Way::Omitted)?, judge.calm(READS_ONLY)?);
-        stale.retain(|it| !it.is_equal_in([&calm, &omitted]) && it.is_equal_in([run, &reads_only]));
+        let (omitted, reads_only) = (judge.baseline(Way::Omitted)?, judge.baseline(READS_ONLY)?);
+        stale.retain(|it| !it.is_equal_in([&baseline, &omitted]) && it.is_equal_in([run, &reads_only]));
         if stale.is_empty() {
             return Ok(None);
         }
         let late = (judge.play)(Conditions::OfTrial, READS_TWICE, LONG_REST_US)?;
         let (lasting, passing): (Vec<_>, Vec<_>) = stale.into_iter().partition(|it| it.is_equal_in([run, &late]));
-        let (verdict, told) =
+        let (verdict, shown) =
             if lasting.is_empty() { (Verdict::MendsLate, passing) } else { (Verdict::ReadsAreFresh, lasting) };
-        let differences = told.iter().map(|it| it.difference.clone()).collect();
-        Ok(Some(Ruling::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
+        let differences = shown.iter().map(|it| it.difference.clone()).collect();
+        Ok(Some(Anomaly::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
     }
 
-    fn tell(&self, _: &Trial, _: &Played, ruling: &Ruling) -> Account {
-        let stays = ruling.verdict == Verdict::ReadsAreFresh;
+    fn account(&self, _: &Trial, _: &ScriptRun, anomaly: &Anomaly) -> Account {
+        let stays = anomaly.verdict == Verdict::ReadsAreFresh;
         Account {
             done: "was sent after the test's reads".to_owned(),
             otherwise: "without the earlier read",
@@ -71,42 +71,42 @@ impl Rule for ReadsFirst {
     }
 }
 
-/// A value of a read that differs from the calm run.
+/// A value of a read that differs from the baseline.
 struct Suspect<'a> {
     judge: &'a Judge<'a>,
-    read: &'a Heard,
+    read: &'a RunResponse,
     difference: &'a Difference,
 }
 
 impl<'a> Suspect<'a> {
-    fn of(judge: &'a Judge<'a>, run: &'a Played, difference: &'a Difference) -> Option<Self> {
+    fn of(judge: &'a Judge<'a>, run: &'a ScriptRun, difference: &'a Difference) -> Option<Self> {
         let Origin::Response { operation, is_read: true, .. } = difference.origin else { return None };
-        Some(Self { judge, difference, read: run.heard.iter().find(|heard| heard.operation == operation)? })
+        Some(Self { judge, difference, read: run.responses.iter().find(|response| response.operation == operation)? })
     }
 
     /// An early page may also have a message that it shows once, so only its status counts.
-    fn is_as_early(&self, run: &Played) -> bool {
+    fn is_as_early(&self, run: &ScriptRun) -> bool {
         let mut early = run.of(Part::Unheard).filter(|early| early.line == self.read.line);
         early.any(|it| it.answer.is_page() && self.read.answer.is_page() || self.is_equal([run, run], [self.read, it]))
     }
 
-    fn is_equal_in(&self, runs: [&Played; 2]) -> bool {
-        let [one, other] = runs.map(|run| run.of(self.read.part).find(|heard| heard.id == self.read.id));
+    fn is_equal_in(&self, runs: [&ScriptRun; 2]) -> bool {
+        let [one, other] = runs.map(|run| run.of(self.read.part).find(|response| response.id == self.read.id));
         one.zip(other).is_some_and(|(one, other)| self.is_equal(runs, [one, other]))
     }
 
-    fn is_equal(&self, runs: [&Played; 2], responses: [&Heard; 2]) -> bool {
+    fn is_equal(&self, runs: [&ScriptRun; 2], responses: [&RunResponse; 2]) -> bool {
         let (path, differences) = (&self.difference.path, self.judge.rules.between_responses(runs, responses));
         responses[0].answer.status == responses[1].answer.status
             && !differences.iter().any(|other| path.starts_with(&other.path))
     }
 }
 
-/// Whether a row differs from the calm run as a response does.
+/// Whether a row differs from the baseline as a response does.
 fn has_value_of(row: &Difference, response: &Difference) -> bool {
     match (table_of(row), &row.change, &response.change) {
-        (Some(_), Change::Value { here, calm, .. }, Change::Line { here: line, calm: calm_line }) => {
-            line.contains(here.trim_matches('"')) && calm_line.contains(calm.trim_matches('"'))
+        (Some(_), Change::Value { here, baseline, .. }, Change::Line { here: line, baseline: baseline_line }) => {
+            line.contains(here.trim_matches('"')) && baseline_line.contains(baseline.trim_matches('"'))
         }
         (table, in_row, in_response) => table.is_some() && in_row == in_response,
     }

@@ -14,18 +14,18 @@ use dacapo_core::{ServiceName, finding::Verdict};
 use dacapo_harness::plan::{Circumstance, Trial};
 
 use super::{
-    Account, Ground, Proposal, Rule,
-    hosts::{self, Alteration, only, patient, ruling},
+    Account, Proposal, Rule, TestFacts,
+    hosts::{self, Alteration, anomaly, only, patient},
 };
 use crate::{
     script::{
-        HostReport, HostRole, LONG_REST_US, Part, Played, REST_US, Way,
+        HostReport, HostRole, LONG_REST_US, Part, REST_US, ScriptRun, Way,
         deployment::{IN_THE_DAY, TO_FIRST_REPLICA, WITHOUT_CHANGES},
     },
     trials::{
         compare::Difference,
         judge::{
-            Conditions, Judge, Judgement, Ruling,
+            Anomaly, Conditions, Judge, Judgement,
             weight::{is_of_response, table_of},
         },
     },
@@ -42,10 +42,10 @@ const STATE: &str = "state or a cache that each replica keeps for itself. Keep i
 pub(super) struct Replicas;
 
 impl Rule for Replicas {
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
-        let (tests, mut proposals) = (ground.whole_tests(), Vec::new());
-        for host in [HostRole::Application, HostRole::Proxy].into_iter().flat_map(|it| ground.hosts_that_are(it)) {
-            let Some(spec) = ground.allowed.hosts.iter().find(|spec| spec.name == host.name) else { continue };
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
+        let (tests, mut proposals) = (facts.whole_tests(), Vec::new());
+        for host in [HostRole::Application, HostRole::Proxy].into_iter().flat_map(|it| facts.hosts_that_are(it)) {
+            let Some(spec) = facts.allowed.hosts.iter().find(|spec| spec.name == host.name) else { continue };
             let is_demanded = spec.instances > 1 || spec.will_have_replicas;
             let is_tried = !spec.is_spared && !spec.is_bus && (is_demanded || host.role == HostRole::Application);
             for mut trial in tests.iter().filter(|_| is_tried).cloned() {
@@ -57,9 +57,9 @@ impl Rule for Replicas {
         proposals
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
         let (service, is_demanded) = service_of(judge.trial);
-        let untested = why_untested(run, judge.trial).map(|_| Ruling::bare(Verdict::StepIsMissed));
+        let untested = why_untested(run, judge.trial).map(|_| Anomaly::bare(Verdict::StepIsMissed));
         let replicas = replicas_of(run, service);
         if !are_running(&replicas) {
             return Ok(untested);
@@ -68,28 +68,28 @@ impl Rule for Replicas {
         let is_front = judge.trial.requests.iter().any(|request| request.service == *service);
         let pair = Pair { judge, replicas, is_front, is_demanded };
         // The members of a cluster cannot work alone.
-        let is_whole = |one: &Arc<Played>| !judge.rules.between(one, run).iter().any(Difference::is_breakdown);
+        let is_whole = |one: &Arc<ScriptRun>| !judge.rules.between(one, run).iter().any(Difference::is_breakdown);
         let one = pair.with_one(Way::AsTried, REST_US).ok().filter(is_whole);
         if let Some(one) = &one {
             if pair.differences(run, one)?.is_empty() {
                 return Ok(untested);
             }
-            if let Some(found) = ruling(verdict, TO_FIRST_REPLICA, pair.doubled_by_jobs(one)?) {
+            if let Some(found) = anomaly(verdict, TO_FIRST_REPLICA, pair.doubled_by_jobs(one)?) {
                 return Ok(Some(found));
             }
         }
         let has_baseline = is_front || one.is_some() && !pair.replicas[0].asked_by.is_empty();
         let differences = if has_baseline { pair.caused_by_turns(run)? } else { Vec::new() };
         let is_blind = !is_front && one.is_none();
-        Ok(ruling(verdict, Way::AsTried, differences)
+        Ok(anomaly(verdict, Way::AsTried, differences)
             .or(untested)
-            .or(is_blind.then(|| Ruling::bare(Verdict::StepIsMissed))))
+            .or(is_blind.then(|| Anomaly::bare(Verdict::StepIsMissed))))
     }
 
-    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account {
+    fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
         let (service, is_demanded) = service_of(trial);
         let mut done = format!("was sent with the rest of its test, while {service} had two replicas");
-        let pattern = match ruling.nearest() {
+        let pattern = match anomaly.nearest() {
             None => None,
             Some(mismatch) if mismatch.way == TO_FIRST_REPLICA => Some(JOB),
             Some(mismatch) => {
@@ -97,7 +97,7 @@ impl Rule for Replicas {
                 Some(if mismatch.differences[0].is_denial() { SESSION } else { STATE })
             }
         };
-        if ruling.verdict == Verdict::StepIsMissed {
+        if anomaly.verdict == Verdict::StepIsMissed {
             let why = why_untested(run, trial).unwrap_or_else(|| "one alone does not work".to_owned());
             done = format!("was sent, but two replicas of {service} are not tested: {why}");
         }
@@ -118,7 +118,7 @@ struct Pair<'a> {
 }
 
 impl Pair<'_> {
-    fn doubled_by_jobs(&self, one: &Played) -> Result<Vec<Difference>, String> {
+    fn doubled_by_jobs(&self, one: &ScriptRun) -> Result<Vec<Difference>, String> {
         let is_of_job = |it: &Difference| it.amounts().is_some() && (it.part == Part::LookAgain || !is_of_response(it));
         let early = only(self.differences(&*self.with_two(TO_FIRST_REPLICA, REST_US)?, one)?, is_of_job);
         if early.is_empty() {
@@ -142,7 +142,7 @@ impl Pair<'_> {
         Ok(only(early, |it| late.iter().any(|late| late.is_at(it) && is_doubled(it, late))))
     }
 
-    fn caused_by_turns(&self, run: &Played) -> Result<Vec<Difference>, String> {
+    fn caused_by_turns(&self, run: &ScriptRun) -> Result<Vec<Difference>, String> {
         let without_turns = |rest_us| {
             if self.is_front { self.with_two(TO_FIRST_REPLICA, rest_us) } else { self.with_one(Way::AsTried, rest_us) }
         };
@@ -155,7 +155,7 @@ impl Pair<'_> {
     }
 
     /// Responses and rows of state that differ, and effects that are doubled, in the order of the run.
-    fn differences(&self, run: &Played, other: &Played) -> Result<Vec<Difference>, String> {
+    fn differences(&self, run: &ScriptRun, other: &ScriptRun) -> Result<Vec<Difference>, String> {
         let Judge { rules, trial, .. } = self.judge;
         let usual_name = self.replicas[0].name.as_str();
         let mut all = only(rules.between(run, other), |it| {
@@ -177,18 +177,19 @@ impl Pair<'_> {
         Ok(all)
     }
 
-    fn with_two(&self, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
+    fn with_two(&self, way: Way, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
         (self.judge.play)(Conditions::OfTrial, way, rest_us)
     }
 
-    fn with_one(&self, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
-        // All services with one replica share the calm run.
-        let conditions = if self.is_demanded { Conditions::Altered(Alteration::OneReplica) } else { Conditions::Calm };
+    fn with_one(&self, way: Way, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
+        // All services with one replica share the baseline.
+        let conditions =
+            if self.is_demanded { Conditions::Altered(Alteration::OneReplica) } else { Conditions::Baseline };
         (self.judge.play)(conditions, way, rest_us)
     }
 }
 
-fn why_untested(run: &Played, trial: &Trial) -> Option<String> {
+fn why_untested(run: &ScriptRun, trial: &Trial) -> Option<String> {
     let replicas = replicas_of(run, service_of(trial).0);
     if !are_running(&replicas) {
         let words = replicas.iter().find(|host| !host.is_running).and_then(|host| hosts::last_words(host, trial));
@@ -204,7 +205,7 @@ fn are_running(replicas: &[&HostReport]) -> bool {
     replicas.len() > 1 && replicas.iter().all(|host| host.is_running)
 }
 
-fn replicas_of<'a>(run: &'a Played, service: &ServiceName) -> Vec<&'a HostReport> {
+fn replicas_of<'a>(run: &'a ScriptRun, service: &ServiceName) -> Vec<&'a HostReport> {
     run.hosts.iter().filter(|host| host.service == *service).collect()
 }
 

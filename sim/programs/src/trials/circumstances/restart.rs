@@ -6,7 +6,7 @@
 //! * an [effect](hosts) comes again, or once more with each restart. A call that recurs anyway counts only if it is a mail;
 //! * each restart adds to what a read shows. What only the first one does is a migration, or a job that was due.
 //!
-//! Lost state only warns. A strike that an idle restart explains is judged in this way too, so that every route's state is met.
+//! Lost state only warns. A crash that an idle restart explains is judged in this way too, so that every route's state is met.
 
 use dacapo_core::{NodeName, finding::Verdict};
 use dacapo_harness::{
@@ -15,22 +15,22 @@ use dacapo_harness::{
 };
 
 use super::{
-    Account, Ground, Proposal, Rule,
-    hosts::{self, Alteration, only, patient, ruling},
+    Account, Proposal, Rule, TestFacts,
+    hosts::{self, Alteration, anomaly, only, patient},
 };
 use crate::{
-    script::{Call, HostRole, ParsedPlan, Part, Played, REST_US, Way, deployment::WITHOUT_CHANGES},
+    script::{Call, HostRole, ParsedPlan, Part, REST_US, ScriptRun, Way, deployment::WITHOUT_CHANGES},
     trials::{
-        choose::strikes,
+        choose::crashes,
         compare::Difference,
         judge::{
-            Conditions, Judge, Judgement, Ruling,
+            Anomaly, Conditions, Judge, Judgement,
             weight::{excess_of, is_of_response},
         },
     },
 };
 
-/// A call that a calm run makes so often recurs by itself.
+/// A call that a baseline makes so often recurs by itself.
 const RECURRING: usize = 3;
 
 const FAILS: &str =
@@ -46,60 +46,60 @@ impl Rule for Restart {
         true
     }
 
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
         // A test may end by removing what it has made.
         let state = |trial: &&Trial| -> i32 {
             let sent = trial.before.iter().chain(&trial.tried).filter_map(|id| trial.request(*id));
             sent.filter(|it| !it.is_read).map(|it| if it.method == "DELETE" { -1 } else { 1 }).sum()
         };
-        let trials = ground.surveys.iter().map(|survey| &survey.trial);
+        let trials = facts.analyses.iter().map(|analysis| &analysis.trial);
         let Some(trial) = trials.max_by_key(|it| (it.untested.is_none(), state(it))) else { return Vec::new() };
         let mut proposals = Vec::new();
-        for host in ground.hosts_that_are(HostRole::Application) {
+        for host in facts.hosts_that_are(HostRole::Application) {
             let (mut fault, circumstance) =
-                (strikes::when_idle(&host.name), Circumstance::Restart { host: host.name.clone() });
-            if ground.allowed.admits(&mut fault) {
+                (crashes::when_idle(&host.name), Circumstance::Restart { host: host.name.clone() });
+            if facts.allowed.admits(&mut fault) {
                 proposals.push(Proposal { faults: vec![fault], ..Proposal::of(trial.clone(), circumstance) });
             }
         }
         proposals
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
         let host = host_of(judge.trial);
-        if run.struck.is_none() || hosts::report(run, host).is_none_or(|host| host.starts < 2) {
-            return Ok(Some(Ruling::bare(Verdict::StepIsMissed)));
+        if run.fault_step.is_none() || hosts::report(run, host).is_none_or(|host| host.starts < 2) {
+            return Ok(Some(Anomaly::bare(Verdict::StepIsMissed)));
         }
-        let calm = judge.calm(Way::AsTried)?;
-        let responses = only(judge.rules.between(run, &calm), is_of_response);
-        let is_down = hosts::stays_down(host, run, &calm);
+        let baseline = judge.baseline(Way::AsTried)?;
+        let responses = only(judge.rules.between(run, &baseline), is_of_response);
+        let is_down = hosts::stays_down(host, run, &baseline);
         if is_down || responses.iter().any(Difference::is_breakdown) {
-            let [late, calm] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Calm)?];
-            let empty = (judge.play)(Conditions::Calm, WITHOUT_CHANGES, REST_US)?;
-            let of_lost_state = only(judge.rules.between(&empty, &calm), Difference::is_breakdown);
+            let [late, baseline] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Baseline)?];
+            let empty = (judge.play)(Conditions::Baseline, WITHOUT_CHANGES, REST_US)?;
+            let of_lost_state = only(judge.rules.between(&empty, &baseline), Difference::is_breakdown);
             let lasts = |it: &Difference| it.is_breakdown() && !of_lost_state.iter().any(|other| other.is_at(it));
             let found =
-                ruling(Verdict::RestartIsHarmless, Way::AsTried, only(judge.rules.between(&late, &calm), lasts));
-            if found.is_some() || is_down && hosts::stays_down(host, &late, &calm) {
-                return Ok(found.or(Some(Ruling::bare(Verdict::RestartIsHarmless))));
+                anomaly(Verdict::RestartIsHarmless, Way::AsTried, only(judge.rules.between(&late, &baseline), lasts));
+            if found.is_some() || is_down && hosts::stays_down(host, &late, &baseline) {
+                return Ok(found.or(Some(Anomaly::bare(Verdict::RestartIsHarmless))));
             }
         }
-        let harm = [repeated_effects(judge, run, &calm)?, additions(judge, &responses)?].concat();
+        let harm = [repeated_effects(judge, run, &baseline)?, additions(judge, &responses)?].concat();
         let lost = only(responses, |it| it.part != Part::Retry && (it.is_loss() || it.is_breakdown()));
-        Ok(ruling(Verdict::RestartIsHarmless, Way::AsTried, harm)
-            .or_else(|| ruling(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
+        Ok(anomaly(Verdict::RestartIsHarmless, Way::AsTried, harm)
+            .or_else(|| anomaly(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
     }
 
-    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account {
+    fn account(&self, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Account {
         let host = host_of(trial);
         let name = host.as_str().trim_end_matches("-0");
-        let done = if ruling.verdict == Verdict::StepIsMissed {
+        let done = if anomaly.verdict == Verdict::StepIsMissed {
             format!("was sent, but {name} did not restart, so that is not tested")
         } else {
             format!("was sent, and {name} restarted when it was idle")
         };
-        let (outcome, pattern) = match ruling.nearest().map(|mismatch| &mismatch.differences[0]) {
-            _ if ruling.verdict != Verdict::RestartIsHarmless => (None, None),
+        let (outcome, pattern) = match anomaly.nearest().map(|mismatch| &mismatch.differences[0]) {
+            _ if anomaly.verdict != Verdict::RestartIsHarmless => (None, None),
             Some(first) if excess_of(first).is_some() => (None, Some(REPEATS)),
             Some(first) if !first.is_breakdown() => (None, Some(ADDS)),
             _ => (hosts::report(run, host).and_then(|host| hosts::last_words(host, trial)), Some(FAILS)),
@@ -110,23 +110,23 @@ impl Rule for Restart {
 
 /// Whether a difference after a restart may be more than lost state.
 pub(in crate::trials) fn may_be_harm(difference: &Difference) -> bool {
-    difference.is_breakdown() || difference.amounts().is_some_and(|[here, calm]| here > calm)
+    difference.is_breakdown() || difference.amounts().is_some_and(|[here, baseline]| here > baseline)
 }
 
-/// The plan in which the application that a strike takes down restarts after that request instead.
-pub(in crate::trials) fn in_place_of_strike(plan: &ParsedPlan, trial: &Trial, run: &Played) -> Option<ParsedPlan> {
-    let fault = plan.faults.first().and_then(strikes::idle_restart)?;
+/// The plan in which the application that a crash takes down restarts after that request instead.
+pub(in crate::trials) fn in_place_of_crash(plan: &ParsedPlan, trial: &Trial, run: &ScriptRun) -> Option<ParsedPlan> {
+    let fault = plan.faults.first().and_then(crashes::idle_restart)?;
     let host = hosts::report(run, fault.what.hosts().first()?).filter(|host| host.role != HostRole::Store)?;
-    let (mut restart, mut details) = (Plan { faults: vec![fault], ..plan.calm(trial) }, plan.details().clone());
+    let (mut restart, mut details) = (Plan { faults: vec![fault], ..plan.baseline(trial) }, plan.details().clone());
     details.trial.as_mut()?.aim = Some(Aim::Circumstance(Circumstance::Restart { host: host.name.clone() }));
     restart.set_details(&details);
     Some(ParsedPlan::new(restart))
 }
 
-fn repeated_effects(judge: &Judge<'_>, run: &Played, calm: &Played) -> Result<Vec<Difference>, String> {
+fn repeated_effects(judge: &Judge<'_>, run: &ScriptRun, baseline: &ScriptRun) -> Result<Vec<Difference>, String> {
     // What a later request calls again follows from lost state.
     let is_unasked = &|call: &Call| call.request.0 < Part::LogIn;
-    let [mut suspects, usual] = [run, calm].map(|run| judge.rules.tally(run, is_unasked));
+    let [mut suspects, usual] = [run, baseline].map(|run| judge.rules.tally(run, is_unasked));
     suspects.0.retain(|kind, calls| calls.len() > usual.count(kind));
     if suspects.0.is_empty() {
         return Ok(Vec::new());
@@ -136,7 +136,7 @@ fn repeated_effects(judge: &Judge<'_>, run: &Played, calm: &Played) -> Result<Ve
     suspects.0.retain(|kind, calls| hosts::is_effect(calls[0], &anyway.beside(kind), judge.trial));
     for (kind, calls) in &suspects.0 {
         let count = |conditions| patient(judge, conditions).map(|run| judge.rules.tally(&run, is_unasked).count(kind));
-        let (never, once) = (count(Conditions::Calm)?, count(Conditions::OfTrial)?);
+        let (never, once) = (count(Conditions::Baseline)?, count(Conditions::OfTrial)?);
         let counts = once > never && (never < RECURRING || hosts::is_mail(calls[0]));
         if counts && (never == 1 || count(Conditions::Altered(Alteration::RestartedTwice))? > once) {
             found.push(judge.rules.surplus_of(kind, calls[0], [calls.len(), usual.count(kind)]));
@@ -147,7 +147,7 @@ fn repeated_effects(judge: &Judge<'_>, run: &Played, calm: &Played) -> Result<Ve
 
 /// The last restart comes at the same time in both runs, so what is only in memory is equal.
 fn additions(judge: &Judge<'_>, responses: &[Difference]) -> Result<Vec<Difference>, String> {
-    let grows = |it: &Difference| it.amounts().map(|[here, calm]| here > calm);
+    let grows = |it: &Difference| it.amounts().map(|[here, baseline]| here > baseline);
     let suspects = only(responses.to_vec(), |it| it.part == Part::Look && grows(it).is_some());
     if suspects.is_empty() {
         return Ok(suspects);
@@ -159,7 +159,7 @@ fn additions(judge: &Judge<'_>, responses: &[Difference]) -> Result<Vec<Differen
         return Ok(suspects);
     }
     // A restart shifts the ticks of what grows with time, as a list of heartbeats does.
-    let with_time = judge.rules.between(&*patient(judge, Conditions::Calm)?, &*judge.calm(Way::AsTried)?);
+    let with_time = judge.rules.between(&*patient(judge, Conditions::Baseline)?, &*judge.baseline(Way::AsTried)?);
     Ok(only(suspects, |it| !with_time.iter().any(|other| other.is_at(it))))
 }
 

@@ -21,13 +21,13 @@ use dacapo_harness::plan::{Circumstance, Trial};
 use serde_json::Value;
 
 use super::{
-    Account, Ground, Proposal, Rule,
+    Account, Proposal, Rule, TestFacts,
     intent::{Intent, is_button},
 };
 use crate::{
     observe::protocols::http::Message,
     script::{
-        Call, Part, Played, Resource, Role, Table, Way,
+        Call, Part, Resource, Role, ScriptRun, Table, Way,
         request::{ends_like_id, fields},
     },
     trials::{
@@ -36,7 +36,7 @@ use crate::{
             calls::{issued_by, route_of},
         },
         judge::{
-            Judge, Judgement, Mismatch, ONLY_FIRST, Ruling,
+            Anomaly, Judge, Judgement, Mismatch, ONLY_FIRST,
             weight::{is_of_response, table_of},
         },
     },
@@ -62,13 +62,13 @@ impl Rule for SentAgain {
         true
     }
 
-    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+    fn choose(&self, facts: &TestFacts<'_>) -> Vec<Proposal> {
         let (mut routes, mut proposals) = (BTreeSet::new(), Vec::new());
-        for survey in ground.surveys.iter().filter(|survey| survey.trial.untested.is_none()) {
-            let trial = &survey.trial;
-            let calls = survey.footprint.writes().iter().any(|it| matches!(it, Resource::Provider(_)));
-            let may_pay = calls || is_button(ground.learned.request(trial.tried[0]));
-            let tables = survey
+        for analysis in facts.analyses.iter().filter(|analysis| analysis.trial.untested.is_none()) {
+            let trial = &analysis.trial;
+            let calls = analysis.footprint.writes().iter().any(|it| matches!(it, Resource::Provider(_)));
+            let may_pay = calls || is_button(facts.model.request(trial.tried[0]));
+            let tables = analysis
                 .footprint
                 .writes()
                 .into_iter()
@@ -81,13 +81,13 @@ impl Rule for SentAgain {
         proposals
     }
 
-    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
-        let once = judge.calm(ONLY_FIRST)?;
+    fn judge(&self, judge: &Judge<'_>, run: &ScriptRun) -> Judgement {
+        let once = judge.baseline(ONLY_FIRST)?;
         let all = judge.rules.between(run, &once);
         let Some(intent) = Intent::of(judge.trial, grown_tables(&all)).filter(|_| !all.is_empty()) else {
             return Ok(None);
         };
-        let omitted = judge.calm(Way::Omitted)?;
+        let omitted = judge.baseline(Way::Omitted)?;
         let exists = |uuid: &str| omitted.of(Part::Look).any(|it| it.answer.is_good() && it.answer.body.contains(uuid));
         let first = judge.rules.between(&once, &omitted);
         let effects =
@@ -103,11 +103,11 @@ impl Rule for SentAgain {
         let calls = calls.iter().filter(|(_, call)| is_twice || is_mail(call)).map(|(difference, _)| *difference);
         let differences: Vec<_> = calls.chain(effects.second.iter().copied().filter(|_| is_twice)).cloned().collect();
         let verdict = if is_twice { Verdict::AgainAsOnce } else { Verdict::MailedAgain };
-        Ok((!differences.is_empty()).then(|| Ruling::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
+        Ok((!differences.is_empty()).then(|| Anomaly::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
     }
 
-    fn tell(&self, trial: &Trial, _: &Played, ruling: &Ruling) -> Account {
-        let tables = ruling.mismatches.iter().flat_map(|mismatch| grown_tables(&mismatch.differences));
+    fn account(&self, trial: &Trial, _: &ScriptRun, anomaly: &Anomaly) -> Account {
+        let tables = anomaly.mismatches.iter().flat_map(|mismatch| grown_tables(&mismatch.differences));
         let (how, pattern) = match Intent::of(trial, tables) {
             Some(Intent::Key) => ("with the same idempotency key", IGNORED_KEY),
             Some(Intent::Uuid(_)) => ("with the same UUID", STORED_AGAIN),
@@ -117,7 +117,7 @@ impl Rule for SentAgain {
             done: format!("was sent again after its response, {how}"),
             otherwise: "if it is sent once",
             outcome: None,
-            pattern: (ruling.verdict == Verdict::AgainAsOnce).then(|| pattern.to_owned()),
+            pattern: (anomaly.verdict == Verdict::AgainAsOnce).then(|| pattern.to_owned()),
         }
     }
 }
@@ -125,8 +125,8 @@ impl Rule for SentAgain {
 /// What the first request and its copy have each changed in reads and rows.
 struct Effects<'a> {
     judge: &'a Judge<'a>,
-    once: &'a Played,
-    twice: &'a Played,
+    once: &'a ScriptRun,
+    twice: &'a ScriptRun,
     first: Vec<&'a Difference>,
     second: Vec<&'a Difference>,
 }
@@ -226,8 +226,8 @@ const fn is_addition(difference: &Difference) -> bool {
 
 /// The new and the old value, if both are numbers.
 fn numbers(difference: &Difference) -> Option<[f64; 2]> {
-    let Change::Value { here, calm, .. } = &difference.change else { return None };
-    Some([number(here)?, number(calm)?])
+    let Change::Value { here, baseline, .. } = &difference.change else { return None };
+    Some([number(here)?, number(baseline)?])
 }
 
 fn number(text: &str) -> Option<f64> {
@@ -250,7 +250,7 @@ fn amounts_of(call: &Call) -> Vec<f64> {
 }
 
 /// Empty unless the difference is of a row.
-fn amounts_in_row(run: &Played, difference: &Difference) -> Vec<f64> {
+fn amounts_in_row(run: &ScriptRun, difference: &Difference) -> Vec<f64> {
     let Origin::Table { name, keys: [Some(key), _], .. } = &difference.origin else { return Vec::new() };
     let mut tables = run.readings.iter().filter(|it| it.part == Part::Look).flat_map(|it| &it.tables);
     let Some(Table { columns, added, .. }) = tables.find(|table| table.name == *name) else { return Vec::new() };

@@ -14,16 +14,16 @@ use serde_json::Value;
 
 use super::{
     Rules,
-    diff::{self, Unmatched, digests, occurrences},
+    diff::{self, ListDiff, digests, occurrences},
     difference::{CallExcess, Change, Difference, Origin},
     mapping::{Evidence, Kind, Kinds, Object},
     references::Comparison,
-    sentence::telling,
+    sentence::in_brief,
 };
 use crate::{
     observe::protocols::multipart,
     script::{
-        Call, Part, Played,
+        Call, Part, ScriptRun,
         places::{LONG, decoded},
         request::{is_hint, last_word},
         tree::{NOISE, Node, Syntax, name_of},
@@ -47,7 +47,7 @@ pub(super) struct RouteCalls<'a> {
 /// The calls that were made in those parts of two runs that are comparable.
 pub(super) fn by_route<'a>(
     rules: &Rules,
-    runs: [&'a Played; 2],
+    runs: [&'a ScriptRun; 2],
     is_comparable: &dyn Fn(Part) -> bool,
 ) -> Vec<RouteCalls<'a>> {
     let mut routes = BTreeMap::new();
@@ -140,9 +140,9 @@ impl Comparison<'_> {
             return Vec::new();
         }
         let all = self.of_all_calls(route);
-        let [own, calm] = &route.calls;
+        let [own, baseline] = &route.calls;
         let in_doubt = own.iter().position(|call| call.is_in_doubt && call.idempotency_key.is_none());
-        let Some(at) = in_doubt.filter(|_| own.len() > calm.len() && !calm.is_empty()) else { return all };
+        let Some(at) = in_doubt.filter(|_| own.len() > baseline.len() && !baseline.is_empty()) else { return all };
         // The call in doubt may name an object that was rolled back, and then equals no other call.
         let mut certain = route.clone();
         certain.calls[0].remove(at);
@@ -166,7 +166,7 @@ impl Comparison<'_> {
             }
         }
         let calls = trees.each_ref().map(Node::items);
-        let (Unmatched { changed, extra, missing }, digests) = (Unmatched::of(calls), calls.map(digests));
+        let (ListDiff { changed, extra, missing }, digests) = (ListDiff::of(calls), calls.map(digests));
         let mut found = Vec::new();
         for (side, left) in [extra, missing].into_iter().enumerate() {
             for (nth, at) in left.into_iter().enumerate() {
@@ -229,7 +229,7 @@ pub(super) fn body_of(call: &Call, rules: &Rules) -> Node {
 }
 
 fn body_in_words(call: &Node) -> String {
-    call.field(&PathStep::Content).filter(|body| !body.is_empty()).map(telling).unwrap_or_default()
+    call.field(&PathStep::Content).filter(|body| !body.is_empty()).map(in_brief).unwrap_or_default()
 }
 
 /// The values in the provider's response that it has made up: tokens, long numbers, and numbers with a hint.

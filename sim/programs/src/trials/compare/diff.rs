@@ -1,4 +1,4 @@
-//! How two classified trees differ. The first is always that of the trial, and the second that of the calm run.
+//! How two classified trees differ. The first is always that of the trial, and the second that of the baseline.
 
 use std::{
     cmp::Reverse,
@@ -9,7 +9,7 @@ use dacapo_harness::plan::{FieldPath, PathStep};
 
 use super::{
     difference::Change,
-    sentence::{is_secret_value, shown, shown_line, telling},
+    sentence::{in_brief, is_secret_value, shown, shown_line},
 };
 use crate::script::tree::{Detail, Node};
 
@@ -19,7 +19,7 @@ const ITEMS_MAX: usize = 200;
 pub(super) type Changes = Vec<(FieldPath, Change)>;
 
 /// The indices of the items that two lists do not share.
-pub(super) struct Unmatched {
+pub(super) struct ListDiff {
     /// Each item with the one that is most like it.
     pub(super) changed: Vec<[usize; 2]>,
     pub(super) extra: Vec<usize>,
@@ -59,7 +59,7 @@ pub(super) fn occurrences(digest: u64, lists: &[Vec<u64>; 2]) -> [usize; 2] {
     lists.each_ref().map(|list| list.iter().filter(|other| **other == digest).count())
 }
 
-impl Unmatched {
+impl ListDiff {
     pub(super) fn of(lists: [&[Node]; 2]) -> Self {
         let [mut extra, mut missing] = surplus([&digests(lists[0]), &digests(lists[1])]);
         extra.truncate(ITEMS_MAX);
@@ -114,13 +114,13 @@ fn add_changes(nodes: [&Node; 2], path: &mut FieldPath, found: &mut Changes) {
                 path.pop();
             }
         }
-        [Node::Lines(here), Node::Lines(calm)] => add_lines([here, calm], path, found),
+        [Node::Lines(here), Node::Lines(baseline)] => add_lines([here, baseline], path, found),
         // An empty map by ids is read as a record.
         [Node::List(_), other] | [other, Node::List(_)] if is_list_beside(other, nodes) => {
             add_items(nodes.map(Node::items), path, found);
         }
-        [here, calm] => {
-            let change = Change::Value { here: shown(here), calm: shown(calm), is_empty: here.is_empty() };
+        [here, baseline] => {
+            let change = Change::Value { here: shown(here), baseline: shown(baseline), is_empty: here.is_empty() };
             found.push((path.clone(), change));
         }
     }
@@ -134,35 +134,35 @@ fn is_list_beside(other: &Node, nodes: [&Node; 2]) -> bool {
     }
 }
 
-fn add_items([here, calm]: [&[Node]; 2], path: &mut FieldPath, found: &mut Changes) {
-    let Unmatched { changed, extra, missing } = Unmatched::of([here, calm]);
-    if here.len() == calm.len() {
+fn add_items([here, baseline]: [&[Node]; 2], path: &mut FieldPath, found: &mut Changes) {
+    let ListDiff { changed, extra, missing } = ListDiff::of([here, baseline]);
+    if here.len() == baseline.len() {
         path.push(PathStep::Item);
         for [own, other] in changed {
-            add_changes([&here[own], &calm[other]], path, found);
+            add_changes([&here[own], &baseline[other]], path, found);
         }
         path.pop();
     } else {
-        let (side, items, left) = if here.len() > calm.len() { (0, here, extra) } else { (1, calm, missing) };
-        let example = telling(&items[left.first().copied().unwrap_or_else(|| changed[0][side])]);
-        found.push((path.clone(), Change::Items { counts: [here.len(), calm.len()], example }));
+        let (side, items, left) = if here.len() > baseline.len() { (0, here, extra) } else { (1, baseline, missing) };
+        let example = in_brief(&items[left.first().copied().unwrap_or_else(|| changed[0][side])]);
+        found.push((path.clone(), Change::Items { counts: [here.len(), baseline.len()], example }));
     }
 }
 
 fn add_lines(lines: [&[Node]; 2], path: &[PathStep], found: &mut Changes) {
-    let Unmatched { changed, extra, missing } = Unmatched::of(lines);
+    let ListDiff { changed, extra, missing } = ListDiff::of(lines);
     let all = lines.map(digests);
     let mut changes = Vec::new();
     if lines[0].len() == lines[1].len() {
         for [own, other] in changed {
-            let change = Change::Line { here: shown_line(&lines[0][own]), calm: shown_line(&lines[1][other]) };
+            let change = Change::Line { here: shown_line(&lines[0][own]), baseline: shown_line(&lines[1][other]) };
             changes.push((&lines[0][own], change));
         }
     } else {
-        let mut told = BTreeSet::new();
+        let mut listed = BTreeSet::new();
         for (side, left) in [extra, missing].into_iter().enumerate() {
             for at in left.into_iter().chain(changed.iter().map(|pair| pair[side])) {
-                if told.insert(all[side][at]) {
+                if listed.insert(all[side][at]) {
                     let (line, counts) = (&lines[side][at], occurrences(all[side][at], &all));
                     changes.push((line, Change::Lines { line: shown_line(line), counts }));
                 }

@@ -1,11 +1,11 @@
-//! One way in which a trial differs from a calm run.
+//! One way in which a trial differs from a baseline.
 
 use dacapo_core::ServiceName;
 use dacapo_harness::plan::{FieldPath, PathStep, Trial};
 use dacapo_picture::detail::meaning::{Differing, Store};
 use serde_json::Value;
 
-use crate::script::{Part, Played};
+use crate::script::{Part, ScriptRun};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::trials) struct Difference {
@@ -24,7 +24,7 @@ pub(in crate::trials) enum Origin {
         is_read: bool,
         line: String,
     },
-    /// `keys` names the row in the trial, and its counterpart in the calm run.
+    /// `keys` names the row in the trial, and its counterpart in the baseline.
     Table {
         name: String,
         store: String,
@@ -53,11 +53,11 @@ pub(in crate::trials) enum CallExcess {
 pub(in crate::trials) enum Change {
     Status {
         here: Status,
-        calm: Status,
+        baseline: Status,
     },
     Value {
         here: String,
-        calm: String,
+        baseline: String,
         is_empty: bool,
     },
     Secret {
@@ -74,7 +74,7 @@ pub(in crate::trials) enum Change {
     },
     Line {
         here: String,
-        calm: String,
+        baseline: String,
     },
     Lines {
         line: String,
@@ -96,12 +96,12 @@ pub(in crate::trials) struct Status {
     /// 0 if no response came.
     pub(super) code: u16,
     /// The code is good, but the body refuses a change.
-    pub(super) tells_error: bool,
+    pub(super) shows_error: bool,
 }
 
 impl Difference {
     /// What the story of this run follows.
-    pub(in crate::trials) fn differing(&self, run: &Played) -> Differing {
+    pub(in crate::trials) fn differing(&self, run: &ScriptRun) -> Differing {
         let mut differing = Differing::default();
         let mut fields =
             self.path.iter().filter_map(|it| if let PathStep::Field(name) = it { Some(name) } else { None });
@@ -140,13 +140,15 @@ impl Difference {
 
     /// Whether only a number or a flag differs.
     pub(in crate::trials) fn is_of_measure(&self) -> bool {
-        let (Change::Value { here, calm, .. } | Change::Line { here, calm }) = &self.change else { return false };
-        let [here, calm] = [here, calm]
+        let (Change::Value { here, baseline, .. } | Change::Line { here, baseline }) = &self.change else {
+            return false;
+        };
+        let [here, baseline] = [here, baseline]
             .map(|text| text.replace(|sign: char| sign.is_numeric() || sign == '.', "").replace("true", "false"));
-        here == calm
+        here == baseline
     }
 
-    /// Whether the trial lacks a value, an item, a row or a call that the calm run has.
+    /// Whether the trial lacks a value, an item, a row or a call that the baseline has.
     pub(in crate::trials) const fn is_loss(&self) -> bool {
         match &self.change {
             Change::Value { is_empty, .. } | Change::Secret { is_empty } => *is_empty,

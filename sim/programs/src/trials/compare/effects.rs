@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use dacapo_core::ServiceName;
 
 use super::{CallExcess, Difference, Origin, Rules, calls, difference::Change};
-use crate::script::{Call, Played, places::LONG, tree::NOISE};
+use crate::script::{Call, ScriptRun, places::LONG, tree::NOISE};
 
-/// Calls that are equal but for times and tokens. Calm runs may never make them, and so teach nothing of their noise.
+/// Calls that are equal but for times and tokens. Baselines may never make them, and so teach nothing of their noise.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::trials) struct CallKind {
     provider: ServiceName,
@@ -20,7 +20,7 @@ pub(in crate::trials) struct CallKind {
 pub(in crate::trials) struct Tally<'a>(pub(in crate::trials) BTreeMap<CallKind, Vec<&'a Call>>);
 
 impl Rules {
-    pub(in crate::trials) fn tally<'a>(&self, run: &'a Played, counts: &dyn Fn(&Call) -> bool) -> Tally<'a> {
+    pub(in crate::trials) fn tally<'a>(&self, run: &'a ScriptRun, counts: &dyn Fn(&Call) -> bool) -> Tally<'a> {
         let mut kinds: BTreeMap<CallKind, Vec<&Call>> = BTreeMap::new();
         for of_route in calls::by_route(self, [run, run], &|_| true) {
             for call in of_route.calls[0].iter().filter(|call| counts(call)) {
@@ -32,10 +32,10 @@ impl Rules {
         Tally(kinds)
     }
 
-    /// The difference that a trial and a calm run have so many calls like this one.
+    /// The difference that a trial and a baseline have so many calls like this one.
     pub(in crate::trials) fn surplus_of(&self, kind: &CallKind, call: &Call, counts: [usize; 2]) -> Difference {
         let body = calls::body_of(call, self);
-        let like = if body.is_empty() { String::new() } else { super::sentence::telling(&body) };
+        let like = if body.is_empty() { String::new() } else { super::sentence::in_brief(&body) };
         Difference {
             part: crate::script::Part::After,
             origin: Origin::Call {
@@ -62,9 +62,9 @@ impl Tally<'_> {
 }
 
 impl Difference {
-    /// Whether a request gets a 5xx or no response, and does not in the calm run.
+    /// Whether a request gets a 5xx or no response, and does not in the baseline.
     pub(in crate::trials) const fn is_breakdown(&self) -> bool {
-        matches!(self.change, Change::Status { here, calm } if matches!((here.code, calm.code), (0 | 500.., 1..500)))
+        matches!(self.change, Change::Status { here, baseline } if matches!((here.code, baseline.code), (0 | 500.., 1..500)))
     }
 
     /// Whether it is a 401, a 403 or a redirect, as for a lost session.
@@ -72,24 +72,24 @@ impl Difference {
         matches!(self.change, Change::Status { here, .. } if matches!(here.code, 302 | 303 | 401 | 403))
     }
 
-    /// The count or the number in the trial, and that in the calm run. Of two lines, the first numbers that differ, or else
+    /// The count or the number in the trial, and that in the baseline. Of two lines, the first numbers that differ, or else
     /// their lengths in words if the trial has more.
     pub(in crate::trials) fn amounts(&self) -> Option<[f64; 2]> {
         let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
-        let counted = |[here, calm]: [usize; 2]| (here > calm).then_some([here as f64, calm as f64]);
+        let counted = |[here, baseline]: [usize; 2]| (here > baseline).then_some([here as f64, baseline as f64]);
         match &self.change {
             Change::Items { counts, .. }
             | Change::Lines { counts, .. }
             | Change::Copies { counts, .. }
             | Change::Duplicates { counts } => counted(*counts),
-            Change::Value { here, calm, .. } => Some([number(here)?, number(calm)?]),
-            Change::Line { here, calm } => {
-                let [here, calm] = [here, calm].map(|line| line.split(is_between).collect::<Vec<_>>());
-                if here.len() != calm.len() {
-                    return counted([here.len(), calm.len()]);
+            Change::Value { here, baseline, .. } => Some([number(here)?, number(baseline)?]),
+            Change::Line { here, baseline } => {
+                let [here, baseline] = [here, baseline].map(|line| line.split(is_between).collect::<Vec<_>>());
+                if here.len() != baseline.len() {
+                    return counted([here.len(), baseline.len()]);
                 }
-                let (here, calm) = here.into_iter().zip(calm).find(|(here, calm)| here != calm)?;
-                Some([number(here)?, number(calm)?])
+                let (here, baseline) = here.into_iter().zip(baseline).find(|(here, baseline)| here != baseline)?;
+                Some([number(here)?, number(baseline)?])
             }
             _ => None,
         }
@@ -97,8 +97,10 @@ impl Difference {
 
     /// Whether it is gone once the trial's text has one name for the other.
     pub(in crate::trials) fn is_only_of_name(&self, name: &str, usual: &str) -> bool {
-        let (Change::Value { here, calm, .. } | Change::Line { here, calm }) = &self.change else { return false };
-        here.replace(name, usual) == calm.replace(name, usual)
+        let (Change::Value { here, baseline, .. } | Change::Line { here, baseline }) = &self.change else {
+            return false;
+        };
+        here.replace(name, usual) == baseline.replace(name, usual)
     }
 
     /// Whether a difference between two other runs of the same requests is in the same field.

@@ -1,7 +1,7 @@
 //! Names the harm of a trial in a few words, for the title of its finding.
 //!
 //! A call says most, since nothing takes it back. Then comes a failing response, a row, and any other response. What is half done
-//! has a surplus beside one calm run and a loss beside the other, and is named by the loss.
+//! has a surplus beside one baseline and a loss beside the other, and is named by the loss.
 
 use dacapo_core::finding::Location;
 use dacapo_harness::plan::Trial;
@@ -30,7 +30,7 @@ pub(in crate::trials) fn worst_harm<'a>(
         (Location::Table { table, column }, _) => format!("Wrong {table}.{column}"),
         (Location::Status { route }, Change::Status { here, .. }) => match here.code {
             0 => format!("No response to {route}"),
-            _ if here.tells_error => format!("Error from {route}"),
+            _ if here.shows_error => format!("Error from {route}"),
             code => format!("Status {code} from {route}"),
         },
         (Location::Response { route, .. }, Change::Items { .. }) => format!("{adjective} item in {route}"),

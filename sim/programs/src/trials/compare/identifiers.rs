@@ -12,7 +12,7 @@ use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, T
 
 use super::{Rules, released::was_name_of_id, rows};
 use crate::script::{
-    Heard, Part, Played,
+    Part, RunResponse, ScriptRun,
     places::LONG,
     request::{self, HINTS, is_hint, last_word, plain, without_flows},
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
@@ -127,7 +127,7 @@ impl Rules {
     }
 
     /// Takes the identifiers that a response issues out of its leaves.
-    pub(super) fn take_identifiers(&self, heard: &Heard, tree: &mut Node) {
+    pub(super) fn take_identifiers(&self, response: &RunResponse, tree: &mut Node) {
         // The server has not issued a `product_id` that the test has chosen.
         let issues = |name: &str| is_hint(name) && (HINTS.contains(&name) || !self.chosen.contains(name));
         let addresses = |word: &str| {
@@ -140,9 +140,9 @@ impl Rules {
                 [.., PathStep::Attribute(name)] if name == "id" => false,
                 _ => issues(name_of(&path)),
             };
-            let is_bare_result = !heard.is_read && matches!(name_of(&path), "body" | "result");
+            let is_bare_result = !response.is_read && matches!(name_of(&path), "body" | "result");
             let was_id = self.released.is_some() && (is_bare_result || was_name_of_id(name_of(&path)));
-            let leads_to_new_object = !heard.is_read && path == [PathStep::Url];
+            let leads_to_new_object = !response.is_read && path == [PathStep::Url];
             for leaf in leaves {
                 if is_whole && !matches!(&*leaf.text, "" | "true" | "false") || was_id && is_number(&leaf.text) {
                     take_whole(leaf);
@@ -178,13 +178,13 @@ impl Rules {
     }
 
     /// Notes the numbers that change in the course of a run while their objects stay.
-    pub(super) fn learn_quantities(&mut self, run: &Played) {
-        let mut latest: BTreeMap<(u32, &str), &Heard> = BTreeMap::new();
-        for heard in run.heard.iter().filter(|it| it.is_read && !it.is_guessed && it.part != Part::Unheard) {
-            let earlier = latest.insert((heard.id, &heard.line), heard);
-            if let Some(earlier) = earlier.filter(|earlier| earlier.answer.body != heard.answer.body) {
-                let versions = [earlier, heard].map(|heard| self.classified_response(heard));
-                self.add_quantities(&self.scope_of(heard.id), versions);
+    pub(super) fn learn_quantities(&mut self, run: &ScriptRun) {
+        let mut latest: BTreeMap<(u32, &str), &RunResponse> = BTreeMap::new();
+        for response in run.responses.iter().filter(|it| it.is_read && !it.is_guessed && it.part != Part::Unheard) {
+            let earlier = latest.insert((response.id, &response.line), response);
+            if let Some(earlier) = earlier.filter(|earlier| earlier.answer.body != response.answer.body) {
+                let versions = [earlier, response].map(|response| self.classified_response(response));
+                self.add_quantities(&self.scope_of(response.id), versions);
             }
         }
         for (scope, versions) in rows::updates(run) {

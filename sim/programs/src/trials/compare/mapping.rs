@@ -1,4 +1,4 @@
-//! Which identifier of a trial names the same object as which of a calm run, for each kind of object.
+//! Which identifier of a trial names the same object as which of a baseline, for each kind of object.
 //!
 //! They differ since PostgreSQL skips 32 ids after a crash, a rolled-back insert skips one, and racers take each other's.
 //! Objects belong together by their content, and else by the order in which they were made.
@@ -15,7 +15,7 @@ use crate::script::{
 /// Among objects with equal content, each may stand for those that were made up to so many places from it.
 const TIE_DISTANCE_MAX: usize = 3;
 
-/// An identifier in the trial, and one in the calm run.
+/// An identifier in the trial, and one in the baseline.
 pub(super) type Pair = (String, String);
 
 /// A kind of object, known by the spot that issues its identifiers.
@@ -76,15 +76,15 @@ impl Object {
 impl Kinds {
     /// Pairs the identifiers that were taken out of two trees.
     pub(super) fn add_trees(&mut self, evidence: Evidence, scope: &FieldScope, trees: &[Node; 2]) {
-        let [own, mut calm] = trees.each_ref().map(|tree| {
+        let [own, mut baseline] = trees.each_ref().map(|tree| {
             let mut objects = BTreeMap::new();
             collect_objects(tree, &mut Vec::new(), &mut objects);
             objects
         });
         for (spot, own) in own {
-            if let Some(calm) = calm.remove(&spot) {
+            if let Some(baseline) = baseline.remove(&spot) {
                 let kind = Kind { evidence, scope: scope.clone(), path: spot.0, after: spot.1 };
-                self.0.entry(kind).or_default().add([own, calm]);
+                self.0.entry(kind).or_default().add([own, baseline]);
             }
         }
     }
@@ -95,7 +95,7 @@ impl Kinds {
             // A database may use an id again, and a provider answers a repeated call with a new one.
             let is_certain = matches!(kind.evidence, Evidence::Catalogue | Evidence::Provider);
             let believed = if is_certain { pairs.same.iter().collect() } else { pairs.one_to_one() };
-            for pair in believed.into_iter().filter(|(own, calm)| own != calm) {
+            for pair in believed.into_iter().filter(|(own, baseline)| own != baseline) {
                 mapping.moved.entry(pair.clone()).or_default().push(kind.clone());
                 mapping.words.extend([&pair.0, &pair.1].into_iter().filter(|id| !is_number(id)).cloned());
             }
@@ -111,8 +111,8 @@ impl Mapping {
     }
 
     /// Whether two objects have each other's identifiers.
-    pub(super) fn is_swap(&self, (own, calm): &Pair) -> bool {
-        self.moved.contains_key(&(calm.clone(), own.clone()))
+    pub(super) fn is_swap(&self, (own, baseline): &Pair) -> bool {
+        self.moved.contains_key(&(baseline.clone(), own.clone()))
     }
 
     /// The numbers that mean another object in each run since one run has skipped some, by this evidence.
@@ -133,20 +133,20 @@ impl Pairs {
             side.sort_by(|one, other| (one.id.len(), &one.id).cmp(&(other.id.len(), &other.id)));
             side.dedup_by(|one, other| one.id == other.id);
         }
-        let [own, calm] = &objects;
+        let [own, baseline] = &objects;
         let mut by_content: BTreeMap<u64, [Vec<usize>; 2]> = BTreeMap::new();
         for (side, objects) in objects.iter().enumerate() {
             for (at, object) in objects.iter().enumerate() {
                 by_content.entry(object.content).or_default()[side].push(at);
             }
         }
-        let pair = |here: usize, there: usize| (own[here].id.clone(), calm[there].id.clone());
+        let pair = |here: usize, there: usize| (own[here].id.clone(), baseline[there].id.clone());
         // Content that mentions renumbered objects matches only in part, and then by chance.
-        let is_complete = by_content.values().all(|[own, calm]| own.len() == calm.len());
-        if !is_complete && own.iter().map(|it| it.outline).eq(calm.iter().map(|it| it.outline)) {
+        let is_complete = by_content.values().all(|[own, baseline]| own.len() == baseline.len());
+        if !is_complete && own.iter().map(|it| it.outline).eq(baseline.iter().map(|it| it.outline)) {
             return self.same.extend((0..own.len()).map(|at| pair(at, at)));
         }
-        let (mut own_left, mut calm_left) = (Vec::new(), Vec::new());
+        let (mut own_left, mut baseline_left) = (Vec::new(), Vec::new());
         for [heres, theres] in by_content.into_values() {
             for (nth, here) in heres.iter().enumerate() {
                 let near = theres.iter().enumerate().take(nth + TIE_DISTANCE_MAX + 1);
@@ -156,23 +156,26 @@ impl Pairs {
                 }
             }
             own_left.extend(heres.iter().skip(theres.len()).map(|at| (own[*at].outline, *at)));
-            calm_left.extend(theres.iter().skip(heres.len()).map(|at| (calm[*at].outline, *at)));
+            baseline_left.extend(theres.iter().skip(heres.len()).map(|at| (baseline[*at].outline, *at)));
         }
-        if own_left.len() == calm_left.len() {
+        if own_left.len() == baseline_left.len() {
             own_left.sort_unstable();
-            calm_left.sort_unstable();
-            self.same.extend(own_left.into_iter().zip(calm_left).map(|(here, there)| pair(here.1, there.1)));
+            baseline_left.sort_unstable();
+            self.same.extend(own_left.into_iter().zip(baseline_left).map(|(here, there)| pair(here.1, there.1)));
         }
     }
 
     /// The pairs of which neither identifier is in another pair.
     fn one_to_one(&self) -> Vec<&Pair> {
         let mut uses: BTreeMap<&str, [usize; 2]> = BTreeMap::new();
-        for (own, calm) in &self.same {
+        for (own, baseline) in &self.same {
             uses.entry(own).or_default()[0] += 1;
-            uses.entry(calm).or_default()[1] += 1;
+            uses.entry(baseline).or_default()[1] += 1;
         }
-        self.same.iter().filter(|(own, calm)| uses[own.as_str()][0] == 1 && uses[calm.as_str()][1] == 1).collect()
+        self.same
+            .iter()
+            .filter(|(own, baseline)| uses[own.as_str()][0] == 1 && uses[baseline.as_str()][1] == 1)
+            .collect()
     }
 }
 

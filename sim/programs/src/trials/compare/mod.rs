@@ -1,4 +1,4 @@
-//! The one comparison of a trial with a calm run: of responses, of rows, and of calls to providers.
+//! The one comparison of a trial with a baseline: of responses, of rows, and of calls to providers.
 //!
 //! 1. **Parse** (`tree`, `markup`, `words`). Each becomes a tree whose leaves have paths. Lists have no order.
 //! 2. **Classify** each path of each route, table and provider's route (`rules`):
@@ -6,7 +6,7 @@
 //!    | class | evidence | how it is compared |
 //!    |---|---|---|
 //!    | ignored | the user has said so | not at all |
-//!    | noise | it differs between calm runs there (`noise`), or its column's type is a time | only whether it is null |
+//!    | noise | it differs between baselines there (`noise`), or its column's type is a time | only whether it is null |
 //!    | identifier | the catalogue, a flow, a provider's response, or a hint (`identifiers`) | one to one (`mapping`) |
 //!    | state | none is needed | exactly, but for the identifiers that it mentions (`references`) |
 //!
@@ -48,21 +48,21 @@ use self::{
     mapping::{Evidence, Kinds, Mapping},
     references::Comparison,
 };
-use crate::script::{Heard, Part, Played};
+use crate::script::{Part, RunResponse, ScriptRun};
 
 impl Rules {
     /// All differences from the look on, in the order of the run. Within a part come responses, rows, and then calls.
-    pub(super) fn between(&self, run: &Played, calm: &Played) -> Vec<Difference> {
-        self.compare([run, calm], &|comparison| comparison.of_runs([run, calm]))
+    pub(super) fn between(&self, run: &ScriptRun, baseline: &ScriptRun) -> Vec<Difference> {
+        self.compare([run, baseline], &|comparison| comparison.of_runs([run, baseline]))
     }
 
     /// The differences between two responses of these runs, such as those of racers.
-    pub(super) fn between_responses(&self, runs: [&Played; 2], responses: [&Heard; 2]) -> Vec<Difference> {
+    pub(super) fn between_responses(&self, runs: [&ScriptRun; 2], responses: [&RunResponse; 2]) -> Vec<Difference> {
         self.compare(runs, &|comparison| comparison.of_responses(responses))
     }
 
     /// Whether a table is still compared at the last reading. If not, a lack of differences there says nothing.
-    pub(super) fn compares_to_the_end(&self, runs: [&Played; 2], name: &str) -> bool {
+    pub(super) fn compares_to_the_end(&self, runs: [&ScriptRun; 2], name: &str) -> bool {
         let readings = || runs.into_iter().flat_map(|run| &run.readings);
         let mut versions = readings().flat_map(|reading| &reading.tables).filter(|table| table.name == name);
         if versions.any(|table| readings().any(|last| last.part == Part::After && last.is_unread(table))) {
@@ -75,7 +75,11 @@ impl Rules {
     }
 
     /// Most runs are equal as they are, so identifiers are mapped only once something differs.
-    fn compare(&self, runs: [&Played; 2], differences: &dyn Fn(&Comparison<'_>) -> Vec<Difference>) -> Vec<Difference> {
+    fn compare(
+        &self,
+        runs: [&ScriptRun; 2],
+        differences: &dyn Fn(&Comparison<'_>) -> Vec<Difference>,
+    ) -> Vec<Difference> {
         let unmapped = differences(&Comparison { rules: self, mapping: &Mapping::default() });
         if unmapped.is_empty() {
             return unmapped;
@@ -91,7 +95,7 @@ impl Rules {
         differences(&Comparison { rules: &rules, mapping: &mapping })
     }
 
-    fn mapping(&self, runs: [&Played; 2]) -> Mapping {
+    fn mapping(&self, runs: [&ScriptRun; 2]) -> Mapping {
         let mut kinds = Kinds::default();
         self.map_responses(&responses::pairs(runs), &mut kinds);
         // What the user ignores still issues identifiers to which other things refer.
@@ -107,7 +111,7 @@ impl Rules {
 }
 
 impl Comparison<'_> {
-    fn of_runs(&self, runs: [&Played; 2]) -> Vec<Difference> {
+    fn of_runs(&self, runs: [&ScriptRun; 2]) -> Vec<Difference> {
         let is_current = self.rules.released.is_none();
         let providers: BTreeSet<_> = runs.iter().flat_map(|run| &run.calls).map(|call| &call.provider).collect();
         let (mut found, mut misled_in) = (Vec::new(), None);
@@ -138,13 +142,13 @@ impl Comparison<'_> {
     }
 
     /// Whether an id that the test has written out means another object in each run.
-    fn is_misled(&self, [own, calm]: [&Heard; 2]) -> bool {
+    fn is_misled(&self, [own, baseline]: [&RunResponse; 2]) -> bool {
         if own.part == Part::Retry || own.fixed_ids.is_empty() {
             return false;
         }
         let mut evidence = vec![Evidence::Flow, Evidence::Hint];
         // Some table has nearly always skipped a small number, so that counts only if one run misses the object.
-        let [here, there] = [own, calm].map(|heard| matches!(heard.answer.status, 400 | 404 | 422));
+        let [here, there] = [own, baseline].map(|response| matches!(response.answer.status, 400 | 404 | 422));
         evidence.extend((here != there).then_some(Evidence::Catalogue));
         !self.mapping.skipped(&evidence).is_disjoint(&own.fixed_ids)
     }

@@ -1,4 +1,4 @@
-//! Learns what differs between two calm runs of one script.
+//! Learns what differs between two baselines of one script.
 //!
 //! As little as possible is left out. That is a word of a text or a link; else the rest of that text; else the value.
 //! Only if the trees still differ is a field or a list unstable as a whole, and that for one request, not for its route.
@@ -13,7 +13,7 @@ use super::{
     rows,
 };
 use crate::script::{
-    Heard, Part, Played,
+    Part, RunResponse, ScriptRun,
     tree::{Leaf, Node, Syntax},
     words,
 };
@@ -22,9 +22,9 @@ use crate::script::{
 const ROUNDS_MAX: usize = 3;
 
 impl Rules {
-    /// Adds what two calm runs of one script show.
-    pub(in crate::trials) fn learn(&mut self, runs: [&Played; 2]) {
-        let [ones, others] = runs.map(|run| run.heard.iter().filter(|heard| heard.part != Part::Unheard));
+    /// Adds what two baselines of one script show.
+    pub(in crate::trials) fn learn(&mut self, runs: [&ScriptRun; 2]) {
+        let [ones, others] = runs.map(|run| run.responses.iter().filter(|response| response.part != Part::Unheard));
         let mut parted_in = None;
         for (one, other) in ones.zip(others) {
             // From a change on that has succeeded in only one of the runs, their states differ.
@@ -50,7 +50,7 @@ impl Rules {
         self.learn_quantities(runs[0]);
     }
 
-    fn learn_responses(&mut self, pair: [&Heard; 2]) {
+    fn learn_responses(&mut self, pair: [&RunResponse; 2]) {
         let [one, other] = pair;
         let request = FieldScope::Request(one.id);
         if !self.may_differ(pair) {
@@ -58,14 +58,14 @@ impl Rules {
         }
         let has_same_status = one.answer.status == other.answer.status;
         if has_same_status {
-            self.learn_values(&self.scope_of(one.id), pair.map(|heard| self.parse_response(heard)));
+            self.learn_values(&self.scope_of(one.id), pair.map(|response| self.parse_response(response)));
         }
         // A value that stood in may name an object in only one of the runs.
         if one.is_guessed {
             return;
         }
         if has_same_status {
-            self.learn_structure(&request, pair.map(|heard| self.classified_response(heard)));
+            self.learn_structure(&request, pair.map(|response| self.classified_response(response)));
         } else {
             self.add(&request, &[], FieldClass::Unstable);
         }

@@ -9,7 +9,7 @@ use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence
 use crate::{
     observe::protocols::secrets::masked,
     script::{
-        Part, Played,
+        Part, ScriptRun,
         tree::{Node, dotted, name_of},
     },
 };
@@ -31,18 +31,20 @@ pub(in crate::trials) fn wrong_values<'a>(
 }
 
 impl Rules {
-    /// The places of a calm run at which a difference would be a violation.
-    pub(in crate::trials) fn visible(&self, trial: &Trial, calm: &Played) -> BTreeSet<Location> {
+    /// The places of a baseline at which a difference would be a violation.
+    pub(in crate::trials) fn visible(&self, trial: &Trial, baseline: &ScriptRun) -> BTreeSet<Location> {
         let mut visible = BTreeSet::new();
-        for heard in calm.heard.iter().filter(|heard| !matches!(heard.part, Part::Before | Part::Unheard)) {
-            let (route, mut paths) = (route_of(trial, heard.id), BTreeSet::new());
+        for response in
+            baseline.responses.iter().filter(|response| !matches!(response.part, Part::Before | Part::Unheard))
+        {
+            let (route, mut paths) = (route_of(trial, response.id), BTreeSet::new());
             visible.insert(Location::of_status(route));
-            if heard.answer.status < 400 && !self.is_unstable(&FieldScope::Request(heard.id), &[]) {
-                add_paths(&self.classified_response(heard), &mut Vec::new(), &mut paths);
+            if response.answer.status < 400 && !self.is_unstable(&FieldScope::Request(response.id), &[]) {
+                add_paths(&self.classified_response(response), &mut Vec::new(), &mut paths);
             }
             visible.extend(paths.iter().map(|path| Location::in_response(&field_of(path), route)));
         }
-        for table in calm.readings.iter().flat_map(|reading| &reading.tables) {
+        for table in baseline.readings.iter().flat_map(|reading| &reading.tables) {
             let scope = FieldScope::Table(table.name.clone());
             if trial.is_state(&table.name) && self.compares(&scope, &[]) {
                 let columns = table.columns.iter().filter(|it| self.compares(&scope, &rows::path_of(&it.name)));
@@ -50,7 +52,7 @@ impl Rules {
                 visible.insert(Location::in_table(None, &table.name));
             }
         }
-        for calls in calls::by_route(self, [calm, calm], &|_| true) {
+        for calls in calls::by_route(self, [baseline, baseline], &|_| true) {
             visible.insert(Location::of_calls(&without_values(&calls.route), calls.provider.as_str()));
         }
         visible

@@ -58,10 +58,10 @@ impl Comparison<'_> {
         if self.mapping.is_identity() {
             return;
         }
-        let [own, mut calm] = trees.each_mut().map(Node::leaves);
+        let [own, mut baseline] = trees.each_mut().map(Node::leaves);
         for (path, own) in own {
-            let Some(calm) = calm.remove(&path) else { continue };
-            let leaves = [own, calm];
+            let Some(baseline) = baseline.remove(&path) else { continue };
+            let leaves = [own, baseline];
             let mut labels = BTreeMap::new();
             for ((after, setting), spot) in self.spots(&leaves) {
                 let meaning = match declared.get(&path) {
@@ -119,15 +119,15 @@ impl Comparison<'_> {
     }
 
     fn labels(&self, scope: &FieldScope, meaning: Meaning<'_>, spot: &Spot) -> Labels {
-        let [own, calm] = spot.values.each_ref().map(|values| values.iter().collect::<BTreeSet<_>>());
+        let [own, baseline] = spot.values.each_ref().map(|values| values.iter().collect::<BTreeSet<_>>());
         let left = surplus([&spot.values[0], &spot.values[1]]);
         let is_same = left.iter().all(Vec::is_empty);
         let mut pairs = Vec::new();
         for value in own {
             pairs.extend(self.partners(scope, meaning, spot, value, is_same));
         }
-        pairs.retain(|(_, other)| calm.contains(other));
-        let moves: Vec<&Pair> = pairs.iter().filter(|(own, calm)| own != calm).collect();
+        pairs.retain(|(_, other)| baseline.contains(other));
+        let moves: Vec<&Pair> = pairs.iter().filter(|(own, baseline)| own != baseline).collect();
         // With more values on one side the trees differ anyway, and labels only keep the rest out of the story.
         if spot.values[0].len() == spot.values[1].len() {
             let moved: [BTreeSet<&String>; 2] =
@@ -182,8 +182,8 @@ fn names_its_response(kind: &Kind) -> bool {
     matches!(&kind.path[..], [PathStep::Url]) || matches!(&kind.path[..], [PathStep::Field(name)] if name == "id")
 }
 
-fn is_far((own, calm): &Pair) -> bool {
-    matches!((own.parse::<u64>(), calm.parse()), (Ok(own), Ok(calm)) if own.abs_diff(calm) >= GAP_MIN)
+fn is_far((own, baseline): &Pair) -> bool {
+    matches!((own.parse::<u64>(), baseline.parse()), (Ok(own), Ok(baseline)) if own.abs_diff(baseline) >= GAP_MIN)
 }
 
 /// How many kinds of objects these are at least. A table and several routes may all show the same objects.
@@ -209,9 +209,9 @@ fn frequencies(values: &[String]) -> Vec<usize> {
 /// Gives one label to all values that pairs connect.
 fn connected(pairs: &[Pair]) -> Labels {
     let mut partners: BTreeMap<(usize, &String), Vec<&String>> = BTreeMap::new();
-    for (own, calm) in pairs {
-        partners.entry((0, own)).or_default().push(calm);
-        partners.entry((1, calm)).or_default().push(own);
+    for (own, baseline) in pairs {
+        partners.entry((0, own)).or_default().push(baseline);
+        partners.entry((1, baseline)).or_default().push(own);
     }
     let mut labels = Labels::default();
     for (label, (first, _)) in pairs.iter().enumerate() {

@@ -4,13 +4,13 @@ use super::{
     Rules, calls,
     difference::{Change, Difference, Origin},
 };
-use crate::script::Played;
+use crate::script::ScriptRun;
 
 impl Rules {
     /// How the calls of a run differ from the same calls without the one at this position. Nothing differs if that call does
     /// not count, as with an idempotency key.
-    pub(in crate::trials) fn surplus_of_call(&self, run: &Played, position: usize) -> Vec<Difference> {
-        let [all, mut fewer] = [(); 2].map(|()| Played { calls: run.calls.clone(), ..Played::default() });
+    pub(in crate::trials) fn surplus_of_call(&self, run: &ScriptRun, position: usize) -> Vec<Difference> {
+        let [all, mut fewer] = [(); 2].map(|()| ScriptRun { calls: run.calls.clone(), ..ScriptRun::default() });
         fewer.calls.remove(position);
         self.compare([&all, &fewer], &|comparison| {
             calls::by_route(self, [&all, &fewer], &|_| true).iter().flat_map(|it| comparison.of_calls(it)).collect()
@@ -37,12 +37,12 @@ impl Difference {
 
     /// How many more such rows or calls the trial has.
     pub(in crate::trials) const fn surplus(&self) -> usize {
-        if let Change::Copies { counts: [own, calm], .. } = self.change { own.saturating_sub(calm) } else { 0 }
+        if let Change::Copies { counts: [own, baseline], .. } = self.change { own.saturating_sub(baseline) } else { 0 }
     }
 
-    /// Whether the calm run has a row or a call several times, and the trial less often, but at least once.
+    /// Whether the baseline has a row or a call several times, and the trial less often, but at least once.
     pub(in crate::trials) const fn lacks_only_a_repeat(&self) -> bool {
-        matches!(self.change, Change::Copies { counts: [own, calm], .. } if 0 < own && own < calm)
+        matches!(self.change, Change::Copies { counts: [own, baseline], .. } if 0 < own && own < baseline)
     }
 
     /// Whether a single value differs that is no number.
@@ -52,7 +52,7 @@ impl Difference {
 
     /// Whether a number is what a count of attempts or of retries would be after a second attempt.
     pub(in crate::trials) fn is_second_attempt(&self) -> bool {
-        let Change::Value { here, calm, .. } = &self.change else { return false };
-        matches!([here, calm].map(|it| it.trim_matches('"')), ["2", "1"] | ["1", "0"])
+        let Change::Value { here, baseline, .. } = &self.change else { return false };
+        matches!([here, baseline].map(|it| it.trim_matches('"')), ["2", "1"] | ["1", "0"])
     }
 }

@@ -12,25 +12,25 @@ use super::{
     references::Comparison,
 };
 use crate::script::{
-    Heard, Part, Played,
+    Part, RunResponse, ScriptRun,
     places::Places,
     tree::{Node, Syntax},
     words,
 };
 
-/// Each response of a trial with that to the same request in the same part of a calm run.
-pub(super) fn pairs([run, calm]: [&Played; 2]) -> Vec<[&Heard; 2]> {
-    let others: BTreeMap<_, _> = calm.heard.iter().map(|heard| ((heard.part, heard.id), heard)).collect();
-    let heard = run.heard.iter().filter(|heard| heard.part != Part::Unheard);
-    heard.filter_map(|heard| Some([heard, *others.get(&(heard.part, heard.id))?])).collect()
+/// Each response of a trial with that to the same request in the same part of a baseline.
+pub(super) fn pairs([run, baseline]: [&ScriptRun; 2]) -> Vec<[&RunResponse; 2]> {
+    let others: BTreeMap<_, _> = baseline.responses.iter().map(|it| ((it.part, it.id), it)).collect();
+    let own = run.responses.iter().filter(|response| response.part != Part::Unheard);
+    own.filter_map(|own| Some([own, *others.get(&(own.part, own.id))?])).collect()
 }
 
 impl Rules {
     /// The tree of a response, without what is ignored or unstable.
-    pub(super) fn parse_response(&self, heard: &Heard) -> Node {
-        let answer = &heard.answer;
+    pub(super) fn parse_response(&self, response: &RunResponse) -> Node {
+        let answer = &response.answer;
         let mut tree = match answer.status {
-            200..300 if !status_of(heard).tells_error => {
+            200..300 if !status_of(response).shows_error => {
                 answer.json().map_or_else(|| self.read_text(&answer.body), |body| Node::of_json(&body))
             }
             300..400 => match answer.location().filter(|target| !self.ignores_line(target)) {
@@ -39,44 +39,45 @@ impl Rules {
             },
             _ => Node::Null,
         };
-        self.prune(&FieldScope::Request(heard.id), &mut tree);
+        self.prune(&FieldScope::Request(response.id), &mut tree);
         tree
     }
 
-    pub(super) fn classified_response(&self, heard: &Heard) -> Node {
-        let mut tree = self.parse_response(heard);
-        self.mask_noise(&self.scope_of(heard.id), &mut tree);
-        self.take_identifiers(heard, &mut tree);
+    pub(super) fn classified_response(&self, response: &RunResponse) -> Node {
+        let mut tree = self.parse_response(response);
+        self.mask_noise(&self.scope_of(response.id), &mut tree);
+        self.take_identifiers(response, &mut tree);
         self.mark_references(&mut tree);
         tree
     }
 
     /// Whether two responses to one request are compared at all, and are not equal to the byte.
-    pub(super) fn may_differ(&self, [own, calm]: [&Heard; 2]) -> bool {
+    pub(super) fn may_differ(&self, [own, baseline]: [&RunResponse; 2]) -> bool {
         let is_unstable = self.is_unstable(&FieldScope::Request(own.id), &[])
             || self.released.as_ref().is_some_and(|noise| noise.has_response(own.id));
         // A limit of the rate counts our own repetitions.
-        let is_limited = own.is_read && (own.answer.status == 429 || calm.answer.status == 429);
-        let [here, there] = [&own.answer, &calm.answer].map(|it| (it.status, it.location(), &it.body));
+        let is_limited = own.is_read && (own.answer.status == 429 || baseline.answer.status == 429);
+        let [here, there] = [&own.answer, &baseline.answer].map(|it| (it.status, it.location(), &it.body));
         here != there && !is_limited && (!is_unstable || own.answer.has_failed())
     }
 
     /// Pairs the identifiers that the responses of two runs issue.
-    pub(super) fn map_responses(&self, pairs: &[[&Heard; 2]], kinds: &mut Kinds) {
+    pub(super) fn map_responses(&self, pairs: &[[&RunResponse; 2]], kinds: &mut Kinds) {
         // The equal responses of such a route count too, since they may show that a pair is not one-to-one.
         let differing: BTreeSet<FieldScope> =
             pairs.iter().filter(|pair| self.may_differ(**pair)).map(|[own, _]| self.scope_of(own.id)).collect();
-        for pair in pairs.iter().filter(|pair| pair.iter().all(|heard| (200..400).contains(&heard.answer.status))) {
+        for pair in pairs.iter().filter(|pair| pair.iter().all(|response| (200..400).contains(&response.answer.status)))
+        {
             let scope = self.scope_of(pair[0].id);
             if !differing.contains(&scope) {
                 continue;
             }
-            kinds.add_trees(Evidence::Hint, &scope, &pair.map(|heard| self.classified_response(heard)));
+            kinds.add_trees(Evidence::Hint, &scope, &pair.map(|response| self.classified_response(response)));
             let mut places = None;
             for class in self.at(&scope, &[]) {
                 let FieldClass::Issues { place } = class else { continue };
-                let [own, calm] = places.get_or_insert_with(|| pair.map(|heard| Places::of(&heard.answer)));
-                let Some(ids) = own.at(place).zip(calm.at(place)) else { continue };
+                let [own, baseline] = places.get_or_insert_with(|| pair.map(|response| Places::of(&response.answer)));
+                let Some(ids) = own.at(place).zip(baseline.at(place)) else { continue };
                 // A plain word that the test copies, such as the name of a plan, was not issued.
                 if words::form_of(&ids.0).and(words::form_of(&ids.1)).is_some() {
                     let (scope, after) = (scope.clone(), place.clone());
@@ -89,42 +90,42 @@ impl Rules {
 }
 
 impl Comparison<'_> {
-    pub(super) fn of_responses(&self, pair: [&Heard; 2]) -> Vec<Difference> {
+    pub(super) fn of_responses(&self, pair: [&RunResponse; 2]) -> Vec<Difference> {
         if !self.rules.may_differ(pair) {
             return Vec::new();
         }
-        let [here, calm] = pair.map(status_of);
+        let [here, baseline] = pair.map(status_of);
         let changes =
-            if here == calm { self.of_bodies(pair) } else { vec![(Vec::new(), Change::Status { here, calm })] };
-        let Heard { part, operation, is_read, ref line, .. } = *pair[0];
+            if here == baseline { self.of_bodies(pair) } else { vec![(Vec::new(), Change::Status { here, baseline })] };
+        let RunResponse { part, operation, is_read, ref line, .. } = *pair[0];
         let origin = Origin::Response { operation, is_read, line: line.clone() };
         changes.into_iter().map(|(path, change)| Difference { part, origin: origin.clone(), path, change }).collect()
     }
 
-    fn of_bodies(&self, pair: [&Heard; 2]) -> Changes {
-        let mut trees = pair.map(|heard| self.rules.classified_response(heard));
+    fn of_bodies(&self, pair: [&RunResponse; 2]) -> Changes {
+        let mut trees = pair.map(|response| self.rules.classified_response(response));
         self.relabel(&self.rules.scope_of(pair[0].id), &BTreeMap::new(), &mut trees);
         let mut changes = diff::between(trees.each_ref());
         for (path, change) in &mut changes {
-            if let ([PathStep::Url], Change::Value { here, calm, .. }) = (&path[..], &*change) {
-                let [here, calm] = [here, calm].map(|target| format!("<to {}>", target.trim_matches('"')));
-                *change = Change::Line { here, calm };
+            if let ([PathStep::Url], Change::Value { here, baseline, .. }) = (&path[..], &*change) {
+                let [here, baseline] = [here, baseline].map(|target| format!("<to {}>", target.trim_matches('"')));
+                *change = Change::Line { here, baseline };
             }
         }
         if changes.is_empty() {
-            let [own, calm] = trees.each_mut().map(count_identifiers);
+            let [own, baseline] = trees.each_mut().map(count_identifiers);
             for (path, here) in own {
-                let calm = calm.get(&path).filter(|calm| **calm != here);
-                changes.extend(calm.map(|calm| (path, Change::Identifiers { counts: [here, *calm] })));
+                let baseline = baseline.get(&path).filter(|baseline| **baseline != here);
+                changes.extend(baseline.map(|baseline| (path, Change::Identifiers { counts: [here, *baseline] })));
             }
         }
         changes
     }
 }
 
-fn status_of(heard: &Heard) -> Status {
-    let code = heard.answer.status;
-    Status { code, tells_error: !heard.is_read && (200..300).contains(&code) && !heard.answer.is_good() }
+fn status_of(response: &RunResponse) -> Status {
+    let code = response.answer.status;
+    Status { code, shows_error: !response.is_read && (200..300).contains(&code) && !response.answer.is_good() }
 }
 
 /// How many different identifiers each field has. Under a one-to-one mapping, both runs have equally many.

@@ -10,15 +10,15 @@ use serde_json::Value;
 
 use super::{
     Rules,
-    diff::{self, Unmatched, digests, occurrences, surplus},
+    diff::{self, ListDiff, digests, occurrences, surplus},
     difference::{Change, Difference, Origin},
     identifiers::take_whole,
     mapping::{Evidence, Kind},
     references::Comparison,
-    sentence::telling,
+    sentence::in_brief,
 };
 use crate::script::{
-    Column, Part, Played, Reading, Role, Table,
+    Column, Part, Reading, Role, ScriptRun, Table,
     request::is_hint,
     tree::{Detail, Leaf, Node, Syntax},
 };
@@ -43,8 +43,8 @@ pub(super) struct TablePair<'a> {
 }
 
 /// The tables that either run has changed, reading by reading.
-pub(super) fn pairs([run, calm]: [&Played; 2]) -> Vec<TablePair<'_>> {
-    let mut others: Vec<&Reading> = calm.readings.iter().collect();
+pub(super) fn pairs([run, baseline]: [&ScriptRun; 2]) -> Vec<TablePair<'_>> {
+    let mut others: Vec<&Reading> = baseline.readings.iter().collect();
     let mut all = Vec::new();
     for own in &run.readings {
         let Some(at) = others.iter().position(|other| other.part == own.part) else { continue };
@@ -61,7 +61,7 @@ pub(super) fn pairs([run, calm]: [&Played; 2]) -> Vec<TablePair<'_>> {
 }
 
 /// Each row that a run has updated, before and after.
-pub(super) fn updates(run: &Played) -> Vec<(FieldScope, [Node; 2])> {
+pub(super) fn updates(run: &ScriptRun) -> Vec<(FieldScope, [Node; 2])> {
     let (mut latest, mut all) = (BTreeMap::new(), Vec::new());
     for table in run.readings.iter().flat_map(|reading| &reading.tables) {
         let has_key = table.columns.iter().any(|column| column.is_key);
@@ -166,14 +166,14 @@ impl<'a> TablePair<'a> {
         issues(table, column).then(|| kind(&table.name, &column.name))
     }
 
-    /// `rows` are the indices of the row in the trial, and of its counterpart in the calm run.
+    /// `rows` are the indices of the row in the trial, and of its counterpart in the baseline.
     fn difference(&self, rows: [Option<usize>; 2], path: FieldPath, change: Change) -> Difference {
         let keys = [0, 1].map(|side| rows[side].map(|at| key_of(self.table, self.rows[side][at])));
         let origin = Origin::Table { name: self.table.name.clone(), store: self.table.store.clone(), keys };
         Difference { part: self.part, origin, path, change }
     }
 
-    /// Tells an extra row by a column whose value only one row has in the calm run. Texts are preferred to references.
+    /// Tells an extra row by a column whose value only one row has in the baseline. Texts are preferred to references.
     fn duplicate(&self, extra: usize, rows: [&[Node]; 2]) -> Option<Difference> {
         let mut columns = Vec::new();
         for (step, node) in rows[0][extra].fields() {
@@ -203,10 +203,10 @@ impl Comparison<'_> {
         let mut trees = pair.classified(self.rules);
         self.relabel(&scope, &pair.declared(all), &mut trees);
         let rows = trees.each_ref().map(Node::items);
-        let (Unmatched { changed, extra, missing }, digests) = (Unmatched::of(rows), rows.map(digests));
-        let (mut found, mut told) = (Vec::new(), BTreeSet::new());
+        let (ListDiff { changed, extra, missing }, digests) = (ListDiff::of(rows), rows.map(digests));
+        let (mut found, mut listed) = (Vec::new(), BTreeSet::new());
         for (side, left) in [extra, missing].into_iter().enumerate() {
-            for at in left.into_iter().filter(|at| told.insert(digests[side][*at])) {
+            for at in left.into_iter().filter(|at| listed.insert(digests[side][*at])) {
                 let digest = digests[side][at];
                 // Many events share a key by design.
                 let may_be_duplicate = side == 0 && Trial::event_type_in(&pair.table.name).is_none();
@@ -214,7 +214,7 @@ impl Comparison<'_> {
                 found.push(duplicate.unwrap_or_else(|| {
                     let twins = digests.each_ref().map(|all| all.iter().rposition(|other| *other == digest));
                     let change =
-                        Change::Copies { like: telling(&rows[side][at]), counts: occurrences(digest, &digests) };
+                        Change::Copies { like: in_brief(&rows[side][at]), counts: occurrences(digest, &digests) };
                     pair.difference(twins, Vec::new(), change)
                 }));
             }
@@ -234,16 +234,21 @@ impl Rules {
         self.add(&FieldScope::Table(name.to_owned()), &[], FieldClass::Unstable);
     }
 
-    /// Whether the rows of a difference at a look were not repaired, but deleted with their object, as in the calm run.
+    /// Whether the rows of a difference at a look were not repaired, but deleted with their object, as in the baseline.
     #[expect(clippy::unused_self, reason = "the judge asks its rules all that concerns a difference")]
-    pub(in crate::trials) fn is_deleted_later(&self, run: &Played, calm: &Played, difference: &Difference) -> bool {
+    pub(in crate::trials) fn is_deleted_later(
+        &self,
+        run: &ScriptRun,
+        baseline: &ScriptRun,
+        difference: &Difference,
+    ) -> bool {
         let Origin::Table { name, store, keys } = &difference.origin else { return false };
         let history = |run, name| History::of(run, difference.part, store, name);
         let own = history(run, name);
         match keys {
-            [_, Some(twin)] => history(calm, name).is_gone(twin),
+            [_, Some(twin)] => history(baseline, name).is_gone(twin),
             [None, None] => false,
-            // The calm run never had such a row. If it deletes nothing there or in a parent, the row was cleared up.
+            // The baseline never had such a row. If it deletes nothing there or in a parent, the row was cleared up.
             [Some(key), None] => {
                 let mut related = vec![name.as_str()];
                 for column in own.at_look.iter().flat_map(|table| &table.columns) {
@@ -251,7 +256,7 @@ impl Rules {
                         related.push(table);
                     }
                 }
-                own.is_gone(key) && related.into_iter().any(|name| history(calm, name).has_shrunk())
+                own.is_gone(key) && related.into_iter().any(|name| history(baseline, name).has_shrunk())
             }
         }
     }
@@ -264,7 +269,7 @@ struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    fn of(run: &'a Played, look: Part, store: &str, name: &str) -> Self {
+    fn of(run: &'a ScriptRun, look: Part, store: &str, name: &str) -> Self {
         let [at_look, at_last] = [run.readings.iter().find(|reading| reading.part == look), run.readings.last()]
             .map(|reading| reading?.tables.iter().find(|table| table.store == store && table.name == name));
         Self { at_look, at_last }
@@ -321,7 +326,7 @@ fn without_shared<'a>(rows: &[Vec<&'a Row>; 2]) -> [Vec<&'a Row>; 2] {
     if rows[0] == rows[1] {
         return Default::default();
     }
-    let [own, calm] = rows.each_ref().map(|rows| rows.iter().map(|row| text_of(row)).collect::<Vec<_>>());
-    let left = surplus([&own, &calm]);
+    let [own, baseline] = rows.each_ref().map(|rows| rows.iter().map(|row| text_of(row)).collect::<Vec<_>>());
+    let left = surplus([&own, &baseline]);
     [0, 1].map(|side| left[side].iter().map(|at| rows[side][*at]).collect())
 }

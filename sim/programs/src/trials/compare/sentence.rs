@@ -25,7 +25,7 @@ const VALUE_CHARS_MAX: usize = 90;
 const LEAD_CHARS: usize = 30;
 
 impl Difference {
-    /// Such as `GET /cart: total is 8, but 10`. What follows the "but" is that of the calm run.
+    /// Such as `GET /cart: total is 8, but 10`. What follows the "but" is that of the baseline.
     pub(in crate::trials) fn sentence(&self, secrets: &BTreeSet<String>) -> String {
         // Acceptances may quote the beginning of a field's value.
         self.in_words(secrets, matches!(self.change, Change::Line { .. }), "but")
@@ -38,19 +38,19 @@ impl Difference {
 
     /// The two values of that sentence by themselves.
     pub(in crate::trials) fn comparison(&self, secrets: &BTreeSet<String>, condition: &str) -> Comparison {
-        let (field, [_, here, calm]) = (self.field(), self.clauses());
+        let (field, [_, here, baseline]) = (self.field(), self.clauses());
         let counting = |what: String, counts: &[usize; 2]| [what, counts[0].to_string(), counts[1].to_string()];
         let clauses = match &self.change {
-            Change::Status { .. } => ["status".to_owned(), here, calm],
-            Change::Line { .. } => ["text".to_owned(), here, calm],
-            Change::Lines { line, .. } => [format!("`{line}`"), here, calm],
+            Change::Status { .. } => ["status".to_owned(), here, baseline],
+            Change::Line { .. } => ["text".to_owned(), here, baseline],
+            Change::Lines { line, .. } => [format!("`{line}`"), here, baseline],
             Change::Duplicates { counts } => counting(format!("rows with the same `{field}`"), counts),
             Change::Copies { counts, .. } => match &self.origin {
                 Origin::Call { route, .. } if route == MAIL => counting(format!("mails like {here}"), counts),
                 Origin::Call { .. } => counting(format!("calls of {here}"), counts),
                 _ => counting(format!("{}s like {here}", self.row_in_words()), counts),
             },
-            _ => [field, here, calm],
+            _ => [field, here, baseline],
         };
         let ([what, actual, expected], mut comparison) =
             (self.fit_to_show(clauses, secrets, true), Comparison::default());
@@ -62,7 +62,7 @@ impl Difference {
 
     /// Masks and shortens clauses.
     fn fit_to_show(&self, clauses: [String; 3], secrets: &BTreeSet<String>, may_cut_beginning: bool) -> [String; 3] {
-        let [what, here, calm] = clauses.map(|clause| {
+        let [what, here, baseline] = clauses.map(|clause| {
             let mut clause = masked(&clause, secrets);
             // Rows and calls hold keys that the test has never seen, under any name.
             if !matches!(self.origin, Origin::Response { .. }) && clause.contains(['"', '`']) {
@@ -70,8 +70,8 @@ impl Difference {
             }
             clause
         });
-        let [here, calm] = if may_cut_beginning { near_difference([here, calm]) } else { [here, calm] };
-        [what, here, calm].map(|clause| clipped(&clause, VALUE_CHARS_MAX))
+        let [here, baseline] = if may_cut_beginning { near_difference([here, baseline]) } else { [here, baseline] };
+        [what, here, baseline].map(|clause| clipped(&clause, VALUE_CHARS_MAX))
     }
 
     fn subject(&self, secrets: &BTreeSet<String>) -> String {
@@ -84,14 +84,14 @@ impl Difference {
         }
     }
 
-    fn in_words(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool, before_calm: &str) -> String {
-        let (subject, [what, here, calm]) =
+    fn in_words(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool, before_baseline: &str) -> String {
+        let (subject, [what, here, baseline]) =
             (self.subject(secrets), self.fit_to_show(self.clauses(), secrets, may_cut_beginning));
         let names_field = matches!(
             self.change,
             Change::Value { .. } | Change::Secret { .. } | Change::Items { .. } | Change::Identifiers { .. }
         );
-        format!("{subject}{} {what} {here}, {before_calm} {calm}", if names_field { ":" } else { "" })
+        format!("{subject}{} {what} {here}, {before_baseline} {baseline}", if names_field { ":" } else { "" })
     }
 
     fn row_in_words(&self) -> &'static str {
@@ -106,37 +106,37 @@ impl Difference {
         }
     }
 
-    /// What differs, how it is in the trial, and how in the calm run.
+    /// What differs, how it is in the trial, and how in the baseline.
     fn clauses(&self) -> [String; 3] {
         let field = self.field();
         let times = |number: usize| count(number as u64, "time", "times");
         match &self.change {
-            Change::Status { here, calm } => ["answers".to_owned(), status(*here), status(*calm)],
-            Change::Value { here, calm, .. } => [format!("{field} is"), here.clone(), calm.clone()],
+            Change::Status { here, baseline } => ["answers".to_owned(), status(*here), status(*baseline)],
+            Change::Value { here, baseline, .. } => [format!("{field} is"), here.clone(), baseline.clone()],
             Change::Secret { .. } => [format!("{field} is"), MASK.to_owned(), "another".to_owned()],
-            Change::Items { counts: [here, calm], example } => {
+            Change::Items { counts: [here, baseline], example } => {
                 let (items, word) =
-                    (count(*here as u64, "item", "items"), if here > calm { "also" } else { "without" });
-                [format!("{field} has"), format!("{items} ({word} {example})"), calm.to_string()]
+                    (count(*here as u64, "item", "items"), if here > baseline { "also" } else { "without" });
+                [format!("{field} has"), format!("{items} ({word} {example})"), baseline.to_string()]
             }
-            Change::Identifiers { counts: [here, calm] } => {
+            Change::Identifiers { counts: [here, baseline] } => {
                 let values = count(*here as u64, "value", "different values");
-                [format!("{} has", field.replace("[]", "")), values, calm.to_string()]
+                [format!("{} has", field.replace("[]", "")), values, baseline.to_string()]
             }
-            Change::Line { here, calm } => ["shows".to_owned(), format!("`{here}`"), format!("`{calm}`")],
+            Change::Line { here, baseline } => ["shows".to_owned(), format!("`{here}`"), format!("`{baseline}`")],
             Change::Lines { line, counts } => [format!("shows `{line}`"), times(counts[0]), times(counts[1])],
-            Change::Duplicates { counts: [here, calm] } => {
-                [format!("has {}", counted(*here, "row")), format!("with this `{field}`"), spelled(*calm)]
+            Change::Duplicates { counts: [here, baseline] } => {
+                [format!("has {}", counted(*here, "row")), format!("with this `{field}`"), spelled(*baseline)]
             }
-            Change::Copies { like, counts: [here, calm] } => match &self.origin {
+            Change::Copies { like, counts: [here, baseline] } => match &self.origin {
                 Origin::Call { route, .. } if route == MAIL => {
-                    [format!("got {} like", counted(*here, "mail")), like.clone(), spelled(*calm)]
+                    [format!("got {} like", counted(*here, "mail")), like.clone(), spelled(*baseline)]
                 }
                 Origin::Call { route, .. } => {
                     let call = format!("{route} {like}").trim_end().to_owned();
-                    [format!("got {} of", counted(*here, "call")), call, spelled(*calm)]
+                    [format!("got {} of", counted(*here, "call")), call, spelled(*baseline)]
                 }
-                _ => [format!("has {} like", counted(*here, self.row_in_words())), like.clone(), spelled(*calm)],
+                _ => [format!("has {} like", counted(*here, self.row_in_words())), like.clone(), spelled(*baseline)],
             },
         }
     }
@@ -188,7 +188,7 @@ pub(super) fn shown(node: &Node) -> String {
 }
 
 /// An item without the fields that are masked or empty.
-pub(super) fn telling(item: &Node) -> String {
+pub(super) fn in_brief(item: &Node) -> String {
     let whole = json(item, &mut Vec::new());
     let mut fields = whole.as_object().cloned().unwrap_or_default();
     fields.retain(|_, value| !value.is_null() && !matches!(value.as_str(), Some(ID | NOISE | "")));
@@ -242,10 +242,10 @@ fn json(node: &Node, path: &mut Vec<PathStep>) -> Value {
     }
 }
 
-fn status(Status { code, tells_error }: Status) -> String {
+fn status(Status { code, shows_error }: Status) -> String {
     match code {
         0 => "nothing".to_owned(),
-        _ if tells_error => format!("{code} with an error"),
+        _ if shows_error => format!("{code} with an error"),
         _ => code.to_string(),
     }
 }

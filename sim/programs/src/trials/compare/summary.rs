@@ -7,7 +7,7 @@ use dacapo_harness::plan::{FieldClass, FieldRule, FieldScope, PathStep};
 use super::{Rules, calls, rows, sentence::path_in_words};
 use crate::{
     observe::protocols::secrets::masked,
-    script::{Played, Role, Table, request::is_hint, tree::name_of},
+    script::{Role, ScriptRun, Table, request::is_hint, tree::name_of},
 };
 
 /// A line names so many fields, and so many routes or tables of each. It counts the others.
@@ -19,10 +19,10 @@ const SCOPES_MAX: usize = 3;
 struct Fields(BTreeMap<String, BTreeSet<String>>);
 
 impl Rules {
-    /// Labels and lines for people. `calm` is a calm run of the whole test.
-    pub(in crate::trials) fn summary(&self, calm: &Played) -> Vec<(&'static str, String)> {
-        let (mut times, mut hints) = (Fields::default(), self.hints_in_responses(calm));
-        for table in tables(calm) {
+    /// Labels and lines for people. `baseline` is a baseline of the whole test.
+    pub(in crate::trials) fn summary(&self, baseline: &ScriptRun) -> Vec<(&'static str, String)> {
+        let (mut times, mut hints) = (Fields::default(), self.hints_in_responses(baseline));
+        for table in tables(baseline) {
             let scope = FieldScope::Table(table.name.clone());
             for column in table.columns.iter().filter(|_| !self.ignores(&scope, &[])) {
                 if column.role == Role::Time {
@@ -37,7 +37,7 @@ impl Rules {
         lines.extend(times.line().map(|line| ("times", line)));
         lines.extend(hints.line().map(|line| ("ids", format!("only by their names or forms: {line}"))));
         lines.extend((!self.ignored.is_empty()).then(|| ("ignored", self.ignored.join(" · "))));
-        for name in self.ignored.iter().filter(|name| !occurs(name, calm)) {
+        for name in self.ignored.iter().filter(|name| !occurs(name, baseline)) {
             let note = format!("{name:?} is to be ignored, but no response of the test has it, and no row or call");
             lines.push(("note", note));
         }
@@ -72,11 +72,13 @@ impl Rules {
         noise
     }
 
-    fn hints_in_responses(&self, calm: &Played) -> Fields {
+    fn hints_in_responses(&self, baseline: &ScriptRun) -> Fields {
         let (mut hints, mut seen) = (Fields::default(), BTreeSet::new());
-        for heard in calm.heard.iter().filter(|heard| seen.insert((heard.id, heard.answer.body.len()))) {
-            let scope = self.scope_of(heard.id);
-            for (path, leaves) in self.classified_response(heard).leaves() {
+        for response in
+            baseline.responses.iter().filter(|response| seen.insert((response.id, response.answer.body.len())))
+        {
+            let scope = self.scope_of(response.id);
+            for (path, leaves) in self.classified_response(response).leaves() {
                 let ending = format!(".{}", name_of(&path));
                 let is_flow = |it: &FieldClass| matches!(it, FieldClass::Issues { place } if place.ends_with(&ending));
                 for (after, _) in leaves.iter().filter(|leaf| !leaf.is_noise).flat_map(|leaf| &leaf.issued) {
@@ -129,19 +131,19 @@ fn field_in_words(path: &[PathStep]) -> String {
     Some(path_in_words(path)).filter(|words| !matches!(&**words, "" | "[]")).unwrap_or_else(|| "the body".to_owned())
 }
 
-fn tables(run: &Played) -> impl Iterator<Item = &Table> {
+fn tables(run: &ScriptRun) -> impl Iterator<Item = &Table> {
     run.readings.iter().flat_map(|reading| &reading.tables)
 }
 
 /// Whether a name that is to be ignored may mean anything in this run.
-fn occurs(ignored: &str, run: &Played) -> bool {
+fn occurs(ignored: &str, run: &ScriptRun) -> bool {
     let is_in_table = |word: &str, table: &Table| {
         table.name.eq_ignore_ascii_case(word)
             || table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(word))
             || table.added.iter().flatten().any(|value| value.is_object() && value.to_string().contains(word))
     };
     let is_known = |word: &str| {
-        run.heard.iter().any(|heard| heard.answer.body.contains(word))
+        run.responses.iter().any(|response| response.answer.body.contains(word))
             || run.calls.iter().any(|call| call.body.contains(word))
             || tables(run).any(|table| is_in_table(word, table))
     };

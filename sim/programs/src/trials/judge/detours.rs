@@ -7,18 +7,18 @@
 //! * It has no events of a type that the tried requests bring in no baseline. Those may be another ending.
 //! * A race also has more events of some type, as when both get the last item. Two jobs may rightly be merged into one.
 
-use super::{Judge, Mismatch, Ruling, weight::table_of};
-use crate::{script::Played, trials::compare::Difference};
+use super::{Anomaly, Judge, Mismatch, weight::table_of};
+use crate::{script::ScriptRun, trials::compare::Difference};
 
 impl Judge<'_> {
-    /// Whether a ruling rests on events of which an outcome is missing.
-    pub(super) fn lacks_outcome(&self, run: &Played, ruling: &Ruling) -> Result<bool, String> {
-        for Mismatch { way, differences } in ruling.mismatches.iter().filter(|it| self.is_doubtful(it)) {
-            let baseline = self.calm(*way)?;
+    /// Whether an anomaly rests on events of which an outcome is missing.
+    pub(super) fn lacks_outcome(&self, run: &ScriptRun, anomaly: &Anomaly) -> Result<bool, String> {
+        for Mismatch { way, differences } in anomaly.mismatches.iter().filter(|it| self.is_doubtful(it)) {
+            let baseline = self.baseline(*way)?;
             let (mut has_fewer, mut has_more) = (false, false);
             for difference in differences.iter().filter(|it| it.event_type().is_some()) {
                 let (here, usual) = (count_of_type(run, difference), count_of_type(&baseline, difference));
-                if here > usual && !self.is_brought_in_a_baseline(difference, ruling)? {
+                if here > usual && !self.is_brought_in_a_baseline(difference, anomaly)? {
                     return Ok(false);
                 }
                 has_fewer |= here < usual;
@@ -31,10 +31,10 @@ impl Judge<'_> {
         Ok(true)
     }
 
-    fn is_brought_in_a_baseline(&self, difference: &Difference, ruling: &Ruling) -> Result<bool, String> {
-        let without_requests = count_of_type(&*self.calm(self.omitted())?, difference);
-        for mismatch in &ruling.mismatches {
-            if count_of_type(&*self.calm(mismatch.way)?, difference) > without_requests {
+    fn is_brought_in_a_baseline(&self, difference: &Difference, anomaly: &Anomaly) -> Result<bool, String> {
+        let without_requests = count_of_type(&*self.baseline(self.omitted())?, difference);
+        for mismatch in &anomaly.mismatches {
+            if count_of_type(&*self.baseline(mismatch.way)?, difference) > without_requests {
                 return Ok(true);
             }
         }
@@ -43,7 +43,7 @@ impl Judge<'_> {
 }
 
 /// How many events of a difference's type a run has, at the reading that has shown the difference.
-fn count_of_type(run: &Played, difference: &Difference) -> usize {
+fn count_of_type(run: &ScriptRun, difference: &Difference) -> usize {
     let mut tables = run.readings.iter().filter(|it| it.part == difference.part).flat_map(|it| &it.tables);
     tables.find(|table| Some(table.name.as_str()) == table_of(difference)).map_or(0, |table| table.added.len())
 }

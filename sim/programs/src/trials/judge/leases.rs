@@ -1,24 +1,24 @@
 //! Before work is called stuck, its lease gets hours to run out.
 //!
 //! Time alone mends nothing: caches, logins and old rows expire, and then all runs look alike. So hours excuse a trial only if an
-//! application has written something in them that it does not write in a calm run, and if the result is then right.
+//! application has written something in them that it does not write in a baseline, and if the result is then right.
 
 use std::sync::Arc;
 
 use super::{Conditions, Judge, Mismatch, weight::is_of_response};
 use crate::{
-    script::{HOURS_US, LONG_REST_US, Played, REST_US, Way},
+    script::{HOURS_US, LONG_REST_US, REST_US, ScriptRun, Way},
     trials::compare::Difference,
 };
 
 const LEASE_REST_US: u64 = HOURS_US + REST_US;
 
-/// What a calm run writes more often during the hours is a heartbeat, whose count says nothing.
+/// What a baseline writes more often during the hours is a heartbeat, whose count says nothing.
 const HABIT_TIMES: u32 = 3;
 
 impl Judge<'_> {
     /// Whether all is right after two minutes, or after hours.
-    pub(super) fn mends_in_time(&mut self, run: &Played) -> Result<bool, String> {
+    pub(super) fn recovers_in_time(&mut self, run: &ScriptRun) -> Result<bool, String> {
         let may_have_lease = self.trial.revision >= 2 && !self.trial.kind().is_race();
         // The hours cost no more than the two minutes, and mostly show that nothing ever changes.
         match may_have_lease.then(|| self.after_hours()) {
@@ -33,16 +33,16 @@ impl Judge<'_> {
         }
     }
 
-    /// Leaves out what also changes if a calm run only waits longer, such as the number of hourly reports.
+    /// Leaves out what also changes if a baseline only waits longer, such as the number of hourly reports.
     pub(super) fn drop_what_drifts(&self, mismatches: &mut [Mismatch]) -> Result<(), String> {
         for mismatch in mismatches {
-            let longer = (self.play)(Conditions::Calm, mismatch.way, self.rest_us + HOURS_US)?;
-            mismatch.drop_places_of(&self.rules.between(&longer, &*self.calm(mismatch.way)?));
+            let longer = (self.play)(Conditions::Baseline, mismatch.way, self.rest_us + HOURS_US)?;
+            mismatch.drop_places_of(&self.rules.between(&longer, &*self.baseline(mismatch.way)?));
         }
         Ok(())
     }
 
-    fn after_hours(&self) -> Result<Arc<Played>, String> {
+    fn after_hours(&self) -> Result<Arc<ScriptRun>, String> {
         (self.play)(Conditions::OfTrial, Way::AsTried, LEASE_REST_US)
     }
 
@@ -52,17 +52,17 @@ impl Judge<'_> {
             return Ok(false);
         }
         self.rest_us = LEASE_REST_US;
-        let calm = self.calm(self.carried_out())?;
+        let baseline = self.baseline(self.carried_out())?;
         let is_extra = |(shape, times): (&u64, &u32)| {
-            let usual = calm.waited.writes.get(shape).copied().unwrap_or_default();
+            let usual = baseline.waited.writes.get(shape).copied().unwrap_or_default();
             usual <= HABIT_TIMES && usual < *times
         };
         if !late.waited.writes.iter().any(is_extra) {
             return Ok(false);
         }
-        let Some(mut ruling) = self.without_noise(&late)?.filter(|it| it.verdict.may_mend()) else { return Ok(true) };
-        self.drop_what_drifts(&mut ruling.mismatches)?;
-        Ok(ruling.mismatches.iter().any(Mismatch::only_counts_attempts))
+        let Some(mut anomaly) = self.without_noise(&late)?.filter(|it| it.verdict.may_mend()) else { return Ok(true) };
+        self.drop_what_drifts(&mut anomaly.mismatches)?;
+        Ok(anomaly.mismatches.iter().any(Mismatch::only_counts_attempts))
     }
 }
 

@@ -1,24 +1,24 @@
 //! The verdict on a trial. This is the whole policy.
 //!
 //! **Evidence** is what a run leaves behind: the responses from the look on, the rows of databases, the events of the bus, and the calls that
-//! providers receive. `compare` finds how that differs from a calm run, apart from noise, ids and what the user ignores.
+//! providers receive. `compare` finds how that differs from a baseline, apart from noise, ids and what the user ignores.
 //!
-//! **A trial passes if one calm run explains all of it.** These baselines are made only when they are needed:
+//! **A trial passes if one baseline explains all of it.** These baselines are made only when they are needed:
 //!
 //! | trial | baselines | module |
 //! |---|---|---|
 //! | race | both orders; without a racer that was refused; the rival before the background work; an order that looks as soon as the race | `race` |
 //! | two reads | both orders, for each response by itself | `reads` |
 //! | webhook | sent once, or in the test's order | `race` |
-//! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
+//! | crash, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `crash` |
 //! | scheduled job | its peer or the request before or after it; without the kill | `scheduled` |
 //! | circumstance | the same requests without it | `circumstances` |
 //!
-//! A response with a good status is a refusal only if its structure differs from the calm confirmation, and a baseline without
+//! A response with a good status is a refusal only if its structure differs from the baseline confirmation, and a baseline without
 //! that request explains the run. That to a repeat must also say so (`repeats`).
 //!
 //! **Some differences only warn** (`weight`): those in bookkeeping, rows that later requests repair, and a call in doubt. So
-//! does what a retry or two minutes mend, what any restart loses, what a power cut loses unless power cuts were named, a
+//! does what a retry or two minutes fix, what any restart loses, what a power cut loses unless power cuts were named, a
 //! provider's failure that the application has recorded (`providers`), and a webhook that the user has not named.
 //!
 //! **Some findings fail only a strict campaign** (`verdict`): a 500 or a missing response that only a race causes; two requests that are both
@@ -26,7 +26,7 @@
 //! call that is dropped; rows that differ in a table whose reads cannot be seen; events that may be a detour (`detours`);
 //! a race of a refused request that writes.
 //!
-//! **A 5xx of a calm run is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
+//! **A 5xx of a baseline is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest, and after a fault with hours (`leases`).
@@ -36,8 +36,9 @@
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
 //! step never comes, or whose rows cannot be read, warns of that.
 //!
-//! A finding belongs to the route whose work was held or struck.
+//! A finding belongs to the route whose work was held or interrupted.
 
+mod crash;
 mod detours;
 mod leases;
 mod providers;
@@ -50,7 +51,6 @@ pub(super) mod scheduled;
 mod server_errors;
 mod sessions;
 pub(crate) mod story;
-mod strike;
 #[cfg(test)]
 mod tests;
 mod unfinished;
@@ -76,7 +76,7 @@ pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
 use self::{story::Story, verdict::severity_of};
 pub(crate) use self::{unfinished::unfinished, verdict::checked_properties};
 use super::{
-    choose::strikes,
+    choose::crashes,
     circumstances,
     compare::{Difference, Rules, wrong_values},
     learn::variation,
@@ -84,7 +84,7 @@ use super::{
 };
 use crate::{
     engine::masking::given_secrets,
-    script::{Answer, Heard, LONG_REST_US, ParsedPlan, Part, Played, REST_US, Script, Way, races_two_reads},
+    script::{Answer, LONG_REST_US, ParsedPlan, Part, REST_US, RunResponse, Script, ScriptRun, Way, races_two_reads},
 };
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
@@ -93,13 +93,13 @@ const IN_ORDER: Way = Way::InTurn(&[0, 1]);
 const REVERSED: Way = Way::InTurn(&[1, 0]);
 
 /// What is wrong with a run, with all its evidence. `story` makes a finding of it.
-pub(super) struct Ruling {
+pub(super) struct Anomaly {
     pub(super) verdict: Verdict,
-    /// The calm runs that could have explained it.
+    /// The baselines that could have explained it.
     pub(super) mismatches: Vec<Mismatch>,
 }
 
-/// How a run differs from one calm run.
+/// How a run differs from one baseline.
 #[derive(Clone)]
 pub(super) struct Mismatch {
     pub(super) way: Way,
@@ -108,7 +108,7 @@ pub(super) struct Mismatch {
 
 /// What the verdicts of a campaign have found out so far.
 #[derive(Default)]
-pub(super) struct Examined {
+pub(super) struct TrialNoise {
     /// The noise that only trials have shown, in words.
     noise: Mutex<BTreeSet<String>>,
 }
@@ -116,29 +116,29 @@ pub(super) struct Examined {
 /// The conditions of a run beside a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Conditions {
-    Calm,
-    /// Calm, with another seed, clock and timing.
+    Baseline,
+    /// A baseline, with another seed, clock and timing.
     Varied,
-    /// Calm, with rests that are so many microseconds shorter.
+    /// A baseline, with rests that are so many microseconds shorter.
     Hurried(u64),
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
     Altered(circumstances::hosts::Alteration),
     OfTrial,
-    /// Calm, with a trace of the hours after the tried request.
+    /// A baseline, with a trace of the hours after the tried request.
     Timers,
-    /// Calm, and it tells its accesses.
+    /// A baseline, and it tells its accesses.
     Traced,
-    /// Calm, or as in the trial, with pages loaded once more before they are compared.
+    /// A baseline, or as in the trial, with pages loaded once more before they are compared.
     Reloaded,
     ReloadedTrial,
 }
 
-/// The error says why a calm run has failed.
-pub(super) type Judgement = Result<Option<Ruling>, String>;
+/// The error says why a baseline has failed.
+pub(super) type Judgement = Result<Option<Anomaly>, String>;
 
 /// Makes a run with this rest before its look.
-pub(super) type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<Played>, String>;
+pub(super) type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<ScriptRun>, String>;
 
 pub(super) struct Judge<'a> {
     pub(super) play: Play<'a>,
@@ -148,72 +148,79 @@ pub(super) struct Judge<'a> {
     pub(super) rest_us: u64,
 }
 
-/// Judges the run of a trial. The error says which calm run has failed.
-pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
+/// Judges the run of a trial. The error says which baseline has failed.
+pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptRun) -> Result<Option<Story>, String> {
     // The rest of the last run that has repeated the trial, which is the one that decides.
     let waited_us = Cell::new(REST_US);
     let play = &|conditions, way, rest_us| {
         let script = Script::of(trial, way, rest_us);
         match conditions {
-            Conditions::Calm => runs.play_once(&plan.calm(trial), script),
+            Conditions::Baseline => runs.play_once(&plan.baseline(trial), script),
             Conditions::Altered(alteration) => runs.play_once(&alteration.of(plan, run), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
-            Conditions::Hurried(by_us) => runs.play_once(&plan.calm(trial), variation::hurried(script, by_us)),
+            Conditions::Hurried(by_us) => runs.play_once(&plan.baseline(trial), variation::hurried(script, by_us)),
             Conditions::Restarted => {
-                let faults = plan.faults.iter().take(1).filter_map(strikes::idle_restart).collect();
-                runs.play_once(&Plan { faults, ..plan.calm(trial) }, script)
+                let faults = plan.faults.iter().take(1).filter_map(crashes::idle_restart).collect();
+                runs.play_once(&Plan { faults, ..plan.baseline(trial) }, script)
             }
-            Conditions::Traced => runs.play_once(&plan.calm(trial), script.traced()),
-            Conditions::Reloaded => runs.play_once(&plan.calm(trial), sessions::reloading(script, trial)),
+            Conditions::Traced => runs.play_once(&plan.baseline(trial), script.traced()),
+            Conditions::Reloaded => runs.play_once(&plan.baseline(trial), sessions::reloading(script, trial)),
             Conditions::ReloadedTrial => runs.play_once(plan, sessions::reloading(script, trial)),
             Conditions::OfTrial => {
                 waited_us.set(rest_us);
                 runs.play_once(plan, script)
             }
-            Conditions::Timers => runs.play_once(&plan.calm(trial), Script::of_timers(trial)),
+            Conditions::Timers => runs.play_once(&plan.baseline(trial), Script::of_timers(trial)),
         }
     };
     let judge = || Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
-    let ruling = judge().decide(run, &runs.examined)?.or_else(|| missed_step(trial, run));
-    if let Some((story, calm)) = judge().error_of_calm_run(run, ruling.as_ref(), &runs.hosts)? {
-        runs.branches().confirm(&[digest_of(0, &(&story.finding.route, story.finding.verdict))], &calm.receipt);
+    let anomaly = judge().decide(run, &runs.trial_noise)?.or_else(|| missed_step(trial, run));
+    if let Some((story, baseline)) = judge().error_of_baseline(run, anomaly.as_ref(), &runs.hosts)? {
+        runs.branches().confirm(&[digest_of(0, &(&story.finding.route, story.finding.verdict))], &baseline.receipt);
         return Ok(Some(story));
     }
-    let Some(ruling) = ruling else { return Ok(None) };
-    match restarted::examine(runs, plan, run, &ruling, play)? {
-        restarted::Told::AsRuled => {}
-        restarted::Told::Nothing => return Ok(None),
-        restarted::Told::Harm(story) => return Ok(Some(*story)),
+    let Some(anomaly) = anomaly else { return Ok(None) };
+    match restarted::examine(runs, plan, run, &anomaly, play)? {
+        restarted::Attribution::AsJudged => {}
+        restarted::Attribution::Nothing => return Ok(None),
+        restarted::Attribution::Harm(story) => return Ok(Some(*story)),
     }
-    let baseline = |mismatch: &Mismatch| play(Conditions::Calm, mismatch.way, REST_US);
-    let is_violation = matches!(severity_of(ruling.verdict, trial), Severity::Violation);
-    let baselines = ruling.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
-    let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
-    runs.branches().confirm(&ruling.marks(trial), receipts);
+    let play_baseline = |mismatch: &Mismatch| play(Conditions::Baseline, mismatch.way, REST_US);
+    let is_violation = matches!(severity_of(anomaly.verdict, trial), Severity::Violation);
+    let baselines =
+        anomaly.mismatches.iter().filter(|_| is_violation).map(play_baseline).collect::<Result<Vec<_>, _>>()?;
+    let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|it| it.receipt.as_ref()));
+    runs.branches().confirm(&anomaly.marks(trial), receipts);
     Ok(Some(
-        story::of(plan, trial, run, &ruling, &given_secrets(&runs.engine.system.hosts, plan))
+        story::of(plan, trial, run, &anomaly, &given_secrets(&runs.engine.system.hosts, plan))
             .after_wait(trial, waited_us.get()),
     ))
 }
 
 /// A saved trial would pass in silence once a change has renamed its step.
-fn missed_step(trial: &Trial, run: &Played) -> Option<Ruling> {
+fn missed_step(trial: &Trial, run: &ScriptRun) -> Option<Anomaly> {
     let has_step = matches!(trial.aim, Some(Aim::Hold(_) | Aim::Unavailable(_) | Aim::Silence(_)));
-    (has_step && run.hit.is_none()).then(|| Ruling::bare(Verdict::StepIsMissed))
+    (has_step && run.hit.is_none()).then(|| Anomaly::bare(Verdict::StepIsMissed))
 }
 
 /// The finding for a run that ends since a host does not get over a power cut. None if the trial demands durability.
-pub(crate) fn after_power_cut(plan: &Plan, trial: &Trial, run: &Played, is_at_start: bool, how: &str) -> Option<Story> {
+pub(crate) fn after_power_cut(
+    plan: &Plan,
+    trial: &Trial,
+    run: &ScriptRun,
+    is_at_start: bool,
+    how: &str,
+) -> Option<Story> {
     let verdict = if is_at_start { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
-    (run.struck.is_some() && excuses_power_cut(plan, trial))
-        .then(|| story::of(plan, trial, run, &Ruling::bare(verdict), &BTreeSet::new()).ending(how))
+    (run.fault_step.is_some() && excuses_power_cut(plan, trial))
+        .then(|| story::of(plan, trial, run, &Anomaly::bare(verdict), &BTreeSet::new()).ending(how))
 }
 
-/// The finding for a run of a circumstance in which a program ends. None if its calm run fails too.
-pub(crate) fn after_exit(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played, how: &str) -> Option<Story> {
-    let ruling = Ruling::bare(trial.circumstance()?.property());
+/// The finding for a run of a circumstance in which a program ends. None if its baseline fails too.
+pub(crate) fn after_exit(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &ScriptRun, how: &str) -> Option<Story> {
+    let anomaly = Anomaly::bare(trial.circumstance()?.property());
     runs.play_in_turn(plan, trial).ok()?;
-    Some(story::of(plan, trial, run, &ruling, &BTreeSet::new()).without_outcome().ending(how))
+    Some(story::of(plan, trial, run, &anomaly, &BTreeSet::new()).without_outcome().ending(how))
 }
 
 /// The defaults of many stores lose the last moments before a power cut, and would fail every request.
@@ -221,13 +228,13 @@ fn excuses_power_cut(plan: &Plan, trial: &Trial) -> bool {
     !trial.demands_durability && plan.faults.iter().any(|fault| matches!(fault.what, Harm::PowerCut { .. }))
 }
 
-impl Ruling {
+impl Anomaly {
     /// One that rests on no comparison.
     pub(super) const fn bare(verdict: Verdict) -> Self {
         Self { verdict, mismatches: Vec::new() }
     }
 
-    /// One that rests on one calm run.
+    /// One that rests on one baseline.
     pub(super) fn of(verdict: Verdict, mismatch: Mismatch) -> Self {
         Self { mismatches: vec![mismatch], ..Self::bare(verdict) }
     }
@@ -241,7 +248,7 @@ impl Ruling {
         values.iter().flatten().map(|place| digest_of(kind, place)).collect()
     }
 
-    /// A race is measured by the nearest order, since the others differ by design. What is half done lies between its calm runs,
+    /// A race is measured by the nearest order, since the others differ by design. What is half done lies between its baselines,
     /// so all of those count.
     fn wrong_values(&self, trial: &Trial) -> BTreeSet<BTreeSet<Location>> {
         let mismatches = match self.nearest() {
@@ -257,14 +264,14 @@ impl Ruling {
     }
 }
 
-impl Examined {
+impl TrialNoise {
     pub(super) fn noise(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.noise.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Judge<'_> {
-    fn decide(mut self, run: &Played, examined: &Examined) -> Judgement {
+    fn decide(mut self, run: &ScriptRun, trial_noise: &TrialNoise) -> Judgement {
         self.check_that_it_tests(run)?;
         if run.hit.as_ref().is_some_and(|hit| hit.is_given_up) {
             return Ok(None);
@@ -273,56 +280,57 @@ impl Judge<'_> {
             return self.scheduled(run);
         }
         let known = self.rules.clone();
-        let ruling = self.without_noise(run)?;
+        let anomaly = self.without_noise(run)?;
         // A saved trial of revision 0 knows noise by its name alone, which says nothing of the campaign's trials.
         if self.trial.revision > 0 {
-            examined.noise().extend(self.rules.noise_since(&known));
+            trial_noise.noise().extend(self.rules.noise_since(&known));
         }
-        let Some(mut ruling) = ruling else { return self.unread_rows(run) };
+        let Some(mut anomaly) = anomaly else { return self.unread_rows(run) };
         if self.trial.circumstance().is_some() {
-            return Ok(Some(ruling));
+            return Ok(Some(anomaly));
         }
-        if self.only_lacks_repeat_of_job(&ruling)? {
+        if self.only_lacks_repeat_of_job(&anomaly)? {
             return Ok(None);
         }
         if excuses_power_cut(self.plan, self.trial) {
-            if ruling.verdict.may_mend() {
-                ruling.verdict =
+            if anomaly.verdict.may_mend() {
+                anomaly.verdict =
                     if stays_silent(self.trial, run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
             }
-        } else if ruling.verdict == Verdict::ForgetsAtRestart {
-            ruling.verdict = self.unless_saved_late(&ruling)?;
-        } else if ruling.verdict.may_mend()
-            && let Some(mismatch) = self.mismatch_of_session(run, &ruling)?
+        } else if anomaly.verdict == Verdict::ForgetsAtRestart {
+            anomaly.verdict = self.unless_saved_late(&anomaly)?;
+        } else if anomaly.verdict.may_mend()
+            && let Some(mismatch) = self.mismatch_of_session(run, &anomaly)?
         {
-            ruling = Ruling { verdict: Verdict::SessionDiffers, mismatches: vec![mismatch] };
-        } else if ruling.verdict.may_mend() && self.mends_in_time(run)? {
-            (ruling.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
+            anomaly = Anomaly { verdict: Verdict::SessionDiffers, mismatches: vec![mismatch] };
+        } else if anomaly.verdict.may_mend() && self.recovers_in_time(run)? {
+            (anomaly.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
         }
-        let always_fails =
-            ruling.verdict != Verdict::NoCallDropped && severity_of(ruling.verdict, self.trial) == Severity::Violation;
+        let always_fails = anomaly.verdict != Verdict::NoCallDropped
+            && severity_of(anomaly.verdict, self.trial) == Severity::Violation;
         if always_fails
-            && ruling.verdict.may_mend()
-            && self.rests_on_doubtful_tables(&ruling)
-            && !self.lacks_outcome(run, &ruling)?
+            && anomaly.verdict.may_mend()
+            && self.rests_on_doubtful_tables(&anomaly)
+            && !self.lacks_outcome(run, &anomaly)?
         {
-            ruling.verdict = Verdict::NoRowDiffers;
+            anomaly.verdict = Verdict::NoRowDiffers;
         }
-        self.unless_it_hides_a_repeated_call(run, ruling).map(Some)
+        self.unless_it_hides_a_repeated_call(run, anomaly).map(Some)
     }
 
     /// A saved trial would pass in vain once its route or its password has changed.
-    fn check_that_it_tests(&self, run: &Played) -> Result<(), String> {
-        let is_own = |it: &&Heard| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
+    fn check_that_it_tests(&self, run: &ScriptRun) -> Result<(), String> {
+        let is_own =
+            |it: &&RunResponse| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
         // A burst also tries refusals.
         if self.trial.circumstance() == Some(&Circumstance::Burst)
             || self.trial.tries_refusal
-            || run.heard.iter().filter(is_own).any(|it| it.answer.is_good())
+            || run.responses.iter().filter(is_own).any(|it| it.answer.is_good())
         {
             return Ok(());
         }
-        let calm = self.calm(self.carried_out())?;
-        let Some(Heard { line, answer, .. }) = calm.of(Part::Tried(0)).find(|it| !it.answer.is_good()) else {
+        let baseline = self.baseline(self.carried_out())?;
+        let Some(RunResponse { line, answer, .. }) = baseline.of(Part::Tried(0)).find(|it| !it.answer.is_good()) else {
             return Ok(());
         };
         // That 5xx is reported itself.
@@ -333,7 +341,7 @@ impl Judge<'_> {
             return Ok(());
         }
         // A body that tells of errors is no refusal if the request has an effect.
-        if answer.is_success() && !self.rules.between(&calm, &*self.calm(self.omitted())?).is_empty() {
+        if answer.is_success() && !self.rules.between(&baseline, &*self.baseline(self.omitted())?).is_empty() {
             return Ok(());
         }
         Err(format!(
@@ -343,67 +351,68 @@ impl Judge<'_> {
     }
 
     /// The summary names what no run can read. A store that only this trial has locked or damaged would pass in silence.
-    fn unread_rows(&self, run: &Played) -> Judgement {
+    fn unread_rows(&self, run: &ScriptRun) -> Judgement {
         if run.unread().is_empty() {
             return Ok(None);
         }
-        let calm = self.calm(self.carried_out())?;
-        let is_new = run.unread().keys().any(|store| !calm.unread().contains_key(store));
-        Ok(is_new.then(|| Ruling::bare(Verdict::RowsUnread)))
+        let baseline = self.baseline(self.carried_out())?;
+        let is_new = run.unread().keys().any(|store| !baseline.unread().contains_key(store));
+        Ok(is_new.then(|| Anomaly::bare(Verdict::RowsUnread)))
     }
 
     /// A trial reaches states that the test does not, with noise of their own.
-    fn without_noise(&mut self, run: &Played) -> Judgement {
+    fn without_noise(&mut self, run: &ScriptRun) -> Judgement {
         let mut varied = Vec::new();
         loop {
-            let ruling = match self.trial.kind() {
+            let anomaly = match self.trial.kind() {
                 TrialKind::Timing | TrialKind::Hold if races_two_reads(self.trial) => self.two_reads(run)?,
                 TrialKind::Timing | TrialKind::Hold | TrialKind::SlowCall => self.race(run)?,
                 TrialKind::Twice | TrialKind::Swapped => self.webhook(run)?,
-                TrialKind::Strike | TrialKind::Delay => self.strike(run)?,
+                TrialKind::Strike | TrialKind::Delay => self.crash(run)?,
                 TrialKind::Unavailable | TrialKind::Silence => self.failing_provider(run)?,
                 TrialKind::Circumstance => {
                     circumstances::rule_of(self.trial).map_or(Ok(None), |rule| rule.judge(self, run))?
                 }
             };
-            let nearest = ruling.as_ref().and_then(Ruling::nearest).map(|mismatch| mismatch.way);
-            let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(ruling) };
+            let nearest = anomaly.as_ref().and_then(Anomaly::nearest).map(|mismatch| mismatch.way);
+            let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(anomaly) };
             varied.push(way);
-            let (one, other) = (self.calm(way)?, (self.play)(Conditions::Varied, way, self.rest_us)?);
+            let (one, other) = (self.baseline(way)?, (self.play)(Conditions::Varied, way, self.rest_us)?);
             self.rules.learn([&one, &other]);
-            if let Some(ruling) = &ruling {
-                self.leave_out_recurring_events(ruling)?;
+            if let Some(anomaly) = &anomaly {
+                self.leave_out_recurring_events(anomaly)?;
             }
         }
     }
 
     /// Whether all is right after the long rest, and not merely because the effect has expired.
-    fn mends_late(&mut self, run: &Played) -> Result<bool, String> {
+    fn mends_late(&mut self, run: &ScriptRun) -> Result<bool, String> {
         self.rest_us = LONG_REST_US;
         let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
         if self.rules.between(&late, run).is_empty() {
             return Ok(false);
         }
-        let stays_wrong = self.without_noise(&late)?.is_some_and(|ruling| ruling.verdict.may_mend());
+        let stays_wrong = self.without_noise(&late)?.is_some_and(|anomaly| anomaly.verdict.may_mend());
         Ok(!stays_wrong && !self.expires()?)
     }
 
     /// What is confirmed at once and saved some seconds later is not meant to live only in memory.
-    fn unless_saved_late(&mut self, ruling: &Ruling) -> Result<Verdict, String> {
-        if !matches!(ruling.mismatches[..], [Mismatch { way: ONLY_FIRST, .. }]) {
-            return Ok(ruling.verdict);
+    fn unless_saved_late(&mut self, anomaly: &Anomaly) -> Result<Verdict, String> {
+        if !matches!(anomaly.mismatches[..], [Mismatch { way: ONLY_FIRST, .. }]) {
+            return Ok(anomaly.verdict);
         }
         self.rest_us = LONG_REST_US;
         let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
         let verdict = self.without_noise(&late)?.map(|late| late.verdict);
-        Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(ruling.verdict))
+        Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(anomaly.verdict))
     }
 
     /// Whether the effect of the tried requests is gone after the long rest, as that of a reservation.
     fn expires(&mut self) -> Result<bool, String> {
         let mut shows_after = |rest_us| {
             self.rest_us = rest_us;
-            let differences = self.rules.between(&*self.calm(self.carried_out())?, &*self.calm(self.omitted())?);
+            let differences =
+                self.rules.between(&*self.baseline(self.carried_out())?, &*self.baseline(self.omitted())?);
             Ok::<_, String>(differences.iter().any(|it| it.part == Part::Look && weight::is_of_response(it)))
         };
         Ok(!shows_after(LONG_REST_US)? && shows_after(REST_US)?)
@@ -418,8 +427,8 @@ impl Judge<'_> {
         if self.trial.tried.len() == 2 { Way::InTurn(&[]) } else { Way::Omitted }
     }
 
-    pub(super) fn calm(&self, way: Way) -> Result<Arc<Played>, String> {
-        (self.play)(Conditions::Calm, way, self.rest_us)
+    pub(super) fn baseline(&self, way: Way) -> Result<Arc<ScriptRun>, String> {
+        (self.play)(Conditions::Baseline, way, self.rest_us)
     }
 
     fn hold(&self) -> Option<&Hold> {
@@ -428,11 +437,11 @@ impl Judge<'_> {
 }
 
 /// Whether no request after the fault has got a response, as from a host that hangs at its start. If the host has taken all of
-/// them, and all are of the struck route, only that route may hang.
-fn stays_silent(trial: &Trial, run: &Played) -> bool {
-    let later = || run.heard.iter().filter(|heard| heard.part >= Part::Look);
-    let may_hang_alone = |heard: &Heard| {
-        heard.answer.body == Answer::TOO_LATE && trial.request(heard.id).is_some_and(|it| it.route == trial.route)
+/// them, and all are of the interrupted route, only that route may hang.
+fn stays_silent(trial: &Trial, run: &ScriptRun) -> bool {
+    let later = || run.responses.iter().filter(|response| response.part >= Part::Look);
+    let may_hang_alone = |response: &RunResponse| {
+        response.answer.body == Answer::TOO_LATE && trial.request(response.id).is_some_and(|it| it.route == trial.route)
     };
-    later().all(|heard| heard.answer.status == 0) && !later().all(may_hang_alone)
+    later().all(|response| response.answer.status == 0) && !later().all(may_hang_alone)
 }

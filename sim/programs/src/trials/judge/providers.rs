@@ -1,43 +1,44 @@
 //! Judges a request whose call to a provider got a 503, or no response.
 //!
-//! It is judged as a strike, with three exceptions:
+//! It is judged as a crash, with three exceptions:
 //!
 //! * A caller that still waits at the end has no timeout. Whatever else is wrong follows from that.
 //! * A call is *dropped* if the request is confirmed, and only the call and its result are missing. Telemetry may be.
-//! * A failure is *recorded* if the application goes on to write a state that no calm run has, such as `payment_failed`. Then
+//! * A failure is *recorded* if the application goes on to write a state that no baseline has, such as `payment_failed`. Then
 //!   no baseline can tell what is right, except that no call may be made twice.
 
 use dacapo_harness::plan::Aim;
 
-use super::{Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, Verdict, weight::excess_of};
+use super::{Anomaly, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict, weight::excess_of};
 use crate::{
-    script::{Access, AccessKind, Footprint, Part, Played, Resource, Way, databases::Clarity},
+    script::{Access, AccessKind, Footprint, Part, Resource, ScriptRun, Way, databases::Clarity},
     trials::compare::{CallExcess, Difference},
 };
 
 impl Judge<'_> {
-    pub(super) fn failing_provider(&self, run: &Played) -> Judgement {
+    pub(super) fn failing_provider(&self, run: &ScriptRun) -> Judgement {
         if run.hit.as_ref().is_some_and(|hit| hit.still_waits) {
-            return Ok(Some(Ruling::bare(Verdict::CallTimesOut)));
+            return Ok(Some(Anomaly::bare(Verdict::CallTimesOut)));
         }
-        let Some(mut ruling) = self.strike(run)? else { return Ok(None) };
+        let Some(mut anomaly) = self.crash(run)? else { return Ok(None) };
         let is_of_one_attempt = |it: &&Mismatch| matches!(it.way, ONLY_FIRST | Way::Lost);
-        let Some(once) = ruling.mismatches.iter().find(is_of_one_attempt).filter(|_| ruling.verdict.may_mend()) else {
-            return Ok(Some(ruling));
+        let Some(once) = anomaly.mismatches.iter().find(is_of_one_attempt).filter(|_| anomaly.verdict.may_mend())
+        else {
+            return Ok(Some(anomaly));
         };
         let is_dropped = |it: &Difference| excess_of(it) == Some(CallExcess::MissingInDoubt);
         if once.way == ONLY_FIRST
             && once.differences.iter().any(is_dropped)
             && once.differences.iter().all(|it| is_dropped(it) || it.is_loss())
         {
-            ruling.verdict = Verdict::NoCallDropped;
+            anomaly.verdict = Verdict::NoCallDropped;
         } else if self.writes_after_failure(run) && !self.repeats_a_call(run, once)? {
-            ruling.verdict = Verdict::FailureIsRecorded;
+            anomaly.verdict = Verdict::FailureIsRecorded;
         }
-        Ok(Some(ruling))
+        Ok(Some(anomaly))
     }
 
-    fn writes_after_failure(&self, run: &Played) -> bool {
+    fn writes_after_failure(&self, run: &ScriptRun) -> bool {
         let Some(Aim::Unavailable(failed) | Aim::Silence(failed)) = &self.trial.aim else { return false };
         let accesses = Footprint::of(run, Part::Tried(0), self.trial.tried[0]).accesses.into_iter();
         let after = Footprint { accesses: accesses.skip_while(|it| it.step.as_ref() != Some(failed)).collect() };
@@ -57,11 +58,12 @@ impl Judge<'_> {
         })
     }
 
-    /// Whether a call of the calm run has arrived more often than it should. A call of another kind, such as a refund, is a reaction.
-    fn repeats_a_call(&self, run: &Played, mismatch: &Mismatch) -> Result<bool, String> {
-        let calm = self.calm(mismatch.way)?;
-        let times = |run: &Played, path: &str| run.calls.iter().filter(|it| it.has_arrived && it.path == path).count();
+    /// Whether a call of the baseline has arrived more often than it should. A call of another kind, such as a refund, is a reaction.
+    fn repeats_a_call(&self, run: &ScriptRun, mismatch: &Mismatch) -> Result<bool, String> {
+        let baseline = self.baseline(mismatch.way)?;
+        let times =
+            |run: &ScriptRun, path: &str| run.calls.iter().filter(|it| it.has_arrived && it.path == path).count();
         let has_extra = mismatch.differences.iter().any(|it| excess_of(it) == Some(CallExcess::Extra));
-        Ok(has_extra && calm.calls.iter().any(|usual| times(run, &usual.path) > times(&calm, &usual.path)))
+        Ok(has_extra && baseline.calls.iter().any(|usual| times(run, &usual.path) > times(&baseline, &usual.path)))
     }
 }

@@ -5,12 +5,12 @@
 use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
-    Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Ruling, Severity, TrialKind, Verdict,
+    Anomaly, Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Severity, TrialKind, Verdict,
     repeats, severity_of,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
-    script::{Answer, Heard, Part, Played, Way, shape},
+    script::{Answer, Part, RunResponse, ScriptRun, Way, shape},
     trials::compare::{CallExcess, Difference},
 };
 
@@ -21,14 +21,14 @@ const ONLY_SECOND: Way = Way::InTurn(&[1]);
 struct Search {
     /// One explains the state and the racers' responses, but for the warning.
     is_explained: bool,
-    warning: Option<Ruling>,
+    warning: Option<Anomaly>,
     /// Those with another state, and those with only other responses to the racers.
     of_state: Vec<Mismatch>,
     of_responses: Vec<Mismatch>,
 }
 
 impl Judge<'_> {
-    pub(super) fn race(&self, run: &Played) -> Judgement {
+    pub(super) fn race(&self, run: &ScriptRun) -> Judgement {
         let (Some(first), Some(second)) = (racer(run, 0), racer(run, 1)) else { return Ok(None) };
         let is_slow_call = self.hold().is_some_and(|hold| hold.lead_us > 0);
         // The call has timed out. The trial with a silent provider judges that, with a retry.
@@ -45,9 +45,12 @@ impl Judge<'_> {
             search.is_explained |= self.was_cut_short(&search.of_state)?;
         }
         // A value that stands in may be valid only from its own time on, as a signed cookie is. A race looks sooner than its orders.
-        if !search.is_explained && search.of_responses.is_empty() && run.of(Part::Look).any(|heard| heard.is_guessed) {
+        if !search.is_explained
+            && search.of_responses.is_empty()
+            && run.of(Part::Look).any(|response| response.is_guessed)
+        {
             for way in self.orders() {
-                let lag_us = end_of_racers_us(&*self.calm(way)?).saturating_sub(end_of_racers_us(run));
+                let lag_us = end_of_racers_us(&*self.baseline(way)?).saturating_sub(end_of_racers_us(run));
                 let hurried = (self.play)(Conditions::Hurried(lag_us), way, self.rest_us)?;
                 if let Fit::Explains(warning) = self.fit(run, &hurried, way) {
                     self.take_fit(&mut search, [run, &hurried], racers, (way, warning));
@@ -57,10 +60,10 @@ impl Judge<'_> {
         }
         if !search.is_explained && search.of_responses.is_empty() {
             let verdict = self.verdict_on_state(racers, &search.of_state)?;
-            return Ok(Some(Ruling { verdict, mismatches: search.of_state }));
+            return Ok(Some(Anomaly { verdict, mismatches: search.of_state }));
         }
         if !is_slow_call && self.has_error_of_race(racers)? {
-            return Ok(Some(Ruling::bare(Verdict::NoErrorInRace)));
+            return Ok(Some(Anomaly::bare(Verdict::NoErrorInRace)));
         }
         if search.is_explained {
             return Ok(search.warning);
@@ -73,10 +76,10 @@ impl Judge<'_> {
         {
             return Ok(Some(warning));
         }
-        Ok(Some(Ruling { verdict, mismatches: search.of_responses }))
+        Ok(Some(Anomaly { verdict, mismatches: search.of_responses }))
     }
 
-    pub(super) fn webhook(&self, run: &Played) -> Judgement {
+    pub(super) fn webhook(&self, run: &ScriptRun) -> Judgement {
         let is_refused = |n| racer(run, n).is_some_and(|it| !it.answer.is_success());
         let (verdict, ways): (_, &[Way]) = match self.trial.kind() {
             TrialKind::Twice => (Verdict::TwiceAsOnce, &[ONLY_FIRST]),
@@ -89,21 +92,27 @@ impl Judge<'_> {
             // An event that is out of date may be dropped, with the mails that it would have caused.
             Fit::Fails(mismatches) if verdict == Verdict::InAnyOrder && mismatches.iter().any(only_lacks_calls) => None,
             Fit::Fails(mismatches) if severity_of(verdict, self.trial) == Severity::Warning => {
-                self.lost_early_webhook(run)?.or(Some(Ruling { verdict, mismatches }))
+                self.lost_early_webhook(run)?.or(Some(Anomaly { verdict, mismatches }))
             }
-            Fit::Fails(mismatches) => Some(Ruling { verdict, mismatches }),
+            Fit::Fails(mismatches) => Some(Anomaly { verdict, mismatches }),
         })
     }
 
-    fn search(&self, search: &mut Search, run: &Played, racers: [&Heard; 2], ways: &[Way]) -> Result<(), String> {
+    fn search(
+        &self,
+        search: &mut Search,
+        run: &ScriptRun,
+        racers: [&RunResponse; 2],
+        ways: &[Way],
+    ) -> Result<(), String> {
         for &way in ways {
             if search.is_over() {
                 break;
             }
-            let calm = self.calm(way)?;
-            match self.fit(run, &calm, way) {
+            let baseline = self.baseline(way)?;
+            match self.fit(run, &baseline, way) {
                 Fit::Fails(mismatch) => search.of_state.push(mismatch),
-                Fit::Explains(warning) => self.take_fit(search, [run, &calm], racers, (way, warning)),
+                Fit::Explains(warning) => self.take_fit(search, [run, &baseline], racers, (way, warning)),
             }
         }
         Ok(())
@@ -113,9 +122,9 @@ impl Judge<'_> {
     fn take_fit(
         &self,
         search: &mut Search,
-        runs: [&Played; 2],
-        racers: [&Heard; 2],
-        (way, warning): (Way, Option<Ruling>),
+        runs: [&ScriptRun; 2],
+        racers: [&RunResponse; 2],
+        (way, warning): (Way, Option<Anomaly>),
     ) {
         match self.between_racers(runs, racers) {
             none if none.is_empty() => (search.is_explained, search.warning) = (true, warning),
@@ -139,7 +148,7 @@ impl Judge<'_> {
     }
 
     /// A racer that was refused may count as not sent.
-    fn without_refused(&self, [first, second]: [&Heard; 2]) -> Result<&'static [Way], String> {
+    fn without_refused(&self, [first, second]: [&RunResponse; 2]) -> Result<&'static [Way], String> {
         Ok(match [self.is_confirmed(first)?, self.is_confirmed(second)?] {
             [true, true] => &[],
             [true, false] => &[ONLY_FIRST],
@@ -149,14 +158,14 @@ impl Judge<'_> {
     }
 
     /// Whether a racer's response is good, and has a structure that it has in some order. A tried refusal needs only the latter.
-    fn is_confirmed(&self, racer: &Heard) -> Result<bool, String> {
+    fn is_confirmed(&self, racer: &RunResponse) -> Result<bool, String> {
         let own = shape(&racer.answer);
         let is_carried_out = racer.answer.is_success() || self.trial.tries_refusal;
-        Ok(is_carried_out && self.in_some_order(racer.id, |calm| shape(&calm.answer) == own)?)
+        Ok(is_carried_out && self.in_some_order(racer.id, |baseline| shape(&baseline.answer) == own)?)
     }
 
-    fn has_error_of_race(&self, racers: [&Heard; 2]) -> Result<bool, String> {
-        let is_error = |heard: &Heard| heard.answer.is_unhandled();
+    fn has_error_of_race(&self, racers: [&RunResponse; 2]) -> Result<bool, String> {
+        let is_error = |response: &RunResponse| response.answer.is_unhandled();
         for racer in racers {
             if is_error(racer) && !self.in_some_order(racer.id, is_error)? {
                 return Ok(true);
@@ -165,10 +174,15 @@ impl Judge<'_> {
         Ok(false)
     }
 
-    /// Whether a racer gets such a response in some calm order.
-    fn in_some_order(&self, id: u32, is_such: impl Fn(&Heard) -> bool) -> Result<bool, String> {
+    /// Whether a racer gets such a response in some baseline order.
+    fn in_some_order(&self, id: u32, is_such: impl Fn(&RunResponse) -> bool) -> Result<bool, String> {
         for way in self.orders() {
-            if self.calm(way)?.heard.iter().any(|it| it.id == id && matches!(it.part, Part::Tried(_)) && is_such(it)) {
+            if self
+                .baseline(way)?
+                .responses
+                .iter()
+                .any(|it| it.id == id && matches!(it.part, Part::Tried(_)) && is_such(it))
+            {
                 return Ok(true);
             }
         }
@@ -181,9 +195,11 @@ impl Judge<'_> {
         if self.hold().is_none_or(|hold| hold.start_of_work.is_none()) {
             return Ok(false);
         }
-        let in_order = self.calm(IN_ORDER)?;
-        let Fit::Fails(early) = self.fit(&*self.calm(Way::BeforeWork)?, &in_order, IN_ORDER) else { return Ok(true) };
-        let of_rival = self.rules.between(&*self.calm(ONLY_FIRST)?, &in_order);
+        let in_order = self.baseline(IN_ORDER)?;
+        let Fit::Fails(early) = self.fit(&*self.baseline(Way::BeforeWork)?, &in_order, IN_ORDER) else {
+            return Ok(true);
+        };
+        let of_rival = self.rules.between(&*self.baseline(ONLY_FIRST)?, &in_order);
         // Jobs may be merged: two changes cause one mail.
         Ok(only_lacks_calls(&early) || !early.differences.iter().all(|it| of_rival.contains(it)))
     }
@@ -194,17 +210,17 @@ impl Judge<'_> {
             let mismatch = mismatches.iter().find(|it| it.way == way);
             mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
         };
-        let may_come_after = racer(&*self.calm(IN_ORDER)?, 1).is_some_and(|rival| rival.answer.is_success());
+        let may_come_after = racer(&*self.baseline(IN_ORDER)?, 1).is_some_and(|rival| rival.answer.is_success());
         Ok(may_come_after && differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true))
     }
 
     /// How the good responses to the racers differ. Copies may have each other's.
-    fn between_racers(&self, [run, calm]: [&Played; 2], racers: [&Heard; 2]) -> Vec<Difference> {
+    fn between_racers(&self, [run, baseline]: [&ScriptRun; 2], racers: [&RunResponse; 2]) -> Vec<Difference> {
         let paired_with = |places: [usize; 2]| {
             let mut differences = Vec::new();
             for (own, place) in racers.into_iter().zip(places) {
-                if let Some(other) = racer(calm, place).filter(|_| own.answer.is_success() && !own.is_read) {
-                    differences.extend(self.rules.between_responses([run, calm], [own, other]));
+                if let Some(other) = racer(baseline, place).filter(|_| own.answer.is_success() && !own.is_read) {
+                    differences.extend(self.rules.between_responses([run, baseline], [own, other]));
                 }
             }
             differences
@@ -217,7 +233,7 @@ impl Judge<'_> {
     }
 
     /// What violates `created_twice` by its responses keeps that name, although rows or calls show it too.
-    fn verdict_on_state(&self, racers: [&Heard; 2], mismatches: &[Mismatch]) -> Result<Verdict, String> {
+    fn verdict_on_state(&self, racers: [&RunResponse; 2], mismatches: &[Mismatch]) -> Result<Verdict, String> {
         let reads_agree = mismatches.iter().any(|it| !it.differences.iter().any(is_of_response));
         if reads_agree && self.is_copy() && self.verdict_on_responses(racers)? == Verdict::CreatedTwice {
             return Ok(Verdict::CreatedTwice);
@@ -225,14 +241,14 @@ impl Judge<'_> {
         Ok(Verdict::AsIfInTurn)
     }
 
-    fn verdict_on_responses(&self, racers: [&Heard; 2]) -> Result<Verdict, String> {
+    fn verdict_on_responses(&self, racers: [&RunResponse; 2]) -> Result<Verdict, String> {
         if self.is_copy() {
             // A second PUT may also fail because the first has used something up, such as an upload.
-            let is_refusal = |it: &Heard| {
+            let is_refusal = |it: &RunResponse| {
                 if it.line.starts_with("POST ") { !it.answer.is_good() } else { matches!(it.answer.status, 409 | 412) }
             };
             if racers.iter().all(|it| it.answer.status == 201)
-                && racer(&*self.calm(IN_ORDER)?, 1).is_some_and(is_refusal)
+                && racer(&*self.baseline(IN_ORDER)?, 1).is_some_and(is_refusal)
             {
                 return Ok(Verdict::CreatedTwice);
             }
@@ -249,8 +265,8 @@ impl Judge<'_> {
     }
 
     /// Whether both copies were confirmed as the first is in turn, where the second is refused.
-    fn should_refuse_a_copy(&self, racers: [&Heard; 2]) -> Result<bool, String> {
-        let in_turn = self.calm(IN_ORDER)?;
+    fn should_refuse_a_copy(&self, racers: [&RunResponse; 2]) -> Result<bool, String> {
+        let in_turn = self.baseline(IN_ORDER)?;
         let (Some(first), Some(second)) = (racer(&in_turn, 0), racer(&in_turn, 1)) else { return Ok(false) };
         let (confirmation, repeat) = (&first.answer, &second.answer);
         let confirms =
@@ -269,8 +285,8 @@ impl Judge<'_> {
     }
 
     /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last.
-    fn is_refused_when_last(&self, own: &Heard, [last, first, without]: [Way; 3]) -> Result<bool, String> {
-        let (as_last, as_first) = (self.calm(last)?, self.calm(first)?);
+    fn is_refused_when_last(&self, own: &RunResponse, [last, first, without]: [Way; 3]) -> Result<bool, String> {
+        let (as_last, as_first) = (self.baseline(last)?, self.baseline(first)?);
         let Some((refusal, confirmation)) = as_last.of(own.part).zip(as_first.of(own.part)).next() else {
             return Ok(false);
         };
@@ -305,12 +321,12 @@ impl Search {
     }
 }
 
-pub(super) fn racer(run: &Played, place: usize) -> Option<&Heard> {
+pub(super) fn racer(run: &ScriptRun, place: usize) -> Option<&RunResponse> {
     run.of(Part::Tried(place)).next()
 }
 
 /// When the later of the racers has got its response.
-fn end_of_racers_us(run: &Played) -> u64 {
+fn end_of_racers_us(run: &ScriptRun) -> u64 {
     let times = [0, 1].map(|place| run.answered_us.get(&racer(run, place)?.operation).copied());
     times.into_iter().flatten().max().unwrap_or_default()
 }

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{Conditions, Judge, Ruling, weight::table_of};
+use super::{Anomaly, Conditions, Judge, weight::table_of};
 use crate::script::{LONG_REST_US, REST_US};
 
 impl Judge<'_> {
-    /// Stops comparing the recurring events on which a ruling rests.
-    pub(super) fn leave_out_recurring_events(&mut self, ruling: &Ruling) -> Result<(), String> {
-        let differences = ruling.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
+    /// Stops comparing the recurring events on which an anomaly rests.
+    pub(super) fn leave_out_recurring_events(&mut self, anomaly: &Anomaly) -> Result<(), String> {
+        let differences = anomaly.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
         let tables: BTreeSet<&str> = differences.filter(|it| it.event_type().is_some()).filter_map(table_of).collect();
         for table in tables {
             let later = self.events_after(LONG_REST_US, table)?;
@@ -24,7 +24,7 @@ impl Judge<'_> {
 
     /// How many events a table has at the follow-up reads of a baseline with this rest.
     fn events_after(&self, rest_us: u64, table: &str) -> Result<usize, String> {
-        let baseline = (self.play)(Conditions::Calm, self.carried_out(), rest_us)?;
+        let baseline = (self.play)(Conditions::Baseline, self.carried_out(), rest_us)?;
         let mut tables = baseline.readings.iter().take(1).flat_map(|reading| &reading.tables);
         Ok(tables.find(|it| it.name == table).map_or(0, |it| it.added.len()))
     }

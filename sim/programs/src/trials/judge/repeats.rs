@@ -28,10 +28,10 @@ pub(super) fn is_refused(repeat: &Answer, confirmation: &Answer) -> bool {
     {
         return true;
     }
-    tells_error(repeat) && !tells_error(confirmation)
+    shows_error(repeat) && !shows_error(confirmation)
 }
 
-fn tells_error(response: &Answer) -> bool {
+fn shows_error(response: &Answer) -> bool {
     if let Some(target) = response.location() {
         return target.split(|sign: char| !sign.is_alphabetic()).any(is_error);
     }

@@ -9,20 +9,21 @@
 //! What also changes with a longer wait does not count, and after a kill neither does what any restart changes. A kill that only
 //! loses or repeats the last call warns: without an idempotency key, a job has to choose between the two.
 //!
-//! A calm run can be wrong itself: see [`repeated_call`].
+//! A baseline can be wrong itself: see [`repeated_call`].
 
 use dacapo_harness::{Plan, plan::Trial};
 
 use super::{
-    Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, Verdict,
+    Anomaly, Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict,
     weight::{Fit, excess_of},
 };
 use crate::{
     script::{
-        Access, AccessKind, Call, HOURS_US, LONG_REST_US, Part, Played, Resource, Way, hours::LONG_BEFORE_JOB, in_words,
+        Access, AccessKind, Call, HOURS_US, LONG_REST_US, Part, Resource, ScriptRun, Way, hours::LONG_BEFORE_JOB,
+        in_words,
     },
     trials::{
-        choose::strikes,
+        choose::crashes,
         circumstances::Account,
         compare::{CallExcess, Difference, Rules},
     },
@@ -41,7 +42,7 @@ pub(in crate::trials) struct Repeat<'a> {
 ///
 /// It must come exactly twice, and get the same response, so it is neither a heartbeat nor a poll. A job that has first let a
 /// run go by is meant to come later, and so is a mail after minutes.
-pub(in crate::trials) fn repeated_call<'a>(run: &'a Played, rules: &Rules) -> Option<Repeat<'a>> {
+pub(in crate::trials) fn repeated_call<'a>(run: &'a ScriptRun, rules: &Rules) -> Option<Repeat<'a>> {
     let is_call = |it: &&Access| it.reads.iter().chain(&it.writes).any(|it| matches!(it, Resource::Provider(_)));
     let own: Vec<&Access> = run.accesses.iter().filter(|it| it.request.0 == Part::Tried(0)).collect();
     let accesses: Vec<&Access> = own.iter().copied().filter(is_call).collect();
@@ -85,9 +86,9 @@ fn is_of_next_poll(all: &[&Access], call: &Access) -> bool {
 }
 
 impl Judge<'_> {
-    pub(super) fn scheduled(&mut self, run: &Played) -> Judgement {
-        if run.hit.is_none() && run.struck.is_none() {
-            return Ok(Some(Ruling::bare(Verdict::StepIsMissed)));
+    pub(super) fn scheduled(&mut self, run: &ScriptRun) -> Judgement {
+        if run.hit.is_none() && run.fault_step.is_none() {
+            return Ok(Some(Anomaly::bare(Verdict::StepIsMissed)));
         }
         match self.hold() {
             None => self.killed_job(run),
@@ -97,10 +98,10 @@ impl Judge<'_> {
         }
     }
 
-    /// Whether any trial is only blamed for lacking the call that a job repeats in calm runs. That has a trial of its own.
-    pub(super) fn only_lacks_repeat_of_job(&self, ruling: &Ruling) -> Result<bool, String> {
+    /// Whether any trial is only blamed for lacking the call that a job repeats in baselines. That has a trial of its own.
+    pub(super) fn only_lacks_repeat_of_job(&self, anomaly: &Anomaly) -> Result<bool, String> {
         let is_repeat = |it: &Difference| excess_of(it).is_some() && it.lacks_only_a_repeat();
-        let mismatch = ruling.mismatches.iter().find(|it| it.differences.iter().all(is_repeat));
+        let mismatch = anomaly.mismatches.iter().find(|it| it.differences.iter().all(is_repeat));
         let Some(mismatch) = mismatch.filter(|_| self.trial.revision >= 2) else { return Ok(false) };
         let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
         let repeat = repeated_call(&trace, &self.rules);
@@ -111,103 +112,105 @@ impl Judge<'_> {
         let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
         let Some(Repeat { differences, .. }) = repeated_call(&trace, &self.rules) else { return Ok(None) };
         // A schedule that is due anyway makes its call without the request too.
-        let omitted = self.calm(Way::Omitted)?;
-        let caused = self.rules.between(&*self.calm(ONLY_FIRST)?, &omitted);
+        let omitted = self.baseline(Way::Omitted)?;
+        let caused = self.rules.between(&*self.baseline(ONLY_FIRST)?, &omitted);
         if !caused.iter().any(|it| it.has_place_of(&differences[0]) && it.surplus() >= 2) {
             return Ok(None);
         }
-        Ok(Some(Ruling { verdict: Verdict::JobRunsOnce, mismatches: vec![Mismatch { way: ONLY_FIRST, differences }] }))
+        Ok(Some(Anomaly { verdict: Verdict::JobRunsOnce, mismatches: vec![Mismatch { way: ONLY_FIRST, differences }] }))
     }
 
-    /// Peers that start together may meet in a calm run too. So the yardstick is the run in which one of them begins late.
-    fn job_and_peer(&mut self, run: &Played) -> Judgement {
-        let ruling = self.ruling_on_job(run, &[Way::BeforeWork], Verdict::JobRunsOnce)?;
+    /// Peers that start together may meet in a baseline too. So the yardstick is the run in which one of them begins late.
+    fn job_and_peer(&mut self, run: &ScriptRun) -> Judgement {
+        let anomaly = self.anomaly_of_job(run, &[Way::BeforeWork], Verdict::JobRunsOnce)?;
         // A text may only say which of them has done the work.
-        Ok(ruling.filter(|ruling| !ruling.mismatches[0].differences.iter().all(Difference::is_of_text)))
+        Ok(anomaly.filter(|anomaly| !anomaly.mismatches[0].differences.iter().all(Difference::is_of_text)))
     }
 
-    fn job_and_request(&mut self, run: &Played) -> Judgement {
-        let is_confirmed = |run: &Played| run.of(Part::Tried(1)).all(|rival| rival.answer.is_good());
+    fn job_and_request(&mut self, run: &ScriptRun) -> Judgement {
+        let is_confirmed = |run: &ScriptRun| run.of(Part::Tried(1)).all(|rival| rival.answer.is_good());
         let mut ways = vec![Way::BeforeWork, IN_ORDER, LONG_BEFORE_JOB];
         if !is_confirmed(run) {
             ways.push(ONLY_FIRST);
-        } else if !is_confirmed(&*self.calm(IN_ORDER)?) {
+        } else if !is_confirmed(&*self.baseline(IN_ORDER)?) {
             // A request that was confirmed has not come too late.
             ways.retain(|way| *way != IN_ORDER);
         }
-        let Some(mut ruling) = self.ruling_on_job(run, &ways, Verdict::AsIfInTurn)? else { return Ok(None) };
+        let Some(mut anomaly) = self.anomaly_of_job(run, &ways, Verdict::AsIfInTurn)? else { return Ok(None) };
         // The job has made its calls, and then left the state alone because of a request that may also come after it.
         let differs_only = |way, in_calls: bool| {
-            let mismatch = ruling.mismatches.iter().find(|it| it.way == way);
+            let mismatch = anomaly.mismatches.iter().find(|it| it.way == way);
             mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
         };
         if differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true) {
             return Ok(None);
         }
-        if ruling.verdict == Verdict::AsIfInTurn && self.rests_on_doubtful_tables(&ruling) {
-            ruling.verdict = Verdict::NoRowDiffers;
+        if anomaly.verdict == Verdict::AsIfInTurn && self.rests_on_doubtful_tables(&anomaly) {
+            anomaly.verdict = Verdict::NoRowDiffers;
         }
-        ruling.mismatches.truncate(1);
-        Ok(Some(ruling))
+        anomaly.mismatches.truncate(1);
+        Ok(Some(anomaly))
     }
 
-    fn killed_job(&mut self, run: &Played) -> Judgement {
-        let Some(mut ruling) = self.ruling_on_job(run, &[ONLY_FIRST], Verdict::JobIsResumed)? else { return Ok(None) };
-        if ruling.verdict != Verdict::JobIsResumed {
-            return Ok(Some(ruling));
+    fn killed_job(&mut self, run: &ScriptRun) -> Judgement {
+        let Some(mut anomaly) = self.anomaly_of_job(run, &[ONLY_FIRST], Verdict::JobIsResumed)? else {
+            return Ok(None);
+        };
+        if anomaly.verdict != Verdict::JobIsResumed {
+            return Ok(Some(anomaly));
         }
         let restarted = (self.play)(Conditions::Restarted, ONLY_FIRST, self.rest_us)?;
-        let mismatch = &mut ruling.mismatches[0];
-        mismatch.drop_places_of(&self.rules.between(&restarted, &*self.calm(ONLY_FIRST)?));
+        let mismatch = &mut anomaly.mismatches[0];
+        mismatch.drop_places_of(&self.rules.between(&restarted, &*self.baseline(ONLY_FIRST)?));
         if mismatch.only_counts_attempts() {
             return Ok(None);
         }
         if mismatch.differences.iter().all(|it| excess_of(it) == Some(CallExcess::Missing)) {
-            ruling.verdict = Verdict::CallInDoubt;
+            anomaly.verdict = Verdict::CallInDoubt;
         }
-        Ok(Some(ruling))
+        Ok(Some(anomaly))
     }
 
     /// The verdict, unless one of these runs explains the trial apart from noise and drift.
-    fn ruling_on_job(&mut self, run: &Played, ways: &[Way], verdict: Verdict) -> Judgement {
+    fn anomaly_of_job(&mut self, run: &ScriptRun, ways: &[Way], verdict: Verdict) -> Judgement {
         if matches!(self.best_fit(run, ways)?, Fit::Explains(None)) {
             return Ok(None);
         }
         // With another seed, a hold would miss its step. So only runs without one show noise.
         let plain: &[Way] = if self.trial.tried.len() == 2 { &[IN_ORDER, LONG_BEFORE_JOB] } else { &[ONLY_FIRST] };
         for &way in plain {
-            self.learn_values([&*self.calm(way)?, &*(self.play)(Conditions::Varied, way, self.rest_us)?]);
+            self.learn_values([&*self.baseline(way)?, &*(self.play)(Conditions::Varied, way, self.rest_us)?]);
         }
-        let mut ruling = match self.best_fit(run, ways)? {
+        let mut anomaly = match self.best_fit(run, ways)? {
             Fit::Explains(None) => return Ok(None),
             Fit::Explains(Some(warning)) => warning,
-            Fit::Fails(mismatches) => Ruling { verdict, mismatches },
+            Fit::Fails(mismatches) => Anomaly { verdict, mismatches },
         };
-        self.drop_what_drifts(&mut ruling.mismatches)?;
+        self.drop_what_drifts(&mut anomaly.mismatches)?;
         let is_explained =
-            ruling.mismatches.iter().any(|it| it.differences.iter().all(Difference::lacks_only_a_repeat));
-        Ok((!is_explained).then_some(ruling))
+            anomaly.mismatches.iter().any(|it| it.differences.iter().all(Difference::lacks_only_a_repeat));
+        Ok((!is_explained).then_some(anomaly))
     }
 
-    /// Takes what differs between two calm runs for noise, but for their calls: peers may have met in one of them by chance.
-    fn learn_values(&mut self, runs: [&Played; 2]) {
-        let [one, other] = runs.map(|run| Played {
-            heard: run.heard.clone(),
+    /// Takes what differs between two baselines for noise, but for their calls: peers may have met in one of them by chance.
+    fn learn_values(&mut self, runs: [&ScriptRun; 2]) {
+        let [one, other] = runs.map(|run| ScriptRun {
+            responses: run.responses.clone(),
             readings: run.readings.clone(),
             calls: if runs[0].calls.len() == runs[1].calls.len() { run.calls.clone() } else { Vec::new() },
-            ..Played::default()
+            ..ScriptRun::default()
         });
         self.rules.learn([&one, &other]);
     }
 }
 
 /// The words for a finding; none unless its trial is of a job.
-pub(super) fn tell(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) -> Option<Account> {
+pub(super) fn account(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly) -> Option<Account> {
     let job = trial.job.as_ref()?;
     let held = format!("was held before its {}", run.hit.as_ref().map_or("", |hit| &hit.access));
-    let (what, otherwise, pattern) = if let Some(strike) = plan.faults.first() {
+    let (what, otherwise, pattern) = if let Some(crash) = plan.faults.first() {
         (
-            format!("ran, and {}; then {} passed", strikes::describe(strike), in_words(HOURS_US)),
+            format!("ran, and {}; then {} passed", crashes::describe(crash), in_words(HOURS_US)),
             "without the kill",
             "a scheduled job is not safe to interrupt. Write the effects of each item and its mark in one transaction, or \
              claim the item with a lease that runs out, and make each effect safe to repeat",
@@ -219,7 +222,7 @@ pub(super) fn tell(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) ->
             "a scheduled job acts on what it has read, after a request has changed that. Repeat the condition in the job's \
              write (UPDATE … WHERE), or lock the rows when it reads them (SELECT … FOR UPDATE)",
         )
-    } else if ruling.mismatches.iter().any(|mismatch| mismatch.way == ONLY_FIRST) {
+    } else if anomaly.mismatches.iter().any(|mismatch| mismatch.way == ONLY_FIRST) {
         (
             "repeated a call that the request had made itself".to_owned(),
             "from the request alone",
@@ -234,7 +237,7 @@ pub(super) fn tell(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) ->
              WHERE … RETURNING, or SELECT … FOR UPDATE SKIP LOCKED), or let only one run at a time",
         )
     };
-    let is_finding = matches!(ruling.verdict, Verdict::JobRunsOnce | Verdict::JobIsResumed | Verdict::AsIfInTurn);
+    let is_finding = matches!(anomaly.verdict, Verdict::JobRunsOnce | Verdict::JobIsResumed | Verdict::AsIfInTurn);
     Some(Account {
         done: format!("was sent, and {} later a scheduled job of {} {what}", in_words(job.due_us), job.name),
         otherwise,

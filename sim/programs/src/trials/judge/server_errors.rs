@@ -1,8 +1,8 @@
-//! A calm run is no yardstick for its own failure. Its 5xx is no refusal that a trial must repeat, and is reported itself.
+//! A baseline is no yardstick for its own failure. Its 5xx is no refusal that a trial must repeat, and is reported itself.
 //!
 //! | a 5xx that | verdict |
 //! |---|---|
-//! | alone keeps a calm run from explaining the trial, which does not have it | `no_error_in_turn` |
+//! | alone keeps a baseline from explaining the trial, which does not have it | `no_error_in_turn` |
 //! | is a 500 of a request that has an effect nevertheless | `no_error_in_turn` |
 //! | is a 500 of a read, and only after a change was confirmed twice | `no_error_in_turn` |
 //! | is any other | the warning `refuses_with_error` |
@@ -18,14 +18,14 @@ use dacapo_core::finding::{Finding, Line, LineKind, Location};
 use dacapo_harness::plan::Trial;
 
 use super::{
-    Conditions, IN_ORDER, Judge, Mismatch, ONLY_FIRST, Ruling, Severity, TrialKind, Verdict,
+    Anomaly, Conditions, IN_ORDER, Judge, Mismatch, ONLY_FIRST, Severity, TrialKind, Verdict,
     race::{only_lacks_calls, racer},
     severity_of,
     story::{Story, line_of, with_body},
     weight::Fit,
 };
 use crate::{
-    script::{AccessKind, Footprint, Heard, Part, Played, Way},
+    script::{AccessKind, Footprint, Part, RunResponse, ScriptRun, Way},
     system::HostSpec,
     trials::compare::{Difference, Origin},
 };
@@ -37,65 +37,68 @@ pub(super) const EARLY_WEBHOOK: &str = "Pattern: a webhook that comes early fail
 /// So many of a failed request's last steps are told.
 const STEPS_MAX: usize = 6;
 
-/// A 5xx in a calm run.
+/// A 5xx in a baseline.
 struct Failure {
     way: Way,
-    calm: Arc<Played>,
-    heard: Heard,
+    baseline: Arc<ScriptRun>,
+    response: RunResponse,
 }
 
 impl Judge<'_> {
-    /// The finding about a 5xx of a calm run, with that run, if it takes the place of the trial's own ruling.
-    pub(super) fn error_of_calm_run(
+    /// The finding about a 5xx of a baseline, with that run, if it takes the place of the trial's own anomaly.
+    pub(super) fn error_of_baseline(
         mut self,
-        run: &Played,
-        ruling: Option<&Ruling>,
+        run: &ScriptRun,
+        anomaly: Option<&Anomaly>,
         hosts: &[HostSpec],
-    ) -> Result<Option<(Story, Arc<Played>)>, String> {
+    ) -> Result<Option<(Story, Arc<ScriptRun>)>, String> {
         if self.trial.revision < 2 || self.trial.circumstance().is_some() {
             return Ok(None);
         }
-        let spoiling = ruling.map(|ruling| self.spoiling_failure(run, ruling)).transpose()?.flatten();
+        let spoiling = anomaly.map(|anomaly| self.spoiling_failure(run, anomaly)).transpose()?.flatten();
         let is_spoiled = spoiling.is_some();
-        let is_grave = ruling.is_some_and(|it| severity_of(it.verdict, self.trial) != Severity::Warning);
+        let is_grave = anomaly.is_some_and(|it| severity_of(it.verdict, self.trial) != Severity::Warning);
         let failure = if is_spoiled || is_grave { spoiling } else { self.failure_in_turn(run)? };
         let Some(failure) = failure else { return Ok(None) };
         let varied = (self.play)(Conditions::Varied, failure.way, self.rest_us)?;
-        let repeats = counterpart(&varied, &failure.heard).is_some_and(is_server_error);
-        self.rules.learn([&failure.calm, &varied]);
+        let repeats = counterpart(&varied, &failure.response).is_some_and(is_server_error);
+        self.rules.learn([&failure.baseline, &varied]);
         let effect = self.effect_of(&failure)?;
         let verdict = if is_spoiled && is_grave || repeats && (effect.is_some() || self.is_broken_by_copy(&failure)?) {
             Verdict::NoErrorInTurn
-        } else if is_spoiled || repeats && ruling.is_none() {
+        } else if is_spoiled || repeats && anomaly.is_none() {
             Verdict::RefusesWithError
         } else {
             return Ok(None);
         };
-        Ok(Some((self.story_of(&failure, verdict, effect.as_ref(), self.last_steps(&failure, hosts)?), failure.calm)))
+        Ok(Some((
+            self.story_of(&failure, verdict, effect.as_ref(), self.last_steps(&failure, hosts)?),
+            failure.baseline,
+        )))
     }
 
-    /// The ruling on swapped webhooks of which the early one got a 5xx, if its effect is missing to the end of the test.
-    pub(super) fn lost_early_webhook(&self, run: &Played) -> Result<Option<Ruling>, String> {
+    /// The anomaly of swapped webhooks of which the early one got a 5xx, if its effect is missing to the end of the test.
+    pub(super) fn lost_early_webhook(&self, run: &ScriptRun) -> Result<Option<Anomaly>, String> {
         let is_swapped = self.trial.revision >= 2 && self.trial.kind() == TrialKind::Swapped;
         let Some(early) = racer(run, 1).filter(|it| is_swapped && is_server_error(it)) else { return Ok(None) };
-        let Fit::Fails(mismatch) = self.fit(run, &*self.calm(IN_ORDER)?, IN_ORDER) else { return Ok(None) };
+        let Fit::Fails(mismatch) = self.fit(run, &*self.baseline(IN_ORDER)?, IN_ORDER) else { return Ok(None) };
         let lasts = self.trial.after.is_empty() || mismatch.differences.iter().any(|it| it.part == Part::After);
         let verdict = if early.answer.status == 503 { Verdict::RefusesWithError } else { Verdict::NoErrorInTurn };
-        Ok((lasts && !only_lacks_calls(&mismatch)).then(|| Ruling { verdict, mismatches: vec![mismatch] }))
+        Ok((lasts && !only_lacks_calls(&mismatch)).then(|| Anomaly { verdict, mismatches: vec![mismatch] }))
     }
 
-    /// The failure without which a baseline of this ruling might have explained the trial.
-    fn spoiling_failure(&self, run: &Played, ruling: &Ruling) -> Result<Option<Failure>, String> {
-        let is_spared = |heard: &Heard| counterpart(run, heard).is_some_and(|own| own.answer.is_success());
-        for mismatch in &ruling.mismatches {
+    /// The failure without which a baseline of this anomaly might have explained the trial.
+    fn spoiling_failure(&self, run: &ScriptRun, anomaly: &Anomaly) -> Result<Option<Failure>, String> {
+        let is_spared = |response: &RunResponse| counterpart(run, response).is_some_and(|own| own.answer.is_success());
+        for mismatch in &anomaly.mismatches {
             let Some(failure) = self.first_failure(mismatch.way, is_spared)? else { continue };
             // What fails only without the tried request misses its object, so the trial has a part of the effect.
-            if matches!((mismatch.way, failure.heard.part), (Way::Lost, Part::Look) | (Way::Omitted, _)) {
+            if matches!((mismatch.way, failure.response.part), (Way::Lost, Part::Look) | (Way::Omitted, _)) {
                 continue;
             }
             let mut is_spoiled = failure.accounts_for(mismatch);
             // An order in which no racer fails is a yardstick.
-            if matches!(failure.heard.part, Part::Tried(_)) && self.trial.tried.len() == 2 {
+            if matches!(failure.response.part, Part::Tried(_)) && self.trial.tried.len() == 2 {
                 is_spoiled &= (0..2).all(|place| racer(run, place).is_some_and(|own| !own.answer.has_failed()));
                 for way in self.orders() {
                     is_spoiled &= self.first_failure(way, |it| matches!(it.part, Part::Tried(_)))?.is_some();
@@ -109,7 +112,7 @@ impl Judge<'_> {
     }
 
     /// The first 5xx of the orders that the judgement of a race has needed anyway.
-    fn failure_in_turn(&self, run: &Played) -> Result<Option<Failure>, String> {
+    fn failure_in_turn(&self, run: &ScriptRun) -> Result<Option<Failure>, String> {
         let (&[first, second], TrialKind::Timing | TrialKind::Hold) = (&self.trial.tried[..], self.trial.kind()) else {
             return Ok(None);
         };
@@ -117,58 +120,61 @@ impl Judge<'_> {
         for way in if has_error { self.orders() } else { vec![IN_ORDER] } {
             let Some(failure) = self.first_failure(way, |_| true)? else { continue };
             let (leader, is_ahead) = if way == IN_ORDER { (0, first > second) } else { (1, second > first) };
-            if !is_ahead || failure.heard.part != Part::Tried(leader) {
+            if !is_ahead || failure.response.part != Part::Tried(leader) {
                 return Ok(Some(failure));
             }
         }
         Ok(None)
     }
 
-    fn first_failure(&self, way: Way, counts: impl Fn(&Heard) -> bool) -> Result<Option<Failure>, String> {
-        let calm = self.calm(way)?;
-        let heard =
-            calm.heard.iter().find(|it| it.part >= Part::Tried(0) && is_server_error(it) && counts(it)).cloned();
-        Ok(heard.map(|heard| Failure { way, calm, heard }))
+    fn first_failure(&self, way: Way, counts: impl Fn(&RunResponse) -> bool) -> Result<Option<Failure>, String> {
+        let baseline = self.baseline(way)?;
+        let response = baseline
+            .responses
+            .iter()
+            .find(|it| it.part >= Part::Tried(0) && is_server_error(it) && counts(it))
+            .cloned();
+        Ok(response.map(|response| Failure { way, baseline, response }))
     }
 
     /// What a racer has changed in spite of its 500. Another 5xx is mostly chosen, and may come with a record of the failure.
-    fn effect_of(&self, Failure { calm, heard, .. }: &Failure) -> Result<Option<Difference>, String> {
-        let without = match (heard.answer.status, heard.part, self.trial.tried.len()) {
+    fn effect_of(&self, Failure { baseline, response, .. }: &Failure) -> Result<Option<Difference>, String> {
+        let without = match (response.answer.status, response.part, self.trial.tried.len()) {
             (500, Part::Tried(0), 2) => Way::InTurn(&[1]),
             (500, Part::Tried(1), 2) => ONLY_FIRST,
             _ => return Ok(None),
         };
-        Ok(match self.fit(calm, &*self.calm(without)?, without) {
+        Ok(match self.fit(baseline, &*self.baseline(without)?, without) {
             Fit::Fails(mismatch) => mismatch.differences.into_iter().next(),
             Fit::Explains(_) => None,
         })
     }
 
-    fn is_broken_by_copy(&self, Failure { heard, .. }: &Failure) -> Result<bool, String> {
+    fn is_broken_by_copy(&self, Failure { response, .. }: &Failure) -> Result<bool, String> {
         let is_copy = matches!(self.trial.tried[..], [first, second] if first == second);
         Ok(is_copy
-            && (heard.part, heard.answer.status) == (Part::Look, 500)
-            && counterpart(&*self.calm(ONLY_FIRST)?, heard).is_some_and(|once| once.answer.is_success()))
+            && (response.part, response.answer.status) == (Part::Look, 500)
+            && counterpart(&*self.baseline(ONLY_FIRST)?, response).is_some_and(|once| once.answer.is_success()))
     }
 
-    /// It tells the calm run, since the trial's own run may show nothing wrong.
+    /// It tells the baseline, since the trial's own run may show nothing wrong.
     fn story_of(&self, failure: &Failure, verdict: Verdict, effect: Option<&Difference>, steps: Vec<Line>) -> Story {
-        let (trial, Failure { calm, heard, .. }) = (self.trial, failure);
-        let route = trial.request(heard.id).map_or(&trial.route, |request| &request.route);
+        let (trial, Failure { baseline, response, .. }) = (self.trial, failure);
+        let route = trial.request(response.id).map_or(&trial.route, |request| &request.route);
         let severity = severity_of(verdict, trial);
         // A violation is tried again by the route of its trial. A warning is said once, whichever trials have seen it.
         let owner = if severity == Severity::Warning { route } else { &trial.route };
         let mut finding = Finding::new(verdict, severity, owner, trial.kind(), vec![vec![Location::of_status(route)]]);
-        let outcome = format!("got {} in a calm run{}", heard.answer.status, failure.occasion(trial));
-        let exception = calm.exceptions.of(heard.operation);
+        let outcome = format!("got {} in a calm run{}", response.answer.status, failure.occasion(trial));
+        let exception = baseline.exceptions.of(response.operation);
         let printed = exception.map_or_else(|| "nothing was printed".to_owned(), |line| format!("prints: {line}"));
         finding.summary = if owner == route {
             format!("{outcome}; {printed}")
         } else {
-            format!("was sent, and {} {outcome}; {printed}", heard.line)
+            format!("was sent, and {} {outcome}; {printed}", response.line)
         };
         finding.story = vec![
-            LineKind::Request.line(with_body(heard)),
+            LineKind::Request.line(with_body(response)),
             LineKind::Sentence.line(format!("{outcome}. Nothing raced, and there was no fault.")),
         ];
         if let Some(effect) = effect {
@@ -181,10 +187,10 @@ impl Judge<'_> {
         Story { finding, steps: Vec::new(), differing: Vec::new() }
     }
 
-    fn last_steps(&self, Failure { way, heard, .. }: &Failure, hosts: &[HostSpec]) -> Result<Vec<Line>, String> {
+    fn last_steps(&self, Failure { way, response, .. }: &Failure, hosts: &[HostSpec]) -> Result<Vec<Line>, String> {
         let traced = (self.play)(Conditions::Traced, *way, self.rest_us)?;
         let mut lines = Vec::new();
-        for access in Footprint::of(&traced, heard.part, heard.id).accesses {
+        for access in Footprint::of(&traced, response.part, response.id).accesses {
             let peer = access.link.and_then(|[_, peer]| hosts.get(peer));
             let place = peer.map(|host| format!(" at {}", host.name)).unwrap_or_default();
             if access.late_us.is_none() && access.kind != AccessKind::Control {
@@ -197,13 +203,13 @@ impl Judge<'_> {
 }
 
 impl Failure {
-    /// Whether all differences are failures of this calm run, or come after a change that has failed there.
+    /// Whether all differences are failures of this baseline, or come after a change that has failed there.
     fn accounts_for(&self, mismatch: &Mismatch) -> bool {
         mismatch.differences.iter().all(|difference| match difference.origin {
-            _ if !self.heard.is_read => difference.part >= self.heard.part,
+            _ if !self.response.is_read => difference.part >= self.response.part,
             Origin::Response { operation, .. } => {
                 let id = (operation % Trial::IDS) as u32;
-                self.calm.of(difference.part).any(|heard| heard.id == id && is_server_error(heard))
+                self.baseline.of(difference.part).any(|response| response.id == id && is_server_error(response))
             }
             _ => false,
         })
@@ -211,11 +217,12 @@ impl Failure {
 
     /// What was sent before it, as in `, after POST /orders was sent twice in turn`.
     fn occasion(&self, trial: &Trial) -> String {
-        let earlier = self.calm.heard.iter().take_while(|it| it.operation != self.heard.operation);
-        let is_tried = |it: &&Heard| matches!(it.part, Part::Tried(_)) || !it.is_read && trial.tried.contains(&it.id);
+        let earlier = self.baseline.responses.iter().take_while(|it| it.operation != self.response.operation);
+        let is_tried =
+            |it: &&RunResponse| matches!(it.part, Part::Tried(_)) || !it.is_read && trial.tried.contains(&it.id);
         match earlier.filter(is_tried).collect::<Vec<_>>()[..] {
             [] => String::new(),
-            [only] if only.id == self.heard.id => ", when it was sent a second time".to_owned(),
+            [only] if only.id == self.response.id => ", when it was sent a second time".to_owned(),
             [only] => format!(", after {}", only.line),
             [first, .., last] if first.id == last.id => format!(", after {} was sent twice in turn", first.line),
             [first, .., last] => format!(", after {} and then {}", first.line, last.line),
@@ -223,11 +230,11 @@ impl Failure {
     }
 }
 
-const fn is_server_error(heard: &Heard) -> bool {
-    heard.answer.status >= 500
+const fn is_server_error(response: &RunResponse) -> bool {
+    response.answer.status >= 500
 }
 
 /// The response to the same request in the same part of another run.
-fn counterpart<'a>(run: &'a Played, heard: &Heard) -> Option<&'a Heard> {
-    run.of(heard.part).find(|other| other.id == heard.id)
+fn counterpart<'a>(run: &'a ScriptRun, response: &RunResponse) -> Option<&'a RunResponse> {
+    run.of(response.part).find(|other| other.id == response.id)
 }

@@ -11,21 +11,22 @@
 
 use dacapo_harness::plan::{Trial, TrialRequest};
 
-use super::{Conditions, Judge, Mismatch, Ruling, weight::Fit};
+use super::{Anomaly, Conditions, Judge, Mismatch, weight::Fit};
 use crate::{
-    script::{Footprint, Move, Part, Played, Resource, Role, Script, Way},
+    script::{Footprint, Move, Part, Resource, Role, Script, ScriptRun, Way},
     trials::compare::{Change, Difference, Origin},
 };
 
 impl Judge<'_> {
-    /// The mismatch with a calm run that differs only by a session, if there is one.
-    pub(super) fn mismatch_of_session(&self, run: &Played, ruling: &Ruling) -> Result<Option<Mismatch>, String> {
+    /// The mismatch with a baseline that differs only by a session, if there is one.
+    pub(super) fn mismatch_of_session(&self, run: &ScriptRun, anomaly: &Anomaly) -> Result<Option<Mismatch>, String> {
         let tried = || self.trial.tried.iter().filter_map(|id| self.trial.request(*id));
-        let has_failure = run.heard.iter().any(|heard| heard.part >= Part::Look && heard.answer.has_failed());
+        let has_failure =
+            run.responses.iter().any(|response| response.part >= Part::Look && response.answer.has_failed());
         if self.trial.revision < 2 || has_failure || tried().any(|request| request.is_as_other_user) {
             return Ok(None);
         }
-        for mismatch in &ruling.mismatches {
+        for mismatch in &anomaly.mismatches {
             let is_of_user = |difference: &Difference| {
                 difference.part >= Part::Look
                     && self.request_of(difference).is_some_and(|it| has_cookie(self.trial, it))
@@ -33,7 +34,7 @@ impl Judge<'_> {
             let Some(first) = mismatch.differences.first().filter(|first| is_of_user(first)) else { continue };
             // Where sessions are rows, those must show it. The requests may also have changed something in memory.
             let may_differ = self.trial.session_tables.is_empty()
-                || self.sessions_differ([run, &*self.calm(mismatch.way)?], Part::Look);
+                || self.sessions_differ([run, &*self.baseline(mismatch.way)?], Part::Look);
             // A page that empties the session may show a lost message beside a lost update.
             let is_shown_once = self.request_of(first).is_some_and(|page| page.changes_only_session);
             if tried().all(|request| request.changes_only_session) && may_differ && !is_shown_once
@@ -48,9 +49,9 @@ impl Judge<'_> {
     /// Whether at most a session differs once its messages were shown.
     fn fits_without_messages(&self, way: Way) -> Result<bool, String> {
         let run = (self.play)(Conditions::ReloadedTrial, Way::AsTried, self.rest_us)?;
-        let calm = (self.play)(Conditions::Reloaded, way, self.rest_us)?;
-        let Fit::Fails(Mismatch { differences, .. }) = self.fit(&run, &calm, way) else { return Ok(true) };
-        if !run.unread().is_empty() || !self.sessions_differ([&run, &calm], differences[0].part.max(Part::Look)) {
+        let baseline = (self.play)(Conditions::Reloaded, way, self.rest_us)?;
+        let Fit::Fails(Mismatch { differences, .. }) = self.fit(&run, &baseline, way) else { return Ok(true) };
+        if !run.unread().is_empty() || !self.sessions_differ([&run, &baseline], differences[0].part.max(Part::Look)) {
             return Ok(false);
         }
         let traced = (self.play)(Conditions::Traced, way, self.rest_us)?;
@@ -70,9 +71,9 @@ impl Judge<'_> {
         }))
     }
 
-    fn sessions_differ(&self, runs: [&Played; 2], part: Part) -> bool {
-        let [own, calm] = runs.map(|run| contents_of_sessions(self.trial, run, part));
-        own != calm
+    fn sessions_differ(&self, runs: [&ScriptRun; 2], part: Part) -> bool {
+        let [own, baseline] = runs.map(|run| contents_of_sessions(self.trial, run, part));
+        own != baseline
     }
 
     /// The request whose response differs.
@@ -110,7 +111,7 @@ fn has_cookie(trial: &Trial, request: &TrialRequest) -> bool {
 }
 
 /// The texts in the rows of sessions. The comparison of rows takes a signed text for noise, so here it loses its time and signature.
-fn contents_of_sessions(trial: &Trial, run: &Played, part: Part) -> Vec<String> {
+fn contents_of_sessions(trial: &Trial, run: &ScriptRun, part: Part) -> Vec<String> {
     let tables = run.readings.iter().filter(|reading| reading.part == part).flat_map(|reading| &reading.tables);
     let mut contents = Vec::new();
     for table in tables.filter(|table| trial.session_tables.contains(&table.name)) {

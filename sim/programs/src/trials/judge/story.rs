@@ -1,4 +1,4 @@
-//! Makes the finding of a ruling, with its words: the request, what was done to it, and what then differs from calm runs.
+//! Makes the finding of an anomaly, with its words: the request, what was done to it, and what then differs from baselines.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +10,17 @@ use dacapo_harness::{
 };
 use dacapo_picture::detail::meaning::Differing;
 
-use super::{Ruling, Severity, TrialKind, Verdict, reads, server_errors, severity_of};
+use super::{Anomaly, Severity, TrialKind, Verdict, reads, server_errors, severity_of};
 use crate::{
-    script::{HOURS_US, Heard, Hit, Part, Played, Role, Way, in_words, races_two_reads},
+    script::{HOURS_US, Hit, Part, Role, RunResponse, ScriptRun, Way, in_words, races_two_reads},
     trials::{
-        choose::strikes,
+        choose::crashes,
         circumstances::{self, Account},
         compare::{Difference, Origin, worst_harm},
     },
 };
 
-/// So many differences are told of each calm run.
+/// So many differences are told of each baseline.
 const DIFFERENCES_MAX: usize = 3;
 
 /// A finding, and where the search for its cause begins.
@@ -32,41 +32,41 @@ pub(crate) struct Story {
 }
 
 /// What was done to the first tried request: in short, and with bodies and statuses.
-struct Done {
+struct Intervention {
     short: String,
     long: String,
 }
 
-/// The first differences from one calm run.
-struct Told<'a> {
+/// The first differences from one baseline.
+struct Excerpt<'a> {
     condition: &'static str,
     differences: Vec<&'a Difference>,
 }
 
 /// `given` are the secrets that the programs are given.
-pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, given: &BTreeSet<String>) -> Story {
-    let (verdict, severity) = (ruling.verdict, severity_of(ruling.verdict, trial));
-    let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
-    let account = circumstances::rule_of(trial).map(|rule| rule.tell(trial, run, ruling));
-    let account = account.or_else(|| super::scheduled::tell(plan, trial, run, ruling));
+pub(super) fn of(plan: &Plan, trial: &Trial, run: &ScriptRun, anomaly: &Anomaly, given: &BTreeSet<String>) -> Story {
+    let (verdict, severity) = (anomaly.verdict, severity_of(anomaly.verdict, trial));
+    let tried: Vec<&RunResponse> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
+    let account = circumstances::rule_of(trial).map(|rule| rule.account(trial, run, anomaly));
+    let account = account.or_else(|| super::scheduled::account(plan, trial, run, anomaly));
     let done = match (&tried[..], &account) {
-        (_, Some(Account { done, .. })) => Done { short: done.clone(), long: format!("{done}.") },
+        (_, Some(Account { done, .. })) => Intervention { short: done.clone(), long: format!("{done}.") },
         _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
         (&[first, second], _) => done_to_pair(trial, run, [first, second]),
         _ => done_to_one(plan, trial, run),
     };
     let mut summary = Vec::new();
-    let among_others = || run.of(Part::After).find(|heard| heard.id == trial.tried[0]);
+    let among_others = || run.of(Part::After).find(|response| response.id == trial.tried[0]);
     let mut story = Vec::from_iter(
-        tried.first().copied().or_else(among_others).map(|heard| LineKind::Request.line(with_body(heard))),
+        tried.first().copied().or_else(among_others).map(|response| LineKind::Request.line(with_body(response))),
     );
     // A program may end before the response.
     story.extend((story.is_empty() && account.is_some()).then(|| LineKind::Request.line(&trial.route)));
     story.push(LineKind::Sentence.line(done.long));
     story.push(LineKind::DifferencesHeading.line("What followed fits no calm run:"));
-    let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
-    let told = first_differences(trial, run, ruling);
-    for Told { condition, differences } in &told {
+    let mut operations: Vec<u64> = tried.iter().map(|response| response.operation).collect();
+    let excerpts = first_differences(trial, run, anomaly);
+    for Excerpt { condition, differences } in &excerpts {
         let condition = account.as_ref().map_or(*condition, |account| account.otherwise);
         let is_retried = run.of(Part::Retry).next().is_some();
         // These use the parts of a trial for rounds of their own.
@@ -83,31 +83,31 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
         }
     }
     // A circumstance says itself why it has not come about.
-    let is_told = verdict == Verdict::StepIsMissed && trial.circumstance().and_then(Circumstance::host).is_some();
-    summary.extend(is_told.then(|| "the other trials still count".to_owned()));
+    let is_explained = verdict == Verdict::StepIsMissed && trial.circumstance().and_then(Circumstance::host).is_some();
+    summary.extend(is_explained.then(|| "the other trials still count".to_owned()));
     let (own_outcome, pattern) =
         account.filter(|_| !verdict.is_blind()).map(|it| (it.outcome, it.pattern)).unwrap_or_default();
-    if let Some(outcome) = own_outcome.or_else(|| outcome(verdict, run, &tried)).filter(|_| !is_told) {
+    if let Some(outcome) = own_outcome.or_else(|| outcome(verdict, run, &tried)).filter(|_| !is_explained) {
         story.push(LineKind::Difference.line(&outcome));
         summary.push(outcome);
     }
     story.extend(pattern.map(|pattern| LineKind::Pattern.line(format!("Pattern: {pattern}."))));
-    story.extend(pattern_of_pair(trial, ruling).map(|text| LineKind::Pattern.line(text)));
+    story.extend(pattern_of_pair(trial, anomaly).map(|text| LineKind::Pattern.line(text)));
     if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
         let route = shlex::try_quote(&trial.route).unwrap_or_default();
         summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
     }
     let mut steps: Vec<u64> =
-        operations.iter().filter_map(|it| run.steps.get(it)).flatten().copied().chain(run.struck).collect();
+        operations.iter().filter_map(|it| run.steps.get(it)).flatten().copied().chain(run.fault_step).collect();
     steps.sort_unstable();
     steps.dedup();
     // The statements of two reads in step cannot be told apart, and would suggest a wrong cause.
-    if trial.kind() == TrialKind::Timing && pattern_of_pair(trial, ruling).is_some() {
+    if trial.kind() == TrialKind::Timing && pattern_of_pair(trial, anomaly).is_some() {
         steps.clear();
     }
     let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
     let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
-    let mut differs: Vec<Vec<Location>> = ruling.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
+    let mut differs: Vec<Vec<Location>> = anomaly.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
     let values =
         given.union(&trial.secrets).filter(|secret| !may_be_name(secret, run)).cloned().collect::<BTreeSet<_>>();
     for location in differs.iter_mut().flatten() {
@@ -119,13 +119,13 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     }
     finding.host = host.filter(|_| is_about_host).or_else(|| trial.circumstance().and_then(Circumstance::host));
     finding.summary = format!("{}; {}", done.short, summary.join("; "));
-    finding.harm = worst_harm(trial, told.iter().flat_map(|it| it.differences.iter().copied()));
-    finding.statuses = tried.iter().map(|heard| heard.answer.status).collect();
+    finding.harm = worst_harm(trial, excerpts.iter().flat_map(|it| it.differences.iter().copied()));
+    finding.statuses = tried.iter().map(|response| response.answer.status).collect();
     if let Some(pattern) = story.last_mut().filter(|line| line.kind == LineKind::Pattern) {
         pattern.mistake = mistake(trial, verdict).map(str::to_owned);
     }
     finding.story = story;
-    Story { finding, steps, differing: differing(run, ruling) }
+    Story { finding, steps, differing: differing(run, anomaly) }
 }
 
 impl Story {
@@ -139,7 +139,7 @@ impl Story {
         self
     }
 
-    /// With how long the work was given, if that has mended it, or if a job may be stuck.
+    /// With how long the work was given, if that has fixed it, or if a job may be stuck.
     pub(super) fn after_wait(mut self, trial: &Trial, waited_us: u64) -> Self {
         let (finding, waited) = (&mut self.finding, in_words(waited_us));
         let has_job = trial.request(trial.tried[0]).is_some_and(|request| request.work_us > 0);
@@ -159,7 +159,7 @@ impl Story {
     }
 }
 
-/// A difference between the words that say when it shows, and which calm run has the expected value.
+/// A difference between the words that say when it shows, and which baseline has the expected value.
 pub(super) fn line_of(
     trial: &Trial,
     difference: &Difference,
@@ -187,9 +187,9 @@ fn mistake(trial: &Trial, verdict: Verdict) -> Option<&'static str> {
 
 /// Where the search for the cause begins. What differs after the first difference mostly follows from it, but calls are
 /// compared only at the end.
-fn differing(run: &Played, ruling: &Ruling) -> Vec<Differing> {
+fn differing(run: &ScriptRun, anomaly: &Anomaly) -> Vec<Differing> {
     let mut all = Vec::new();
-    for differences in ruling.mismatches.iter().map(|mismatch| &mismatch.differences) {
+    for differences in anomaly.mismatches.iter().map(|mismatch| &mismatch.differences) {
         let is_first =
             |it: &&Difference| it.part == differences[0].part || !matches!(it.origin, Origin::Response { .. });
         for difference in differences.iter().filter(is_first) {
@@ -202,19 +202,19 @@ fn differing(run: &Played, ruling: &Ruling) -> Vec<Differing> {
 }
 
 /// Whether a secret is a plain word, or names a table or a column. Any other is data wherever it shows, as a token is.
-fn may_be_name(secret: &str, run: &Played) -> bool {
+fn may_be_name(secret: &str, run: &ScriptRun) -> bool {
     let mut tables = run.readings.iter().flat_map(|reading| &reading.tables);
     (!is_distinctive(secret) && secret.contains(char::is_alphabetic))
         || tables.any(|table| table.name == secret || table.columns.iter().any(|it| it.name == secret))
 }
 
-fn done_in_vain(trial: &Trial) -> Done {
+fn done_in_vain(trial: &Trial) -> Intervention {
     let aim = trial.aim.as_ref().map(Aim::to_string).unwrap_or_default();
     let short = format!("was sent, but its aim ({aim}) was missed");
-    Done { long: format!("{short}."), short }
+    Intervention { long: format!("{short}."), short }
 }
 
-fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Done {
+fn done_to_pair(trial: &Trial, run: &ScriptRun, [first, second]: [&RunResponse; 2]) -> Intervention {
     let (got, is_copy) = (format!("{} and {}", status(first), status(second)), first.id == second.id);
     let how = |rival: &str| match trial.kind() {
         TrialKind::Twice => "was sent twice in turn".to_owned(),
@@ -230,7 +230,7 @@ fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Do
     if let (Some(Aim::Hold(hold)), Some(hit)) = (&trial.aim, &run.hit) {
         long.extend([" The second came ", &place_of_hold(hold, hit), "."]);
     }
-    Done { short: how(&second.line), long }
+    Intervention { short: how(&second.line), long }
 }
 
 /// `between the first one's SELECT of seats and its UPDATE of seats`
@@ -244,25 +244,25 @@ fn place_of_hold(hold: &Hold, Hit { access, previous, .. }: &Hit) -> String {
     }
 }
 
-fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
+fn done_to_one(plan: &Plan, trial: &Trial, run: &ScriptRun) -> Intervention {
     let access = run.hit.as_ref().map_or("", |hit| &hit.access);
     let harm = match trial.kind() {
         TrialKind::Delay => format!("its {access} was delayed"),
         TrialKind::Unavailable => format!("the provider was unavailable for its {access}"),
         TrialKind::Silence => format!("its {access} was carried out, but never answered"),
-        _ => plan.faults.first().map(strikes::describe).unwrap_or_default(),
+        _ => plan.faults.first().map(crashes::describe).unwrap_or_default(),
     };
     let short = format!("was sent, and {harm}");
     let got = run.of(Part::Tried(0)).next().map_or_else(|| "no response".to_owned(), status);
     let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_success());
     let retry = refused.map(|retry| format!(" Its retry failed with {}.", status(retry))).unwrap_or_default();
-    Done { long: format!("{short}. It got {got}.{retry}"), short }
+    Intervention { long: format!("{short}. It got {got}.{retry}"), short }
 }
 
-/// Of each calm run: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
-fn first_differences<'a>(trial: &Trial, run: &Played, ruling: &'a Ruling) -> Vec<Told<'a>> {
-    let mut told: Vec<Told<'_>> = Vec::new();
-    let mut mismatches: Vec<_> = ruling.mismatches.iter().collect();
+/// Of each baseline: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
+fn first_differences<'a>(trial: &Trial, run: &ScriptRun, anomaly: &'a Anomaly) -> Vec<Excerpt<'a>> {
+    let mut excerpts: Vec<Excerpt<'_>> = Vec::new();
+    let mut mismatches: Vec<_> = anomaly.mismatches.iter().collect();
     // Only one order of two copies is told. The farther one also differs by whose cookies later requests carry.
     if let [first, second, ..] = mismatches[..]
         && trial.revision > 0
@@ -285,22 +285,22 @@ fn first_differences<'a>(trial: &Trial, run: &Played, ruling: &'a Ruling) -> Vec
         let next = all.iter().find(|it| it.part == differences[0].part && !differences.contains(it));
         differences.extend(next.filter(|_| differences.len() < DIFFERENCES_MAX));
         let condition = condition(mismatch.way, trial);
-        if told.iter().all(|other| other.differences != differences && other.condition != condition) {
-            told.push(Told { condition, differences });
+        if excerpts.iter().all(|other| other.differences != differences && other.condition != condition) {
+            excerpts.push(Excerpt { condition, differences });
         }
     }
-    if let [only] = &mut told[..]
-        && ruling.mismatches.len() > 1
+    if let [only] = &mut excerpts[..]
+        && anomaly.mismatches.len() > 1
         && !is_copy(trial)
     {
         only.condition = "in any calm run";
     }
-    told
+    excerpts
 }
 
 /// A row that is made twice brings those along that refer to it, so the table with the fewest references says most.
 /// None unless `first` is a duplicate.
-fn original_duplicate<'a>(run: &Played, first: &Difference, all: &'a [Difference]) -> Option<&'a Difference> {
+fn original_duplicate<'a>(run: &ScriptRun, first: &Difference, all: &'a [Difference]) -> Option<&'a Difference> {
     first.table_with_duplicate()?;
     let references = |difference: &Difference| {
         let name = difference.table_with_duplicate()?;
@@ -311,9 +311,9 @@ fn original_duplicate<'a>(run: &Played, first: &Difference, all: &'a [Difference
 }
 
 /// The mistakes that the responses of two requests show, and no step does.
-fn pattern_of_pair(trial: &Trial, ruling: &Ruling) -> Option<&'static str> {
-    let is_of_racer = matches!(ruling.nearest()?.differences.first()?.part, Part::Tried(_));
-    match ruling.verdict {
+fn pattern_of_pair(trial: &Trial, anomaly: &Anomaly) -> Option<&'static str> {
+    let is_of_racer = matches!(anomaly.nearest()?.differences.first()?.part, Part::Tried(_));
+    match anomaly.verdict {
         Verdict::AsIfInTurn if is_of_racer && races_two_reads(trial) => Some(reads::PATTERN),
         Verdict::NoErrorInTurn => Some(server_errors::EARLY_WEBHOOK),
         _ => None,
@@ -321,10 +321,10 @@ fn pattern_of_pair(trial: &Trial, ruling: &Ruling) -> Option<&'static str> {
 }
 
 /// What is wrong, for the verdicts that rest on no difference.
-fn outcome(verdict: Verdict, run: &Played, tried: &[&Heard]) -> Option<String> {
+fn outcome(verdict: Verdict, run: &ScriptRun, tried: &[&RunResponse]) -> Option<String> {
     match verdict {
         Verdict::NoErrorInRace => {
-            let failed = tried.iter().find(|heard| heard.answer.is_unhandled())?;
+            let failed = tried.iter().find(|response| response.answer.is_unhandled())?;
             let how = if failed.answer.status == 0 { "gets no response" } else { "answers 500" };
             Some(format!("{} {how}, but never if they are sent in turn", failed.line))
         }
@@ -372,10 +372,10 @@ fn is_copy(trial: &Trial) -> bool {
     trial.tried.first() == trial.tried.get(1)
 }
 
-pub(super) fn with_body(heard: &Heard) -> String {
-    format!("{} {}", heard.line, heard.sent).trim_end().to_owned()
+pub(super) fn with_body(response: &RunResponse) -> String {
+    format!("{} {}", response.line, response.sent).trim_end().to_owned()
 }
 
-fn status(heard: &Heard) -> String {
-    if heard.answer.status == 0 { "no response".to_owned() } else { heard.answer.status.to_string() }
+fn status(response: &RunResponse) -> String {
+    if response.answer.status == 0 { "no response".to_owned() } else { response.answer.status.to_string() }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     script::{Access, AccessKind, Call, Hit, HostReport, HostRole, Reading, Resource, blank},
-    trials::compare::tests::{call, heard, table, trial},
+    trials::compare::tests::{call, response, table, trial},
 };
 
 /// Requests 1 and 2 change `seats`, and 3 reads it.
@@ -25,16 +25,19 @@ fn step() -> Step {
 }
 
 /// A run whose look shows this value.
-fn showing(value: impl Into<Value>) -> Played {
-    Played { heard: vec![heard(Part::Look, 3, &json!({ "seats": value.into() }).to_string())], ..Played::default() }
+fn showing(value: impl Into<Value>) -> ScriptRun {
+    ScriptRun {
+        responses: vec![response(Part::Look, 3, &json!({ "seats": value.into() }).to_string())],
+        ..ScriptRun::default()
+    }
 }
 
-impl Played {
+impl ScriptRun {
     fn with_response(mut self, part: Part, id: u32, status: u16, body: &str) -> Self {
-        let mut heard = heard(part, id, body);
-        heard.answer.status = status;
-        self.heard.push(heard);
-        self.heard.sort_by_key(|heard| heard.part);
+        let mut response = response(part, id, body);
+        response.answer.status = status;
+        self.responses.push(response);
+        self.responses.sort_by_key(|response| response.part);
         self
     }
 
@@ -57,22 +60,22 @@ impl Played {
 }
 
 /// `run` is the trial, also with the long rest.
-fn verdict(trial: &Trial, run: impl Fn() -> Played, calm: impl Fn(Way) -> Played) -> Option<Verdict> {
+fn verdict(trial: &Trial, run: impl Fn() -> ScriptRun, baseline: impl Fn(Way) -> ScriptRun) -> Option<Verdict> {
     let is_of_trial = |conditions| matches!(conditions, Conditions::OfTrial | Conditions::ReloadedTrial);
-    let play = &|conditions, way, _| Ok(Arc::new(if is_of_trial(conditions) { run() } else { calm(way) }));
+    let play = &|conditions, way, _| Ok(Arc::new(if is_of_trial(conditions) { run() } else { baseline(way) }));
     let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-    judge.decide(&run(), &Examined::default()).unwrap().map(|ruling| ruling.verdict)
+    judge.decide(&run(), &TrialNoise::default()).unwrap().map(|anomaly| anomaly.verdict)
 }
 
 /// Each request that is sent takes a seat.
-fn counting(way: Way) -> Played {
+fn counting(way: Way) -> ScriptRun {
     let Way::InTurn(order) = way else { panic!("{way:?}") };
-    let answered = |run: Played, n: &usize| run.with_response(Part::Tried(*n), *n as u32 + 1, 200, "{}");
+    let answered = |run: ScriptRun, n: &usize| run.with_response(Part::Tried(*n), *n as u32 + 1, 200, "{}");
     order.iter().fold(showing(order.len()), answered)
 }
 
 #[test]
-fn a_strike_has_judged_the_restart_of_an_application_only_if_there_was_one() {
+fn a_crash_has_judged_the_restart_of_an_application_only_if_there_was_one() {
     let mut trial = trying(&[1], None);
     trial.is_strict = true;
     for starts in [1, 2] {
@@ -87,7 +90,7 @@ fn a_strike_has_judged_the_restart_of_an_application_only_if_there_was_one() {
             is_lasting: true,
             said: String::new(),
         };
-        let run = Played { hosts: vec![host], struck: Some(1), ..Played::default() };
+        let run = ScriptRun { hosts: vec![host], fault_step: Some(1), ..ScriptRun::default() };
         let is_judged = checked_properties(&trial, &run).any(|it| it == (Verdict::RestartIsHarmless.words(), true));
         assert_eq!(is_judged, starts == 2);
     }
@@ -106,12 +109,12 @@ fn a_circumstance_without_a_verdict_leaves_only_a_strict_campaign_undecided() {
 #[test]
 fn a_read_that_fails_without_its_object_excuses_no_half_of_that_object() {
     let (trial, half) = (&trying(&[1], None), showing("half"));
-    let lost = Arc::new(Played::default().with_response(Part::Look, 3, 500, "{}"));
+    let lost = Arc::new(ScriptRun::default().with_response(Part::Look, 3, 500, "{}"));
     let play = &|_, _, _| Ok(Arc::clone(&lost));
     let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
     let mismatch = Mismatch { way: Way::Lost, differences: judge.rules.between(&half, &lost) };
-    let ruling = Ruling::of(Verdict::AllOrNothing, mismatch);
-    assert!(judge.error_of_calm_run(&half, Some(&ruling), &[]).unwrap().is_none());
+    let anomaly = Anomaly::of(Verdict::AllOrNothing, mismatch);
+    assert!(judge.error_of_baseline(&half, Some(&anomaly), &[]).unwrap().is_none());
 }
 
 #[test]
@@ -135,13 +138,13 @@ fn later_requests_may_carry_the_renewed_cookie_of_either_copy() {
         let run = showing(json!({ "message": message, "taken": taken }));
         run.with_response(Part::Tried(0), 2, 200, "{}").with_response(Part::Tried(1), 2, 200, "{}")
     };
-    let calm = |way| page(if way == REVERSED { "exists" } else { "added" }, 1);
+    let baseline = |way| page(if way == REVERSED { "exists" } else { "added" }, 1);
     for message in ["added", "exists"] {
-        assert_eq!(verdict(&trial, || page(message, 1), calm), None);
-        assert_eq!(verdict(&trial, || page(message, 2), calm), Some(Verdict::AsIfInTurn));
+        assert_eq!(verdict(&trial, || page(message, 1), baseline), None);
+        assert_eq!(verdict(&trial, || page(message, 2), baseline), Some(Verdict::AsIfInTurn));
     }
     trial.revision = 0;
-    assert_eq!(verdict(&trial, || page("exists", 1), calm), Some(Verdict::AsIfInTurn));
+    assert_eq!(verdict(&trial, || page("exists", 1), baseline), Some(Verdict::AsIfInTurn));
 }
 
 #[test]
@@ -149,7 +152,7 @@ fn a_look_with_a_value_that_is_not_valid_yet_is_no_evidence_against_a_race() {
     let judged = |early: &'static str| {
         let looking = |seats: &str| {
             let mut run = showing(seats).with_statuses(&[200, 200]);
-            run.heard.iter_mut().for_each(|heard| heard.is_guessed = heard.part == Part::Look);
+            run.responses.iter_mut().for_each(|response| response.is_guessed = response.part == Part::Look);
             run
         };
         let play = &|conditions, _, _| {
@@ -161,7 +164,7 @@ fn a_look_with_a_value_that_is_not_valid_yet_is_no_evidence_against_a_race() {
         };
         let trial = &trying(&[1, 2], None);
         let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-        judge.decide(&looking("refused"), &Examined::default()).unwrap().map(|ruling| ruling.verdict)
+        judge.decide(&looking("refused"), &TrialNoise::default()).unwrap().map(|anomaly| anomaly.verdict)
     };
     assert_eq!([judged("refused"), judged("free")], [None, Some(Verdict::AsIfInTurn)]);
 }
@@ -185,11 +188,11 @@ fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_n
 }
 
 #[test]
-fn a_host_has_started_if_it_takes_requests_and_only_the_struck_route_is_silent() {
+fn a_host_has_started_if_it_takes_requests_and_only_the_crashed_route_is_silent() {
     let mut trial = trying(&[1], None);
     trial.route = trial.requests[0].route.clone();
-    let retried = || Played::default().with_response(Part::Retry, 1, 0, Answer::TOO_LATE);
-    assert!(stays_silent(&trial, &Played::default().with_response(Part::Retry, 1, 0, "connection refused")));
+    let retried = || ScriptRun::default().with_response(Part::Retry, 1, 0, Answer::TOO_LATE);
+    assert!(stays_silent(&trial, &ScriptRun::default().with_response(Part::Retry, 1, 0, "connection refused")));
     assert!(!stays_silent(&trial, &retried()));
     assert!(stays_silent(&trial, &retried().with_response(Part::Look, 3, 0, Answer::TOO_LATE)));
     assert!(!stays_silent(&trial, &retried().with_response(Part::Look, 3, 200, "{}")));
@@ -198,8 +201,8 @@ fn a_host_has_started_if_it_takes_requests_and_only_the_struck_route_is_silent()
 #[test]
 fn two_confirmations_are_a_finding_only_if_every_order_refuses_one() {
     let with_reversed = |statuses: [u16; 2]| {
-        let calm = |way| showing(1).with_statuses(&if way == REVERSED { statuses } else { [200, 409] });
-        verdict(&trying(&[1, 2], None), || showing(1).with_statuses(&[200, 200]), calm)
+        let baseline = |way| showing(1).with_statuses(&if way == REVERSED { statuses } else { [200, 409] });
+        verdict(&trying(&[1, 2], None), || showing(1).with_statuses(&[200, 200]), baseline)
     };
     assert_eq!(with_reversed([409, 200]), Some(Verdict::OneIsRefused));
     assert_eq!(with_reversed([200, 200]), None);
@@ -207,12 +210,12 @@ fn two_confirmations_are_a_finding_only_if_every_order_refuses_one() {
 
 #[test]
 fn wrong_rows_only_warn_in_bookkeeping_or_if_repaired_and_a_deletion_repairs_nothing() {
-    let ending_with = |name: &'static str, [own, calm]: [Value; 2]| {
+    let ending_with = |name: &'static str, [own, baseline]: [Value; 2]| {
         let run = |guests: u32, last: &Value| {
             let looked = counting(IN_ORDER).with_rows(Part::Look, name, json!([["a", guests]]));
             looked.with_rows(Part::After, name, last.clone())
         };
-        verdict(&trying(&[1, 2], None), || run(1, &own), |_| run(2, &calm))
+        verdict(&trying(&[1, 2], None), || run(1, &own), |_| run(2, &baseline))
     };
     let (wrong, right) = (|| json!([["a", 1]]), || json!([["a", 2]]));
     assert_eq!(ending_with("seats", [wrong(), right()]), Some(Verdict::AsIfInTurn));
@@ -235,7 +238,7 @@ fn rows_that_are_not_compared_at_the_end_are_not_repaired() {
     assert_eq!(verdict(&trying(&[1, 2], None), unread, |_| with_guests(2)), Some(Verdict::AsIfInTurn));
     let misled = |guests: u32, issued: &str| {
         let mut run = with_guests(guests).with_response(Part::After, 2, 200, issued);
-        let change = run.heard.last_mut().unwrap();
+        let change = run.responses.last_mut().unwrap();
         (change.is_read, change.fixed_ids) = (false, BTreeSet::from([2]));
         run
     };
@@ -247,7 +250,7 @@ fn rows_that_are_not_compared_at_the_end_are_not_repaired() {
 fn rows_do_not_rename_what_later_responses_show() {
     let run = |guests: u32, status: u16| {
         let looked = counting(ONLY_FIRST).with_rows(Part::Look, "seats", json!([["a", guests]]));
-        Played { struck: Some(1), ..looked.with_response(Part::After, 2, status, "{}") }
+        ScriptRun { fault_step: Some(1), ..looked.with_response(Part::After, 2, status, "{}") }
     };
     assert_eq!(verdict(&trying(&[1], None), || run(0, 409), |_| run(1, 200)), Some(Verdict::WorksAgain));
     assert_eq!(verdict(&trying(&[1], None), || run(0, 200), |_| run(1, 200)), Some(Verdict::ConfirmedIsDone));
@@ -307,11 +310,11 @@ fn a_failed_call_is_dropped_or_recorded_or_leaves_its_work_undone() {
             let mut accesses =
                 vec![access(None, Some(Resource::Table("seats".to_owned()))), access(Some(step()), None)];
             accesses.rotate_left(writes_afterwards.into());
-            let run = Played { accesses, ..showing(state).with_statuses(&[200]) };
+            let run = ScriptRun { accesses, ..showing(state).with_statuses(&[200]) };
             run.with_call(|it| (it.has_arrived, it.is_in_doubt) = (false, true))
         };
-        let calm = |_| showing("paid").with_statuses(&[200]).with_call(|_| {});
-        verdict(&trying(&[1], Some(Aim::Unavailable(step()))), run, calm)
+        let baseline = |_| showing("paid").with_statuses(&[200]).with_call(|_| {});
+        verdict(&trying(&[1], Some(Aim::Unavailable(step()))), run, baseline)
     };
     assert_eq!(leaving("paid", true), Some(Verdict::NoCallDropped));
     assert_eq!(leaving("failed", true), Some(Verdict::FailureIsRecorded));
@@ -337,7 +340,7 @@ fn a_rival_may_stop_a_job_but_a_job_may_not_undo_its_rival() {
 #[test]
 fn a_hold_is_no_race_once_its_sender_has_timed_out_and_warns_if_its_step_never_comes() {
     let trial = trying(&[1, 2], Some(Aim::Hold(Hold::of(step()))));
-    let held = |is_given_up| Played {
+    let held = |is_given_up| ScriptRun {
         hit: Some(Hit { is_given_up, ..Hit::default() }),
         ..showing(1).with_statuses(&[200, 200])
     };
@@ -360,7 +363,7 @@ fn a_webhook_that_counts_twice_is_a_violation_only_if_it_is_named() {
 
 #[test]
 fn each_violation_gets_its_own_long_rest_whatever_was_judged_before() {
-    let (trial, examined, repeats) = (&trying(&[1, 2], None), Examined::default(), Cell::new(0));
+    let (trial, trial_noise, repeats) = (&trying(&[1, 2], None), TrialNoise::default(), Cell::new(0));
     for (seed, seats, expected) in [(2, 1, 1), (3, 1, 2), (4, 0, 3)] {
         let run = || showing(seats).with_statuses(&[200, 200]);
         let play = &|conditions, way, _| {
@@ -370,7 +373,7 @@ fn each_violation_gets_its_own_long_rest_whatever_was_judged_before() {
         };
         let judge =
             Judge { play, plan: &Plan { seed, ..blank("") }, trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-        assert_eq!(judge.decide(&run(), &examined).unwrap().unwrap().verdict, Verdict::AsIfInTurn);
+        assert_eq!(judge.decide(&run(), &trial_noise).unwrap().unwrap().verdict, Verdict::AsIfInTurn);
         assert_eq!(repeats.get(), expected, "seed {seed}");
     }
 }
@@ -379,7 +382,7 @@ fn each_violation_gets_its_own_long_rest_whatever_was_judged_before() {
 fn a_store_that_only_the_trial_cannot_read_is_a_warning() {
     let locked = || {
         let unread = vec![("db".to_owned(), "it is locked".to_owned())];
-        Played { readings: vec![Reading { part: Part::Look, tables: Vec::new(), unread }], ..counting(IN_ORDER) }
+        ScriptRun { readings: vec![Reading { part: Part::Look, tables: Vec::new(), unread }], ..counting(IN_ORDER) }
     };
     assert_eq!(verdict(&trying(&[1, 2], None), locked, counting), Some(Verdict::RowsUnread));
     assert_eq!(verdict(&trying(&[1, 2], None), locked, |_| locked()), None);
@@ -387,19 +390,19 @@ fn a_store_that_only_the_trial_cannot_read_is_a_warning() {
 
 #[test]
 fn noise_that_only_a_trial_shows_is_no_violation_and_is_listed() {
-    let (mut trial, examined) = (trying(&[1, 2], None), Examined::default());
+    let (mut trial, trial_noise) = (trying(&[1, 2], None), TrialNoise::default());
     let run = |seats: u32| showing(seats).with_statuses(&[200, 200]);
     let play = &|conditions, _, _| Ok(Arc::new(run(if conditions == Conditions::Varied { 7 } else { 8 })));
     for revision in [0, Trial::REVISION] {
         trial.revision = revision;
         let judge = Judge { play, plan: &blank(""), trial: &trial, rules: Rules::of(&trial, &[]), rest_us: REST_US };
-        assert!(judge.decide(&run(9), &examined).unwrap().is_none());
+        assert!(judge.decide(&run(9), &trial_noise).unwrap().is_none());
     }
-    assert_eq!(Vec::from_iter(examined.noise().clone()), ["seats of GET /seats"]);
+    assert_eq!(Vec::from_iter(trial_noise.noise().clone()), ["seats of GET /seats"]);
 }
 
 #[test]
-fn a_retry_that_mends_the_state_does_not_hide_that_it_charges_again() {
+fn a_retry_that_fixes_the_state_does_not_hide_that_it_charges_again() {
     let with_charges = |charges: usize| {
         let retried = |state: &str| showing(state).with_statuses(&[503]).with_response(Part::Retry, 1, 200, "{}");
         let run = || (0..charges).fold(retried("paying"), |run, n| run.with_call(|it| it.is_in_doubt = n == 0));
@@ -457,7 +460,7 @@ fn events_fail_every_campaign_only_if_an_outcome_is_missing() {
             let rows = vec![json!(["pen", 1]); count];
             tables.push(table(&Trial::table_of_events(event_type), "key data", rows.into()));
         }
-        Played { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..counting(IN_ORDER) }
+        ScriptRun { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..counting(IN_ORDER) }
     };
     // An earlier request has released something.
     let baseline = |way| logged(if way == Way::InTurn(&[]) { [0, 0, 1] } else { [1, 1, 1] });
@@ -484,6 +487,6 @@ fn an_event_too_many_is_a_finding_unless_time_alone_keeps_bringing_its_type() {
         };
         let trial = &trying(&[1, 2], None);
         let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-        assert_eq!(judge.decide(&with_events(2), &Examined::default()).unwrap().map(|it| it.verdict), expected);
+        assert_eq!(judge.decide(&with_events(2), &TrialNoise::default()).unwrap().map(|it| it.verdict), expected);
     }
 }

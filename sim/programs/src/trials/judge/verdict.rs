@@ -4,7 +4,7 @@ use dacapo_core::finding::{Severity, TrialKind, Verdict};
 pub(super) use dacapo_harness::campaign::policy::severity_of;
 use dacapo_harness::plan::{Circumstance, Trial};
 
-use crate::script::{HostRole, Played};
+use crate::script::{HostRole, ScriptRun};
 
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
@@ -52,7 +52,7 @@ const fn first_properties<const N: usize>() -> [Words; N] {
 }
 
 /// The properties that a trial like this can violate, each with whether this run has checked it.
-pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<Item = (Words, bool)> {
+pub(crate) fn checked_properties(trial: &Trial, run: &ScriptRun) -> impl Iterator<Item = (Words, bool)> {
     use Verdict as V;
     let kind = trial.kind();
     let judged: &[Verdict] = match kind {
@@ -70,14 +70,14 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
         TrialKind::Swapped => &[V::InAnyOrder, V::NoErrorInTurn],
         TrialKind::Circumstance => &[],
     };
-    let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.struck.is_some();
+    let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.fault_step.is_some();
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
     let has_events = run.readings.iter().flat_map(|it| &it.tables).any(|it| Trial::event_type_in(&it.name).is_some());
     let judged = judged.chain((has_events || !trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
-    // A strike also finds the harm of a restart, and so must be able to call it fixed.
-    let is_strike = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
+    // A crash also finds the harm of a restart, and so must be able to call it fixed.
+    let is_crash = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
     let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);
-    let judged = judged.chain((is_strike && has_restarted).then_some(V::RestartIsHarmless));
+    let judged = judged.chain((is_crash && has_restarted).then_some(V::RestartIsHarmless));
     let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);
     demanded.map(move |verdict| (verdict.words(), is_checked))
 }

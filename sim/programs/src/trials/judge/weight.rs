@@ -13,24 +13,24 @@ use std::collections::BTreeSet;
 
 use dacapo_harness::plan::Trial;
 
-use super::{Judge, Mismatch, Ruling, TrialKind, Verdict};
+use super::{Anomaly, Judge, Mismatch, TrialKind, Verdict};
 use crate::{
-    script::{Part, Played, Resource, Way},
+    script::{Part, Resource, ScriptRun, Way},
     trials::{
         compare::{CallExcess, Difference, Origin},
-        learn::{Learned, Step},
+        learn::{Step, TestModel},
     },
 };
 
-/// How well a calm run, or the best of several, explains a trial.
+/// How well a baseline, or the best of several, explains a trial.
 pub(in crate::trials) enum Fit<M = Mismatch> {
     /// Wholly, or but for this warning.
-    Explains(Option<Ruling>),
+    Explains(Option<Anomaly>),
     /// With only the differences that count.
     Fails(M),
 }
 
-impl Learned {
+impl TestModel {
     /// The tables that are no bookkeeping in a trial. What only a tried webhook reads is its list of deliveries.
     pub(in crate::trials) fn state_tables(&self, trial: &Trial) -> BTreeSet<String> {
         self.tables_read(trial, true)
@@ -101,21 +101,21 @@ impl Learned {
 
 impl Judge<'_> {
     /// Compares a run with baselines until one explains it wholly.
-    pub(in crate::trials) fn best_fit(&self, run: &Played, ways: &[Way]) -> Result<Fit<Vec<Mismatch>>, String> {
+    pub(in crate::trials) fn best_fit(&self, run: &ScriptRun, ways: &[Way]) -> Result<Fit<Vec<Mismatch>>, String> {
         let (mut warning, mut mismatches) = (None, Vec::new());
         for way in ways {
-            match self.fit(run, &*self.calm(*way)?, *way) {
+            match self.fit(run, &*self.baseline(*way)?, *way) {
                 Fit::Explains(None) => return Ok(Fit::Explains(None)),
-                Fit::Explains(ruling) => warning = warning.or(ruling),
+                Fit::Explains(anomaly) => warning = warning.or(anomaly),
                 Fit::Fails(mismatch) => mismatches.push(mismatch),
             }
         }
         Ok(if warning.is_some() { Fit::Explains(warning) } else { Fit::Fails(mismatches) })
     }
 
-    pub(in crate::trials) fn fit(&self, run: &Played, calm: &Played, way: Way) -> Fit {
-        let all = self.rules.between(run, calm);
-        let repaired = self.repaired_tables(run, calm, &all);
+    pub(in crate::trials) fn fit(&self, run: &ScriptRun, baseline: &ScriptRun, way: Way) -> Fit {
+        let all = self.rules.between(run, baseline);
+        let repaired = self.repaired_tables(run, baseline, &all);
         let with_excuse = |excuse: Option<Verdict>| {
             let differences: Vec<_> = all.iter().filter(|it| self.excuse(it, &repaired) == excuse).cloned().collect();
             (!differences.is_empty()).then_some(Mismatch { way, differences })
@@ -123,7 +123,7 @@ impl Judge<'_> {
         if let Some(mismatch) = with_excuse(None) {
             return Fit::Fails(mismatch);
         }
-        let warning = |verdict| Some(Ruling { verdict, mismatches: vec![with_excuse(Some(verdict))?] });
+        let warning = |verdict| Some(Anomaly { verdict, mismatches: vec![with_excuse(Some(verdict))?] });
         Fit::Explains(
             [Verdict::CallInDoubt, Verdict::RepairedLater, Verdict::BookkeepingDiffers, Verdict::SessionDiffers]
                 .into_iter()
@@ -131,24 +131,24 @@ impl Judge<'_> {
         )
     }
 
-    /// A trial has one verdict. That its state is mended in the end matters less than a second charge on the way there.
-    pub(super) fn unless_it_hides_a_repeated_call(&self, run: &Played, ruling: Ruling) -> Result<Ruling, String> {
-        if !matches!(ruling.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
-            return Ok(ruling);
+    /// A trial has one verdict. That its state is fixed in the end matters less than a second charge on the way there.
+    pub(super) fn unless_it_hides_a_repeated_call(&self, run: &ScriptRun, anomaly: Anomaly) -> Result<Anomaly, String> {
+        if !matches!(anomaly.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
+            return Ok(anomaly);
         }
-        for &Mismatch { way, .. } in &ruling.mismatches {
-            let mut differences = self.rules.between(run, &*self.calm(way)?);
+        for &Mismatch { way, .. } in &anomaly.mismatches {
+            let mut differences = self.rules.between(run, &*self.baseline(way)?);
             differences.retain(|it| excess_of(it) == Some(CallExcess::RepeatInDoubt));
             if !differences.is_empty() {
-                return Ok(Ruling { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { way, differences }] });
+                return Ok(Anomaly { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { way, differences }] });
             }
         }
-        Ok(ruling)
+        Ok(anomaly)
     }
 
-    /// Whether a calm run would explain the trial if the doubtful tables were bookkeeping.
-    pub(super) fn rests_on_doubtful_tables(&self, ruling: &Ruling) -> bool {
-        ruling.mismatches.iter().any(|mismatch| self.is_doubtful(mismatch))
+    /// Whether a baseline would explain the trial if the doubtful tables were bookkeeping.
+    pub(super) fn rests_on_doubtful_tables(&self, anomaly: &Anomaly) -> bool {
+        anomaly.mismatches.iter().any(|mismatch| self.is_doubtful(mismatch))
     }
 
     pub(super) fn is_doubtful(&self, mismatch: &Mismatch) -> bool {
@@ -171,7 +171,12 @@ impl Judge<'_> {
         }
     }
 
-    fn repaired_tables<'d>(&self, run: &Played, calm: &Played, differences: &'d [Difference]) -> BTreeSet<&'d str> {
+    fn repaired_tables<'d>(
+        &self,
+        run: &ScriptRun,
+        baseline: &ScriptRun,
+        differences: &'d [Difference],
+    ) -> BTreeSet<&'d str> {
         let is_read_at = |part| run.readings.iter().any(|reading| reading.part == part);
         if !is_read_at(Part::After) {
             return BTreeSet::new();
@@ -179,10 +184,10 @@ impl Judge<'_> {
         let last_look = if is_read_at(Part::LookAgain) { Part::LookAgain } else { Part::Look };
         let wrong: BTreeSet<&str> = differences.iter().filter(|it| it.part == last_look).filter_map(table_of).collect();
         let stays = |it: &&Difference| {
-            it.part == Part::After || it.part == last_look && self.rules.is_deleted_later(run, calm, it)
+            it.part == Part::After || it.part == last_look && self.rules.is_deleted_later(run, baseline, it)
         };
         let mut repaired: BTreeSet<&str> = &wrong - &differences.iter().filter(stays).filter_map(table_of).collect();
-        repaired.retain(|table| self.rules.compares_to_the_end([run, calm], table));
+        repaired.retain(|table| self.rules.compares_to_the_end([run, baseline], table));
         repaired
     }
 }

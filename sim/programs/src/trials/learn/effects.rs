@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
-    Learned,
+    TestModel,
     replay::{Replay, in_order},
     settling::PROMPT_US,
 };
-use crate::script::{AccessKind, Answer, Played, Resource, shape};
+use crate::script::{AccessKind, Answer, Resource, ScriptRun, shape};
 
 /// Who uses a resource.
 #[derive(Default)]
@@ -32,7 +32,7 @@ struct Users<'a> {
     routes_of_writing_reads: BTreeSet<&'a str>,
 }
 
-impl Learned {
+impl TestModel {
     pub(super) fn find_housekeeping(&self) -> BTreeSet<Resource> {
         let mut all: BTreeMap<&Resource, Users<'_>> = BTreeMap::new();
         for (step, request) in self.steps.iter().zip(&self.whole.requests) {
@@ -104,12 +104,12 @@ impl Learned {
     }
 
     /// The requests of which only a run without them can tell whether they change something.
-    pub(super) fn doubtful(&self, replay: &Played) -> BTreeSet<u32> {
+    pub(super) fn doubtful(&self, replay: &ScriptRun) -> BTreeSet<u32> {
         let pieces = self.whole.requests.iter().flat_map(TrialRequest::pieces);
         let sources: BTreeSet<u32> = pieces.filter_map(Piece::source).collect();
         let (mut doubtful, mut certain_routes) = (BTreeSet::new(), BTreeSet::new());
-        for (request, heard) in self.whole.requests.iter().zip(&replay.heard) {
-            let (id, answer) = (request.id, &heard.answer);
+        for (request, response) in self.whole.requests.iter().zip(&replay.responses) {
+            let (id, answer) = (request.id, &response.answer);
             let is_contradicted =
                 if request.is_read { self.is_writing_read(id) } else { self.is_reading_post(id, answer) };
             if is_contradicted && !sources.contains(&id) && !(request.is_read && self.shows_written(id, answer)) {
@@ -123,10 +123,10 @@ impl Learned {
     }
 
     /// `victims` have fared otherwise in a run without the `doubtful` requests.
-    pub(crate) fn classify(&mut self, replay: &Played, doubtful: &BTreeSet<u32>, victims: &[u32]) {
+    pub(crate) fn classify(&mut self, replay: &ScriptRun, doubtful: &BTreeSet<u32>, victims: &[u32]) {
         let (mut changing, mut reading) = (BTreeSet::new(), BTreeSet::new());
-        for heard in &replay.heard {
-            let (id, route) = (heard.id, self.step(heard.id).route.clone());
+        for response in &replay.responses {
+            let (id, route) = (response.id, self.step(response.id).route.clone());
             if doubtful.contains(&id) && victims.iter().any(|victim| self.may_miss(*victim, id)) {
                 changing.insert(route);
             } else if doubtful.contains(&id) {
@@ -134,9 +134,9 @@ impl Learned {
             }
         }
         let state = &self.state_tables(&self.whole) - &self.doubtful_tables(&self.whole);
-        for heard in &replay.heard {
-            let (id, route) = (heard.id, &self.step(heard.id).route);
-            let is_blank = heard.answer.location().is_some() || heard.answer.status == 204;
+        for response in &replay.responses {
+            let (id, route) = (response.id, &self.step(response.id).route);
+            let is_blank = response.answer.location().is_some() || response.answer.status == 204;
             let changes = changing.contains(route)
                 || !self.request(id).is_read && !self.step(id).written.is_empty()
                 || self.changes_rows(id, &state)
@@ -157,13 +157,13 @@ impl Learned {
         writes
     }
 
-    fn find_refusals(&mut self, replay: &Played) {
+    fn find_refusals(&mut self, replay: &ScriptRun) {
         let mut confirmations: BTreeMap<String, Vec<_>> = BTreeMap::new();
-        for heard in replay.heard.iter().filter(|it| it.answer.is_success() && !self.effects(it.id).is_empty()) {
-            confirmations.entry(self.step(heard.id).route.clone()).or_default().push(shape(&heard.answer));
+        for response in replay.responses.iter().filter(|it| it.answer.is_success() && !self.effects(it.id).is_empty()) {
+            confirmations.entry(self.step(response.id).route.clone()).or_default().push(shape(&response.answer));
         }
-        for heard in &replay.heard {
-            let (id, answer) = (heard.id, &heard.answer);
+        for response in &replay.responses {
+            let (id, answer) = (response.id, &response.answer);
             let would_change = !self.request(id).is_read && !Answer::is_detour(answer.status);
             let step = self.step_mut(id);
             let is_confirmed = match confirmations.get(&step.route) {

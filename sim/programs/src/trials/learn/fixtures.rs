@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
-    Learned,
+    TestModel,
     flows::{Slot, is_kind_of, names_id},
     gist::Deviation,
     replay::{Replay, in_order},
@@ -33,7 +33,7 @@ pub(crate) struct Doubt {
     slot: String,
 }
 
-impl Learned {
+impl TestModel {
     /// Makes text of the ids that turn out to be those of fixtures.
     pub(super) fn find_fixtures(&mut self, replay: &Replay<'_>, recorded: &[Answer]) {
         for (nth, (route, doubts)) in self.doubts(recorded).into_iter().enumerate() {

@@ -11,7 +11,7 @@ use super::routes;
 use crate::{
     observe::protocols::{http::Message, secrets},
     script::{
-        Answer, Played,
+        Answer, ScriptRun,
         places::{self, CODE_MIN, COOKIE, LONG, Places, decoded},
         request::{self, encoded, ends_like_id, is_hint, plain},
         words::is_of_word,
@@ -86,7 +86,7 @@ pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialReque
 
 /// Makes text of the flows that a run with another seed shows to be constants or coincidences, such as a word that some list has
 /// had first. Returns whether that run has sent a wrong value for one of them.
-pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer], other: &Played) -> bool {
+pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer], other: &ScriptRun) -> bool {
     let reads: BTreeSet<u32> = requests.iter().filter(|it| it.is_read).map(|it| it.id).collect();
     let (mut values, mut was_misled) = (Values::of(other), false);
     for request in requests {
@@ -117,9 +117,9 @@ pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer
     was_misled
 }
 
-/// Lets the values of this calm run stand in where an answer is missing.
-pub(crate) fn take_fallbacks(requests: &mut [TrialRequest], calm: &Played) {
-    let mut values = Values::of(calm);
+/// Lets the values of this baseline stand in where an answer is missing.
+pub(crate) fn take_fallbacks(requests: &mut [TrialRequest], baseline: &ScriptRun) {
+    let mut values = Values::of(baseline);
     for piece in requests.iter_mut().flat_map(TrialRequest::pieces_mut) {
         if let Piece::Flow { from, place, or, .. } = piece
             && let Some(value) = values.at(from, place)
@@ -187,10 +187,10 @@ impl Slot {
 }
 
 /// The places of a run's answers, read on demand.
-struct Values<'a>(&'a Played, BTreeMap<u32, Places>);
+struct Values<'a>(&'a ScriptRun, BTreeMap<u32, Places>);
 
 impl<'a> Values<'a> {
-    fn of(run: &'a Played) -> Self {
+    fn of(run: &'a ScriptRun) -> Self {
         Self(run, BTreeMap::new())
     }
 

@@ -12,7 +12,7 @@ pub(crate) struct Gist(BTreeMap<u64, usize>);
 
 /// What the responses to a request in the recording and in its replay have in common.
 #[derive(Debug)]
-pub(crate) struct Usual {
+pub(crate) struct UsualResponse {
     status: u16,
     has_content: bool,
     words: Gist,
@@ -58,7 +58,7 @@ impl Gist {
     }
 }
 
-impl Usual {
+impl UsualResponse {
     pub(crate) fn of(recorded: &Answer, replayed: &Answer) -> Self {
         let (recorded, mut words) = (Gist::of(recorded), Gist::of(replayed));
         let length = (words.length() == recorded.length()).then(|| words.length());

@@ -13,13 +13,13 @@ use std::collections::BTreeMap;
 use dacapo_harness::plan::{Piece, Trial};
 
 use super::{
-    Learned, SEED,
+    SEED, TestModel,
     gist::Deviation,
     replay::{Replay, drop_unsignable, in_order},
     variation::{last_signed_source, reseeded},
 };
 use crate::{
-    script::{Move, Part, Played, SETTLE_US, Script},
+    script::{Move, Part, SETTLE_US, Script, ScriptRun},
     trials::compare::Rules,
 };
 
@@ -32,15 +32,15 @@ const REPEATS_MAX: usize = 2;
 /// A limit of the rate counts all requests, so no single read is to blame.
 const TOO_MANY_REQUESTS: u16 = 429;
 
-impl Learned {
-    /// Takes out of a trial what would make its calm runs differ from the test.
+impl TestModel {
+    /// Takes out of a trial what would make its baselines differ from the test.
     pub(crate) fn keep_true(&self, trial: &mut Trial) {
         trial.look.retain(|read| trial.tried.iter().any(|tried| self.may_look(*read, *tried)));
         drop_unsignable(trial);
     }
 
     /// Returns the rules of the comparison, and one of the runs from which they were learned.
-    pub(super) fn learn_noise(&mut self, replay: &Replay<'_>) -> Result<(Rules, Played), String> {
+    pub(super) fn learn_noise(&mut self, replay: &Replay<'_>) -> Result<(Rules, ScriptRun), String> {
         let twice = self.restrict_reads(replay)?;
         let once = self.play_with_looks(replay, 0)?;
         let mut rules = Rules::of(&self.whole, &replay.runs.test.ignored);
@@ -60,7 +60,7 @@ impl Learned {
     }
 
     /// Returns the run that looks twice, with the restrictions that have helped.
-    fn restrict_reads(&mut self, replay: &Replay<'_>) -> Result<Played, String> {
+    fn restrict_reads(&mut self, replay: &Replay<'_>) -> Result<ScriptRun, String> {
         let mut run = self.play_with_looks(replay, 1)?;
         for _ in 0..REPEATS_MAX {
             let (victims, former) = (replay.deviations(&run), self.intrusions.clone());
@@ -83,7 +83,7 @@ impl Learned {
     }
 
     /// The routes of the reads that may have disturbed these requests. After the first failure, all else may follow from that.
-    fn suspects(&self, victims: &[(u32, Deviation)], run: &Played) -> BTreeMap<String, Deviation> {
+    fn suspects(&self, victims: &[(u32, Deviation)], run: &ScriptRun) -> BTreeMap<String, Deviation> {
         let mut suspects = BTreeMap::new();
         for &(victim, deviation) in victims {
             if run.answer_to(victim).is_some_and(|answer| answer.status == TOO_MANY_REQUESTS) {
@@ -119,7 +119,7 @@ impl Learned {
     }
 
     /// Plays the whole test in a variation. The second one looks twice.
-    fn play_with_looks(&self, replay: &Replay<'_>, nth: usize) -> Result<Played, String> {
+    fn play_with_looks(&self, replay: &Replay<'_>, nth: usize) -> Result<ScriptRun, String> {
         // Any further request might draw the random numbers that are signed later.
         let first = last_signed_source(&self.whole).unwrap_or_default();
         let (mut moves, mut tried) = (Vec::new(), None);

@@ -1,4 +1,4 @@
-//! What calm runs of a whole recording show. Three runs are always made, and each further one only on some evidence.
+//! What baselines of a whole recording show. Three runs are always made, and each further one only on some evidence.
 //!
 //! | step | finds | further runs if |
 //! |---|---|---|
@@ -38,17 +38,17 @@ use dacapo_picture::words::clipped;
 
 use self::{gist::Deviation, replay::Replay};
 use super::{
-    record::{Exchange, Resized, contrast, polls},
+    record::{Exchange, Resizes, contrast, polls},
     runs::Runs,
 };
 use crate::{
     observe::protocols::secrets::masked,
     script::{
-        Answer, Footprint, HostReport, Part, Played, RequestFrames, Resource, SETTLE_US, places::decoded, request,
+        Answer, Footprint, HostReport, Part, RequestFrames, Resource, SETTLE_US, ScriptRun, places::decoded, request,
     },
 };
 
-/// The seed of all trials and their calm runs, unless requests are signed.
+/// The seed of all trials and their baselines, unless requests are signed.
 pub(super) const SEED: u64 = 1;
 
 /// The grain and the limit of recorded pauses.
@@ -57,7 +57,7 @@ const PAUSE_MAX_US: u64 = 600_000_000;
 
 /// A recording, ready for trials.
 #[derive(Default)]
-pub(super) struct Learned {
+pub(super) struct TestModel {
     /// All requests, and the noise.
     pub(super) whole: Trial,
     pub(super) steps: Vec<Step>,
@@ -115,7 +115,7 @@ pub(super) struct Step {
     pub(super) names: BTreeSet<String>,
     /// The tables that a hook has seen it change in the recording.
     pub(super) written: BTreeSet<String>,
-    pub(super) resized: Resized,
+    pub(super) resized: Resizes,
     /// In the replay of the whole test.
     pub(super) footprint: Footprint,
 }
@@ -155,7 +155,7 @@ impl Step {
     }
 }
 
-impl Learned {
+impl TestModel {
     pub(super) fn of(
         exchanges: Vec<Exchange>,
         read_elsewhere: BTreeSet<Resource>,
@@ -165,44 +165,44 @@ impl Learned {
         if exchanges.is_empty() {
             return Ok(Self::default());
         }
-        let (mut learned, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
-        learned.bus = runs.hosts.iter().find(|host| host.is_bus).map(|host| host.service.clone());
-        learned.read_elsewhere = read_elsewhere;
+        let (mut model, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
+        model.bus = runs.hosts.iter().find(|host| host.is_bus).map(|host| host.service.clone());
+        model.read_elsewhere = read_elsewhere;
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
-        learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && learned.whole.tables.is_empty();
+        model.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && model.whole.tables.is_empty();
         let failed = |why| format!("a baseline run of the test has failed: {why}");
         let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
-        let mut replay = Replay::of(&mut learned.whole, &recorded, runs, blank).map_err(failed)?;
+        let mut replay = Replay::of(&mut model.whole, &recorded, runs, blank).map_err(failed)?;
         blank.clone_from(&replay.blank);
-        learned.take_replay(&replay, &recorded)?;
-        learned.settle(&mut replay).map_err(failed)?;
-        learned.frames = std::mem::take(&mut replay.run.frames);
-        flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
-        learned.ask_stores(&mut replay);
-        learned.find_effects(&replay).map_err(failed)?;
-        learned.find_fixtures(&replay, &recorded);
-        learned.choose_targets(&runs.hosts);
-        if learned.targets.is_empty() {
-            return Ok(learned);
+        model.take_replay(&replay, &recorded)?;
+        model.settle(&mut replay).map_err(failed)?;
+        model.frames = std::mem::take(&mut replay.run.frames);
+        flows::take_fallbacks(&mut model.whole.requests, &replay.run);
+        model.ask_stores(&mut replay);
+        model.find_effects(&replay).map_err(failed)?;
+        model.find_fixtures(&replay, &recorded);
+        model.choose_targets(&runs.hosts);
+        if model.targets.is_empty() {
+            return Ok(model);
         }
-        let (rules, run) = learned.learn_noise(&replay).map_err(failed)?;
-        learned.left_out = rules.summary(&run);
-        learned.find_session_stores(&replay.run, &run);
-        learned.remark_on_evidence(&run, &runs.test.ignored);
-        learned.find_lost_log_ins(&replay);
-        Ok(learned)
+        let (rules, run) = model.learn_noise(&replay).map_err(failed)?;
+        model.left_out = rules.summary(&run);
+        model.find_session_stores(&replay.run, &run);
+        model.remark_on_evidence(&run, &runs.test.ignored);
+        model.find_lost_log_ins(&replay);
+        Ok(model)
     }
 
     /// Also returns the exchanges that are left.
     pub(super) fn with_polls_as_waits(all: Vec<Exchange>, named: &[String]) -> Result<(Self, Vec<Exchange>), String> {
         let reads = seeming_reads(&all, &routes::of(&all), named);
         let (exchanges, waits): (Vec<Exchange>, Vec<u64>) = polls::as_waits(all, &reads).into_iter().unzip();
-        let mut learned = Self::as_recorded(&exchanges, named)?;
-        for (request, wait_us) in learned.whole.requests.iter_mut().zip(waits) {
+        let mut model = Self::as_recorded(&exchanges, named)?;
+        for (request, wait_us) in model.whole.requests.iter_mut().zip(waits) {
             request.work_us = wait_us.min(PAUSE_MAX_US);
         }
-        Ok((learned, exchanges))
+        Ok((model, exchanges))
     }
 
     pub(super) fn as_recorded(exchanges: &[Exchange], named: &[String]) -> Result<Self, String> {
@@ -257,7 +257,7 @@ impl Learned {
         &mut self.whole.requests[id as usize - 1]
     }
 
-    pub(super) fn take_footprints(&mut self, replay: &Played) {
+    pub(super) fn take_footprints(&mut self, replay: &ScriptRun) {
         for (id, step) in (1..).zip(&mut self.steps) {
             step.footprint = Footprint::of(replay, Part::Before, id);
         }
@@ -270,21 +270,25 @@ impl Learned {
     fn take_replay(&mut self, replay: &Replay<'_>, recorded: &[Answer]) -> Result<(), String> {
         let (is_har, secrets) = (replay.runs.test.har().is_some(), replay.runs.secrets(&replay.blank, &self.whole));
         let replay = &replay.run;
-        for ((step, heard), recorded) in self.steps.iter_mut().zip(&replay.heard).zip(recorded) {
-            if !heard.answer.repeats(recorded) {
-                step.contrast = contrast::lines(recorded, &heard.answer, replay.output.of(heard.operation), &secrets);
+        for ((step, response), recorded) in self.steps.iter_mut().zip(&replay.responses).zip(recorded) {
+            if !response.answer.repeats(recorded) {
+                step.contrast =
+                    contrast::lines(recorded, &response.answer, replay.output.of(response.operation), &secrets);
             }
-            (step.status, step.has_content) = (heard.answer.status, heard.answer.has_content());
-            if step.changes && (step.status != step.recorded || !heard.answer.is_good()) {
+            (step.status, step.has_content) = (response.answer.status, response.answer.has_content());
+            if step.changes && (step.status != step.recorded || !response.answer.is_good()) {
                 let got = if step.status == step.recorded { "an error".to_owned() } else { step.status.to_string() };
                 (step.changes, step.unrepeatable) =
                     (false, Some(format!("it got {}, and {got} in a replay", step.recorded)));
             }
         }
-        let mut lost =
-            self.steps.iter().zip(&replay.heard).filter_map(|(step, heard)| Some((step.unrepeatable.as_ref()?, heard)));
+        let mut lost = self
+            .steps
+            .iter()
+            .zip(&replay.responses)
+            .filter_map(|(step, response)| Some((step.unrepeatable.as_ref()?, response)));
         if lost.clone().count() > self.steps.iter().filter(|step| step.changes).count()
-            && let Some((how, heard)) = lost.next()
+            && let Some((how, response)) = lost.next()
         {
             let advice = if is_har {
                 "Record against services that have just started, from the log-in on, and save the file with its contents and \
@@ -294,11 +298,11 @@ impl Learned {
                  a response, or writes to a cache or a file, is not; put such data into a `prepare` step"
             };
             let advice = replay.unloaded.values().next().map_or(advice, |unloaded| &unloaded.why);
-            let (line, contrast) = (clipped(&masked(&heard.line, &secrets), 300), &self.step(heard.id).contrast);
+            let (line, contrast) = (clipped(&masked(&response.line, &secrets), 300), &self.step(response.id).contrast);
             if !self.steps.iter().any(|step| step.changes) {
                 return Err(format!(
                     "the test cannot be repeated from its request {} on, {line}: {how}{contrast}\n{advice}",
-                    heard.id
+                    response.id
                 ));
             }
             self.remark("note", format!("most writes cannot be repeated, from {line} on. {advice}"));

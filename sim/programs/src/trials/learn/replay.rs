@@ -1,4 +1,4 @@
-//! The first calm replay of a recording. All later runs of learning are measured against it.
+//! The first baseline replay of a recording. All later runs of learning are measured against it.
 //!
 //! It has another seed than the recording, which shows whether all values are found anew. A request that fails then, and succeeds
 //! under the recording's seed, is *signed*: the test has computed a part of it from a response. All trials then keep that seed.
@@ -12,10 +12,10 @@ use dacapo_harness::{
 
 use super::{
     flows,
-    gist::{Deviation, Usual},
+    gist::{Deviation, UsualResponse},
 };
 use crate::{
-    script::{Answer, LONG_REST_US, Move, Part, Played, Script, databases::Question},
+    script::{Answer, LONG_REST_US, Move, Part, Script, ScriptRun, databases::Question},
     trials::runs::{RECORDING_SEED, Runs},
 };
 
@@ -23,8 +23,8 @@ pub(crate) struct Replay<'a> {
     pub(crate) runs: &'a Runs,
     pub(crate) blank: Plan,
     /// It is traced, and has one response for each request.
-    pub(crate) run: Played,
-    usual: Vec<Usual>,
+    pub(crate) run: ScriptRun,
+    usual: Vec<UsualResponse>,
 }
 
 impl<'a> Replay<'a> {
@@ -53,16 +53,16 @@ impl<'a> Replay<'a> {
     }
 
     pub(crate) fn answer(&self, id: u32) -> &Answer {
-        &self.run.heard[id as usize - 1].answer
+        &self.run.responses[id as usize - 1].answer
     }
 
-    /// Makes another calm run.
-    pub(crate) fn play(&self, whole: &Trial, script: Script) -> Result<Played, String> {
+    /// Makes another baseline.
+    pub(crate) fn play(&self, whole: &Trial, script: Script) -> Result<ScriptRun, String> {
         self.runs.replay(&self.blank, whole, script, Vec::new())
     }
 
     /// The test's own requests that fare otherwise in this run, in their order.
-    pub(super) fn deviations(&self, run: &Played) -> Vec<(u32, Deviation)> {
+    pub(super) fn deviations(&self, run: &ScriptRun) -> Vec<(u32, Deviation)> {
         let own = run.of(Part::Before);
         own.filter_map(|it| Some((it.id, self.usual[it.id as usize - 1].deviation(&it.answer)?))).collect()
     }
@@ -84,10 +84,11 @@ impl<'a> Replay<'a> {
 
     fn with(whole: &Trial, recorded: &[Answer], runs: &'a Runs, blank: Plan) -> Result<Self, String> {
         let run = runs.replay(&blank, whole, watched(whole), Vec::new())?;
-        if run.heard.len() != recorded.len() {
-            return Err(format!("it has ended after {} of {} requests", run.heard.len(), recorded.len()));
+        if run.responses.len() != recorded.len() {
+            return Err(format!("it has ended after {} of {} requests", run.responses.len(), recorded.len()));
         }
-        let usual = recorded.iter().zip(&run.heard).map(|(recorded, it)| Usual::of(recorded, &it.answer)).collect();
+        let usual =
+            recorded.iter().zip(&run.responses).map(|(recorded, it)| UsualResponse::of(recorded, &it.answer)).collect();
         Ok(Self { runs, blank, run, usual })
     }
 

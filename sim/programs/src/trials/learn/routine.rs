@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Learned;
+use super::TestModel;
 use crate::script::{Access, AccessKind, Footprint, Resource, without_ids};
 
 /// The commands of Redis that change nothing but the expiry of a key.
@@ -19,7 +19,7 @@ pub(crate) struct Routine {
     writes_max: usize,
 }
 
-impl Learned {
+impl TestModel {
     pub(super) fn find_routines(&self) -> BTreeMap<Resource, Routine> {
         let mut routines: BTreeMap<Resource, Routine> = BTreeMap::new();
         for table in self.housekeeping.iter().filter(|it| matches!(it, Resource::Table(_))) {

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use dacapo_harness::plan::{Fixture, Piece, TableRows, Trial};
 
-use super::Learned;
+use super::TestModel;
 use crate::{
     script::{SETTLE_US, request::plain},
     tables::redis::allows_borrowing,
@@ -41,7 +41,7 @@ impl<'a> TablePool<'a> {
     }
 }
 
-impl Learned {
+impl TestModel {
     /// The ids of the scene that has this request.
     pub(crate) fn scene(&self, id: u32) -> RangeInclusive<u32> {
         let (last, begins) = (self.steps.len() as u32, |id: &u32| self.request(*id).fixture.is_some());

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::Learned;
+use super::TestModel;
 use crate::script::{
-    Column, Played, Resource, Role, Table,
+    Column, Resource, Role, ScriptRun, Table,
     places::decoded,
     request::{fields, is_hint, plain, without_flows},
 };
@@ -30,15 +30,15 @@ const QUANTITY_MAX: f64 = 1e9;
 #[derive(Default)]
 struct Tokens(BTreeMap<String, BTreeSet<String>>);
 
-impl Learned {
+impl TestModel {
     /// `replay` has given the footprints, and `run` has read the tables.
-    pub(super) fn find_session_stores(&mut self, replay: &Played, run: &Played) {
+    pub(super) fn find_session_stores(&mut self, replay: &ScriptRun, run: &ScriptRun) {
         let mut tokens = Tokens::default();
         let sent = self.whole.requests.iter().flat_map(|request| &request.headers);
         for (_, cookies) in sent.filter(|(name, _)| name == "cookie") {
             plain(cookies).split(';').for_each(|cookie| tokens.add(cookie));
         }
-        let received = replay.heard.iter().chain(&run.heard).flat_map(|heard| &heard.answer.headers);
+        let received = replay.responses.iter().chain(&run.responses).flat_map(|response| &response.answer.headers);
         for (_, cookie) in received.filter(|(name, _)| name == "set-cookie") {
             tokens.add(cookie.split(';').next().unwrap_or_default());
         }

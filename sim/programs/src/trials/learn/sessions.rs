@@ -12,18 +12,18 @@ use dacapo_harness::{
 };
 
 use super::{
-    Learned,
-    gist::Usual,
+    TestModel,
+    gist::UsualResponse,
     looks::LOOK_MAX,
     replay::{Replay, in_order},
 };
 use crate::{
     observe::protocols::secrets::{self, is_secret},
-    script::{Heard, Move, Part, REST_US, Stage, request::filled},
-    trials::choose::strikes,
+    script::{Move, Part, REST_US, RunResponse, Stage, request::filled},
+    trials::choose::crashes,
 };
 
-impl Learned {
+impl TestModel {
     /// Finds the log-ins of the test, if a run shows that a restart makes them necessary again.
     pub(super) fn find_lost_log_ins(&mut self, replay: &Replay<'_>) {
         let all = self.log_ins();
@@ -72,7 +72,7 @@ impl Learned {
         script.0.extend(log_ins.range(..id).map(|id| Move::Send(Part::LogIn, *id)));
         script.0.push(Move::Send(Part::Retry, id));
         let hosts = replay.runs.hosts.iter().filter(|host| !host.is_spared && !host.is_client);
-        let faults = (1..).zip(hosts).map(|(id, host)| Fault { id, ..strikes::when_idle(&host.name) }).collect();
+        let faults = (1..).zip(hosts).map(|(id, host)| Fault { id, ..crashes::when_idle(&host.name) }).collect();
         let Ok(run) = replay.runs.replay(&replay.blank, &self.whole, script, faults) else {
             return false;
         };
@@ -104,11 +104,12 @@ impl Learned {
             return routes;
         }
         let run = replay.play(&self.whole, script).unwrap_or_default();
-        let heard: Vec<&Heard> = run.of(Part::Look).collect();
-        let looks: Vec<&[&Heard]> = heard.chunks_exact(reads.len()).collect();
-        let differs = |three: [&[&Heard]; 3]| {
-            (0..reads.len())
-                .any(|n| Usual::of(&three[0][n].answer, &three[1][n].answer).deviation(&three[2][n].answer).is_some())
+        let responses: Vec<&RunResponse> = run.of(Part::Look).collect();
+        let looks: Vec<&[&RunResponse]> = responses.chunks_exact(reads.len()).collect();
+        let differs = |three: [&[&RunResponse]; 3]| {
+            (0..reads.len()).any(|n| {
+                UsualResponse::of(&three[0][n].answer, &three[1][n].answer).deviation(&three[2][n].answer).is_some()
+            })
         };
         // Between the steps of one log-in, reads may be refused.
         if matches!(looks[..], [first, second, .., last] if differs([first, second, last])) {

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use dacapo_harness::plan::{Piece, Trial};
 
 use super::{
-    Learned,
+    TestModel,
     replay::{Replay, watched},
 };
-use crate::script::{Access, AccessKind, LONG_REST_US, Played, wait_us};
+use crate::script::{Access, AccessKind, LONG_REST_US, ScriptRun, wait_us};
 
 /// An access so soon after a response is that request's own.
 pub(super) const PROMPT_US: u64 = 50_000;
@@ -27,7 +27,7 @@ const CHECKS_MAX: usize = 3;
 /// The most that all waits may add to a run, which ends after two hours.
 const WAITS_MAX_US: u64 = 1_200_000_000;
 
-impl Learned {
+impl TestModel {
     /// Sets `work_us` of all changes. That takes runs only if some work is late.
     pub(super) fn settle(&mut self, replay: &mut Replay<'_>) -> Result<(), String> {
         let mut work = if self.late_accesses(&replay.run).any(|(_, access)| access.late_us > Some(PROMPT_US)) {
@@ -67,7 +67,7 @@ impl Learned {
     }
 
     /// What comes later than a request's own work is that of another.
-    pub(super) fn take_settled_footprints(&mut self, replay: &Played) {
+    pub(super) fn take_settled_footprints(&mut self, replay: &ScriptRun) {
         self.take_footprints(replay);
         for (step, request) in self.steps.iter_mut().zip(&self.whole.requests) {
             step.footprint.accesses.retain(|access| access.late_us <= Some(request.work_us + PROMPT_US));
@@ -75,7 +75,7 @@ impl Learned {
     }
 
     /// How long the work of each change lasts, by a replay and by one with delayed changes.
-    pub(super) fn work_of_changes(&self, run: &Played, delayed: &Played) -> BTreeMap<u32, u64> {
+    pub(super) fn work_of_changes(&self, run: &ScriptRun, delayed: &ScriptRun) -> BTreeMap<u32, u64> {
         let mut delayed_times: BTreeMap<&str, VecDeque<u64>> = BTreeMap::new();
         for (at_us, access) in self.late_accesses(delayed) {
             delayed_times.entry(&access.name).or_default().push_back(at_us);
@@ -112,7 +112,7 @@ impl Learned {
     }
 
     /// The accesses after responses, each with its time.
-    fn late_accesses<'a>(&'a self, run: &'a Played) -> impl Iterator<Item = (u64, &'a Access)> {
+    fn late_accesses<'a>(&'a self, run: &'a ScriptRun) -> impl Iterator<Item = (u64, &'a Access)> {
         let is_work = |access: &&Access| {
             let may_call_function = access.kind == AccessKind::Control && !access.unseen.names.is_empty();
             may_call_function
@@ -122,7 +122,7 @@ impl Learned {
     }
 
     /// The changes that were answered within the long rest before this time, each with how long before.
-    fn changes_before(&self, run: &Played, at_us: u64) -> Vec<(u32, u64)> {
+    fn changes_before(&self, run: &ScriptRun, at_us: u64) -> Vec<(u32, u64)> {
         let changes = self.whole.requests.iter().filter(|request| !request.is_read);
         let ages = changes.filter_map(|it| Some((it.id, at_us.checked_sub(answered_us(run, it.id)?)?)));
         ages.filter(|(_, age_us)| *age_us <= LONG_REST_US).collect()
@@ -168,6 +168,6 @@ impl Learned {
     }
 }
 
-fn answered_us(run: &Played, id: u32) -> Option<u64> {
+fn answered_us(run: &ScriptRun, id: u32) -> Option<u64> {
     run.answered_us.get(&id.into()).copied()
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use dacapo_harness::plan::{Piece, TrialRequest};
 use dacapo_picture::words::count;
 
-use super::{Learned, listed};
-use crate::script::{Played, Resource, SETTLE_US, places::COOKIE};
+use super::{TestModel, listed};
+use crate::script::{Resource, SETTLE_US, ScriptRun, places::COOKIE};
 use crate::trials::record::contrast::CONTRASTS_MAX;
 
 /// The labels of the lines in their order, each with the words before its list.
@@ -32,7 +32,7 @@ const LINES: [(&str, &str); 16] = [
     ("note", ""),
 ];
 
-impl Learned {
+impl TestModel {
     /// The lines that show the first routes whose replay differs.
     fn evidence_of_replays(&self) -> String {
         let mut routes = BTreeSet::new();
@@ -74,7 +74,7 @@ impl Learned {
     }
 
     /// Says what trials compare besides responses, by a run that has read the tables.
-    pub(super) fn remark_on_evidence(&mut self, run: &Played, ignored: &[String]) {
+    pub(super) fn remark_on_evidence(&mut self, run: &ScriptRun, ignored: &[String]) {
         let state = self.state_tables(&self.whole);
         let doubtful = self.doubtful_tables(&self.whole);
         for reading in &run.readings {

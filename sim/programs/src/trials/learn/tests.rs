@@ -6,7 +6,7 @@ use dacapo_harness::plan::Piece;
 use super::*;
 use crate::{
     observe::protocols::http::Message,
-    script::{Access, AccessKind, Heard, Move, REST_US, Script, Way, places::Places, request::filled},
+    script::{Access, AccessKind, Move, REST_US, RunResponse, Script, Way, places::Places, request::filled},
     trials::record::{Context, static_files},
 };
 
@@ -40,17 +40,17 @@ fn answers(exchanges: &[Exchange]) -> Vec<Answer> {
     exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect()
 }
 
-fn learned(exchanges: &[Exchange]) -> Learned {
-    Learned::as_recorded(exchanges, &[]).expect("no read is named")
+fn model(exchanges: &[Exchange]) -> TestModel {
+    TestModel::as_recorded(exchanges, &[]).expect("no read is named")
 }
 
 /// A replay that equals its recording. An access is a request's id with `r TABLE` or `w TABLE`.
-fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> Played {
-    let mut run = Played::default();
+fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> ScriptRun {
+    let mut run = ScriptRun::default();
     for (id, exchange) in (1..).zip(exchanges) {
         let (line, sent, is_read, is_guessed, fixed_ids) = Default::default();
         let (part, operation, answer) = (Part::Before, u64::from(id), Answer::of(&exchange.answer));
-        run.heard.push(Heard { part, id, operation, line, sent, is_read, is_guessed, fixed_ids, answer });
+        run.responses.push(RunResponse { part, id, operation, line, sent, is_read, is_guessed, fixed_ids, answer });
         run.answered_us.insert(operation, exchange.answered_us);
     }
     for (id, name) in accesses {
@@ -76,8 +76,8 @@ fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> Played {
 }
 
 /// The path and body of the last request, with the values of a run.
-fn last_request(learned: &Learned, run: &Played) -> String {
-    let request = learned.whole.requests.last().expect("there is one");
+fn last_request(model: &TestModel, run: &ScriptRun) -> String {
+    let request = model.whole.requests.last().expect("there is one");
     let value = &mut |from: &[u32], place: &str| Places::of(run.answer_to(from[0])?).at(place);
     String::from_utf8_lossy(&[&request.path, &request.body].map(|it| filled(it, value)).concat()).into_owned()
 }
@@ -104,15 +104,15 @@ fn footprints_tell_changes_reads_and_refusals_whatever_their_methods_and_words()
         (7, "r seats"),
     ];
     accesses.extend((1..=8).map(|id| (id, "w sessions")));
-    let (mut learned, run) = (learned(&exchanges), replay(&exchanges, &accesses));
-    learned.take_footprints(&run);
-    let doubtful = learned.doubtful(&run);
+    let (mut model, run) = (model(&exchanges), replay(&exchanges, &accesses));
+    model.take_footprints(&run);
+    let doubtful = model.doubtful(&run);
     assert_eq!(doubtful, [3, 4, 6].into());
-    learned.classify(&run, &doubtful, &[5]);
-    let those = |is_so: &dyn Fn(u32) -> bool| learned.ids().filter(|id| is_so(*id)).collect::<Vec<_>>();
-    assert_eq!(those(&|id| learned.step(id).changes), [1, 3, 7]);
-    assert_eq!(those(&|id| learned.step(id).is_refused), [2, 8]);
-    assert_eq!(those(&|id| learned.request(id).is_read), [4, 5, 6]);
+    model.classify(&run, &doubtful, &[5]);
+    let those = |is_so: &dyn Fn(u32) -> bool| model.ids().filter(|id| is_so(*id)).collect::<Vec<_>>();
+    assert_eq!(those(&|id| model.step(id).changes), [1, 3, 7]);
+    assert_eq!(those(&|id| model.step(id).is_refused), [2, 8]);
+    assert_eq!(those(&|id| model.request(id).is_read), [4, 5, 6]);
 }
 
 #[test]
@@ -121,11 +121,11 @@ fn a_request_that_changes_rows_of_state_is_no_read_also_if_reads_note_their_visi
         recording(&["GET /home -> 200 1", "GET /page -> 200 1", "POST /pay -> 200 1", "POST /sum -> 200 1"]);
     let mut accesses = vec![(2, "r views"), (2, "w views"), (3, "w users")];
     accesses.extend((1..=4).flat_map(|id| [(id, "r users"), (id, "w users")]));
-    let (mut learned, run) = (learned(&exchanges), replay(&exchanges, &accesses));
-    learned.take_footprints(&run);
-    let doubtful = learned.doubtful(&run);
-    learned.classify(&run, &doubtful, &[]);
-    assert_eq!(learned.ids().filter(|id| learned.step(*id).changes).collect::<Vec<_>>(), [2, 3]);
+    let (mut model, run) = (model(&exchanges), replay(&exchanges, &accesses));
+    model.take_footprints(&run);
+    let doubtful = model.doubtful(&run);
+    model.classify(&run, &doubtful, &[]);
+    assert_eq!(model.ids().filter(|id| model.step(*id).changes).collect::<Vec<_>>(), [2, 3]);
 }
 
 #[test]
@@ -138,9 +138,9 @@ fn late_work_belongs_to_the_change_with_which_it_moves_or_else_to_the_one_that_h
         *at_us += id * 100_000;
     }
     (delayed.accesses[1].late_us, delayed.accesses[2].late_us) = (Some(700_000), Some(5_800_000));
-    let mut learned = learned(&exchanges);
-    learned.take_footprints(&run);
-    assert_eq!(learned.work_of_changes(&run, &delayed), [(1, 8 * SECOND_US), (2, 4 * SECOND_US)].into());
+    let mut model = model(&exchanges);
+    model.take_footprints(&run);
+    assert_eq!(model.work_of_changes(&run, &delayed), [(1, 8 * SECOND_US), (2, 4 * SECOND_US)].into());
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn a_poll_is_a_wait_also_in_a_trial_without_it() {
         exchanges[n].answer.headers.push(("set-cookie".into(), format!("sid=renewed-{n}")));
         exchanges[n + 1].request.headers.push(("cookie".into(), format!("sid=renewed-{n}")));
     }
-    let mut trial = Learned::with_polls_as_waits(exchanges, &[]).expect("no read is named").0.whole;
+    let mut trial = TestModel::with_polls_as_waits(exchanges, &[]).expect("no read is named").0.whole;
     assert_eq!((trial.requests.len(), trial.requests[2].pieces().find_map(Piece::source)), (3, Some(2)));
     (trial.before, trial.tried) = (vec![1], vec![3]);
     trial.tidy();
@@ -167,19 +167,19 @@ fn a_short_code_flows_if_a_replay_has_another_and_a_word_that_has_only_moved_doe
         recording(&["GET /mail -> 200 Your code: 4711, until 2030", r#"GET /menu -> 200 ["milk","wine"]"#, last]);
     let other =
         recording(&["GET /mail -> 200 Your code: 9020, until 2030", r#"GET /menu -> 200 ["wine","milk"]"#, last]);
-    let (mut learned, run) = (learned(&exchanges), replay(&other, &[]));
-    assert!(flows::drop_unconfirmed(&mut learned.whole.requests, &answers(&exchanges), &run));
-    assert_eq!(last_request(&learned, &run), r#"/verify{"pin":"9020","drink":"milk","year":2030}"#);
-    assert_eq!(learned.request(3).pieces().filter_map(Piece::source).count(), 1);
+    let (mut model, run) = (model(&exchanges), replay(&other, &[]));
+    assert!(flows::drop_unconfirmed(&mut model.whole.requests, &answers(&exchanges), &run));
+    assert_eq!(last_request(&model, &run), r#"/verify{"pin":"9020","drink":"milk","year":2030}"#);
+    assert_eq!(model.request(3).pieces().filter_map(Piece::source).count(), 1);
 }
 
 #[test]
 fn of_equal_tokens_the_latest_flows() {
     let log_in = "POST /login -> 200 second-01";
-    let learned =
-        learned(&recording(&[log_in, "POST /renew?t=second-01 -> 200 second-01", "POST /end?t=second-01 -> 200"]));
+    let model =
+        model(&recording(&[log_in, "POST /renew?t=second-01 -> 200 second-01", "POST /end?t=second-01 -> 200"]));
     let run = replay(&recording(&[log_in, "POST /renew -> 200 second-02"]), &[]);
-    assert_eq!(last_request(&learned, &run), "/end?t=second-02");
+    assert_eq!(last_request(&model, &run), "/end?t=second-02");
 }
 
 #[test]
@@ -191,20 +191,19 @@ fn an_id_is_doubted_unless_it_names_its_source_and_one_that_the_source_was_given
         "GET /authors/1 -> 200",
         "GET /loans/7 -> 200",
     ]);
-    let learned = learned(&exchanges);
-    let sources = [2, 3, 4, 5].map(|id| learned.request(id).pieces().find_map(Piece::source));
+    let model = model(&exchanges);
+    let sources = [2, 3, 4, 5].map(|id| model.request(id).pieces().find_map(Piece::source));
     assert_eq!(sources, [None, Some(1), Some(1), Some(3)]);
-    let doubted: BTreeSet<u32> = learned.doubts(&answers(&exchanges)).values().flatten().map(|it| it.user).collect();
+    let doubted: BTreeSet<u32> = model.doubts(&answers(&exchanges)).values().flatten().map(|it| it.user).collect();
     assert_eq!(doubted, [4, 5].into());
 }
 
 #[test]
 fn a_trial_ends_before_a_change_that_is_signed_over_its_response() {
     let [read, part] = ["GET /uploads/a1b2c3d4 -> 200", "PUT /uploads/a1b2c3d4 -> 200"];
-    let mut learned =
-        learned(&recording(&["POST /uploads -> 201 a1b2c3d4", read, "GET / -> 200", part, "GET / -> 200"]));
-    (learned.request_mut(2).is_signed, learned.request_mut(4).is_signed) = (true, true);
-    let [first, second] = [1, 4].map(|id| learned.slices(id).remove(0));
+    let mut model = model(&recording(&["POST /uploads -> 201 a1b2c3d4", read, "GET / -> 200", part, "GET / -> 200"]));
+    (model.request_mut(2).is_signed, model.request_mut(4).is_signed) = (true, true);
+    let [first, second] = [1, 4].map(|id| model.slices(id).remove(0));
     assert_eq!([first.look, first.after, second.look], [vec![3], vec![3], vec![5, 2]]);
 }
 
@@ -216,7 +215,7 @@ fn a_password_in_an_older_session_is_a_log_in_under_any_name() {
     for exchange in &mut exchanges[1..] {
         exchange.request.headers.push(("cookie".into(), "sid=a1b2c3d4".into()));
     }
-    assert_eq!(learned(&exchanges).log_ins(), [1, 2].into());
+    assert_eq!(model(&exchanges).log_ins(), [1, 2].into());
 }
 
 #[test]
@@ -245,11 +244,11 @@ fn a_part_of_a_test_may_fare_as_recorded_where_the_whole_has_met_a_limit() {
 #[test]
 fn a_key_whose_expiry_reads_renew_is_state_for_those_who_change_its_value() {
     let exchanges = recording(&["POST /currency -> 200", "GET /lamp -> 200", "GET /basket -> 200"]);
-    let (mut learned, mut run) = (learned(&exchanges), replay(&exchanges, &[(1, "w s"), (2, "w s"), (3, "w s")]));
+    let (mut model, mut run) = (model(&exchanges), replay(&exchanges, &[(1, "w s"), (2, "w s"), (3, "w s")]));
     for (access, verb) in run.accesses.iter_mut().zip(["SET", "SET", "EXPIRE"]) {
         (access.verb, access.writes) = (verb.to_owned(), [Resource::Key("basket:7".to_owned())].into());
     }
-    learned.take_footprints(&run);
-    let is_own = [1, 2, 3].map(|id| learned.housekeeping_in(&learned.step(id).footprint).is_empty());
+    model.take_footprints(&run);
+    let is_own = [1, 2, 3].map(|id| model.housekeeping_in(&model.step(id).footprint).is_empty());
     assert_eq!(is_own, [true, true, false]);
 }

@@ -1,4 +1,4 @@
-//! Calm runs that differ in all that is no evidence: random numbers, the clock, and the time that passes between requests.
+//! Baselines that differ in all that is no evidence: random numbers, the clock, and the time that passes between requests.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use dacapo_harness::{
 };
 
 use crate::{
-    script::{Move, Part, Played, REST_US, SETTLE_US, Script, Stage, calm},
+    script::{Move, Part, REST_US, SETTLE_US, Script, ScriptRun, Stage, baseline},
     trials::runs::Runs,
 };
 
@@ -22,21 +22,21 @@ const LONGER_REST_US: [u64; 2] = [1_137_000, 2_291_000];
 const LONGER_PAUSE_US: [u64; 2] = [3_000, 7_000];
 
 impl Runs {
-    /// Plays the script of a calm run in the variation 0 or 1, unless that was done before.
+    /// Plays the script of a baseline in the variation 0 or 1, unless that was done before.
     pub(crate) fn play_varied(
         &self,
         plan: &Plan,
         trial: &Trial,
         mut script: Script,
         nth: usize,
-    ) -> Result<Arc<Played>, String> {
+    ) -> Result<Arc<ScriptRun>, String> {
         if trial.revision > 0 {
             vary_rests(&mut script.0, trial, nth);
         }
         self.play_once(&self.varied(plan, trial, nth), reseeded(script, trial, nth))
     }
 
-    /// The calm plan with other clocks and pauses. It has another seed too, unless requests are signed.
+    /// The baseline plan with other clocks and pauses. It has another seed too, unless requests are signed.
     pub(crate) fn varied(&self, plan: &Plan, trial: &Trial, nth: usize) -> Plan {
         let mut trial = trial.clone();
         if last_signed_source(&trial).is_none() {
@@ -47,7 +47,7 @@ impl Runs {
                 request.pause_us += LONGER_PAUSE_US[nth];
             }
         }
-        let mut varied = calm(plan, &trial);
+        let mut varied = baseline(plan, &trial);
         for (id, host) in (1..).zip(&self.hosts) {
             let what = Harm::ClockStep { host: host.name.clone(), wall_us: AHEAD_US[nth], monotonic_us: 0 };
             let trigger = Trigger::At { us: 0 };
@@ -72,7 +72,7 @@ pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script 
     script
 }
 
-/// The script of two racers in turn that comes to its look so much sooner. They keep the least pause that is calm.
+/// The script of two racers in turn that comes to its look so much sooner. They keep the least pause that a baseline may have.
 pub(crate) fn hurried(mut script: Script, by_us: u64) -> Script {
     let second = script.0.iter().rposition(|it| matches!(it, Move::Send(Part::Tried(_), _))).unwrap_or_default();
     if let [Move::Rest(between @ REST_US), _, Move::Rest(after), ..] = &mut script.0[second.saturating_sub(1)..] {
@@ -86,7 +86,7 @@ fn vary_rests(moves: &mut [Move], trial: &Trial, nth: usize) {
     for at in 0..moves.len() {
         let (earlier, later) = moves.split_at_mut(at);
         match (earlier.last(), later) {
-            // Racers have no time between them, so one variation has as little as is calm.
+            // Racers have no time between them, so one variation has as little as a baseline may have.
             (Some(Move::Send(Part::Tried(_), first)), [Move::Rest(us), Move::Send(Part::Tried(_), _), ..])
                 if nth == 0 && *us == REST_US =>
             {
@@ -107,7 +107,7 @@ mod tests {
     use crate::{script::Way, trials::compare::tests::trial};
 
     #[test]
-    fn a_hurried_calm_run_can_look_when_its_race_does_and_still_pauses_between_the_racers() {
+    fn a_hurried_baseline_can_look_when_its_race_does_and_still_pauses_between_the_racers() {
         let mut race = trial(&["POST /a", "POST /b"]);
         race.tried = vec![1, 2];
         let rests = |by_us| -> Vec<u64> {

@@ -14,7 +14,7 @@ use super::stores::StoreUse;
 pub(crate) type Rows = Vec<Arc<TableRows>>;
 
 /// Tables by their names. That tells an insert, an update and a delete apart where no statement is seen.
-pub(crate) type Resized = BTreeMap<String, Resize>;
+pub(crate) type Resizes = BTreeMap<String, Resize>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -46,7 +46,7 @@ pub(crate) struct Context {
     /// Only if the test has served it itself, with a test client or a server of its own.
     pub(crate) client: Option<InProcess>,
     #[serde(skip)]
-    pub(crate) unproven: Option<Unproven>,
+    pub(crate) unproven: Option<UnprovenServer>,
     /// The stores outside of fixtures in which it may have found data of the test.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) stores: Vec<StoreUse>,
@@ -54,7 +54,7 @@ pub(crate) struct Context {
 
 /// A server of the test that may be the application, or something else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Unproven {
+pub(crate) struct UnprovenServer {
     pub(crate) listener: usize,
     /// Whether the application seems to call it.
     pub(crate) is_called: bool,
@@ -69,7 +69,7 @@ pub(crate) struct InProcess {
     /// The tables that it has changed, in small letters and without their schemas.
     pub(crate) written: BTreeSet<String>,
     /// Those of them that have another number of rows afterwards.
-    pub(crate) resized: Resized,
+    pub(crate) resized: Resizes,
     pub(crate) mocks: Vec<String>,
     /// The settings that its case overrides.
     pub(crate) settings: Vec<String>,

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{
     observe::protocols::secrets::{find, in_path, is_distinctive, masked},
-    script::{Answer, output::Printed, request::secrets_of},
+    script::{Answer, output::OutputLine, request::secrets_of},
 };
 
 /// Of routes that differ alike, so many are shown.
@@ -24,7 +24,7 @@ const ISSUED_MAX: usize = 200;
 const CONTEXT_CHARS: usize = 40;
 
 /// The lines, each after a line break.
-pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[Printed], secrets: &BTreeSet<String>) -> String {
+pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[OutputLine], secrets: &BTreeSet<String>) -> String {
     let mut secrets = secrets.clone();
     secrets.extend([recorded, served].into_iter().flat_map(issued_in));
     let secrets = &secrets;
@@ -34,7 +34,7 @@ pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[Printed], sec
         format!("test:    {} {in_test}", masked(&head(recorded), secrets)),
         format!("service: {} {in_service}", masked(&head(served), secrets)),
     ];
-    lines.extend(printed.iter().map(|Printed { host, text }| format!("{host} | {}", masked(text, secrets))));
+    lines.extend(printed.iter().map(|OutputLine { host, text }| format!("{host} | {}", masked(text, secrets))));
     if printed.is_empty() {
         lines.push("The services printed nothing.".to_owned());
     }
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn objects_show_the_members_that_differ_and_no_secret() {
-        let printed = [Printed { host: NodeName::of("app"), text: "who is k7q2m9x4z1?".to_owned() }];
+        let printed = [OutputLine { host: NodeName::of("app"), text: "who is k7q2m9x4z1?".to_owned() }];
         let (recorded, served) = (answer(200, r#"{"api":1,"ok":true}"#), answer(200, r#"{"api":1,"ok":false}"#));
         assert_eq!(
             lines(&recorded, &served, &printed, &["k7q2m9x4z1".to_owned()].into()),
@@ -130,7 +130,7 @@ mod tests {
         let mut served = answer(302, "");
         served.headers.push(("location".into(), "/reset/k7q2a1b2c3d4e5f6g7h8i9".into()));
         served.headers.push(("set-cookie".into(), "id=k7q2z9y8x7w6v5u4t3s2r1; Path=/".into()));
-        let printed = [Printed { host: NodeName::of("app"), text: "made k7q2z9y8x7w6v5u4t3s2r1".to_owned() }];
+        let printed = [OutputLine { host: NodeName::of("app"), text: "made k7q2z9y8x7w6v5u4t3s2r1".to_owned() }];
         let shown = lines(&recorded, &served, &printed, &BTreeSet::new());
         assert!(!shown.contains("k7q2") && shown.contains("/join/***"), "{shown}");
     }

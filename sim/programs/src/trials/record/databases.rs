@@ -67,7 +67,7 @@ pub(super) struct Origin {
 
 /// The rows around a request.
 #[derive(Debug, Default)]
-pub(super) struct Around {
+pub(super) struct RowsAround {
     pub(super) before: Rows,
     pub(super) after: Rows,
     /// Whether a database was used meanwhile.
@@ -137,8 +137,8 @@ impl Databases {
     }
 
     /// Chooses the databases of a request that gets its response now.
-    pub(super) fn around(&mut self, origin: &Origin, exchange: [&Message; 2]) -> Around {
-        let mut around = Around::default();
+    pub(super) fn around(&mut self, origin: &Origin, exchange: [&Message; 2]) -> RowsAround {
+        let mut around = RowsAround::default();
         let mut chosen: Vec<(usize, Evidence)> = Vec::new();
         for (place, evidence) in self.ranked(origin, exchange) {
             match chosen.iter().find(|(other, _)| self.all[*other].is_copy_of(&self.all[place])) {

@@ -18,7 +18,7 @@ use dacapo_picture::words::count;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
-use super::{Cause, Context, Exchange, Omitted, Remarks, Rows, check_size, static_files::looks_static};
+use super::{Cause, Context, Exchange, OmittedRequests, Remarks, Rows, check_size, static_files::looks_static};
 use crate::{
     observe::protocols::http::Message,
     script::{request::encoded, split_url},
@@ -42,7 +42,7 @@ struct Archive {
     other_sites: BTreeSet<String>,
     /// The requests for static files, and those without a response.
     left_out: u64,
-    omitted: Omitted,
+    omitted: OmittedRequests,
 }
 
 /// Entries stay text until their turn, since a tree of the whole file takes ten times its size.

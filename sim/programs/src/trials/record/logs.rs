@@ -30,7 +30,7 @@ const LATE_US: u64 = 100_000;
 pub(crate) struct Logs(VecDeque<(u64, ServiceName, String)>);
 
 impl Logs {
-    pub(crate) fn hear(&mut self, at_us: u64, service: &ServiceName, line: &str) {
+    pub(crate) fn receive(&mut self, at_us: u64, service: &ServiceName, line: &str) {
         if self.0.len() == KEPT_MAX {
             self.0.pop_front();
         }
@@ -88,10 +88,10 @@ mod tests {
     #[test]
     fn a_service_that_retries_hides_neither_its_reason_nor_another_service() {
         let mut logs = Logs::default();
-        logs.hear(0, &ServiceName::of("db"), "ready");
-        logs.hear(0, &ServiceName::of("app"), "not yet valid");
+        logs.receive(0, &ServiceName::of("db"), "ready");
+        logs.receive(0, &ServiceName::of("app"), "not yet valid");
         for attempt in 1..=50 {
-            logs.hear(attempt, &ServiceName::of("app"), &format!("attempt {attempt}"));
+            logs.receive(attempt, &ServiceName::of("app"), &format!("attempt {attempt}"));
         }
         let expected = "The services printed:\n  app | not yet valid\n  app | attempt 50\n  db | ready";
         assert_eq!(logs.last_lines(&[]).unwrap(), expected);

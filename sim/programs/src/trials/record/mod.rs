@@ -16,15 +16,15 @@ mod logs;
 mod omitted;
 mod own_servers;
 pub(super) mod polls;
+mod protocol;
 pub(super) mod recording;
 pub(super) mod serial;
 pub(crate) mod service;
-mod speech;
 pub(super) mod static_files;
 mod stores;
 
 pub(super) use self::{
-    context::{Context, InProcess, Resize, Resized, Rows, Unproven},
+    context::{Context, InProcess, Resize, Resizes, Rows, UnprovenServer},
     exchange::{BODY_BYTES_MAX, Exchange, REQUESTS_MAX, check_size},
-    omitted::{Cause, Omitted, Remarks},
+    omitted::{Cause, OmittedRequests, Remarks},
 };

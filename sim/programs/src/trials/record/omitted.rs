@@ -17,12 +17,12 @@ const NAMES_MAX: usize = 1_000;
 pub(crate) struct Remarks {
     /// Lines for people.
     pub(crate) notes: Vec<String>,
-    pub(crate) omitted: Omitted,
+    pub(crate) omitted: OmittedRequests,
 }
 
 /// How many requests have each name and reason.
 #[derive(Debug, Default)]
-pub(crate) struct Omitted(BTreeMap<(String, Reason), u64>);
+pub(crate) struct OmittedRequests(BTreeMap<(String, Reason), u64>);
 
 /// Why a request is not recorded.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +43,7 @@ pub(crate) enum Cause<'a> {
     RecordingIsFull,
 }
 
-impl Omitted {
+impl OmittedRequests {
     pub(crate) fn add(&mut self, method: &str, target: &str, cause: Cause<'_>) {
         let weight = match cause {
             _ if READING_METHODS.contains(&method) => Weight::Harmless,

@@ -14,9 +14,8 @@ use super::{
     last_lines::LastLines,
     logs::Logs,
     own_servers::OwnServers,
-    serial,
-    speech::Speech,
-    static_files,
+    protocol::Protocol,
+    serial, static_files,
     stores::OtherStores,
 };
 use crate::{
@@ -40,7 +39,7 @@ pub(crate) struct Recording {
     exchanges: Vec<Exchange>,
     connections: BTreeMap<u64, Connection>,
     /// What else the test speaks, and to whom.
-    others: BTreeSet<(Speech, String)>,
+    others: BTreeSet<(Protocol, String)>,
     /// The places of the exchanges that are left out as static files. Only their statuses are kept.
     static_files: BTreeSet<usize>,
     cases: Cases,
@@ -65,7 +64,7 @@ struct Connection {
     /// The places of its exchanges that wait for an answer.
     open: VecDeque<usize>,
     /// What it is unless it is HTTP/1.
-    speech: Speech,
+    protocol: Protocol,
     /// The service and port to which the test has sent something else than HTTP/1, unless that is a provider.
     unread_at: Option<String>,
 }
@@ -121,8 +120,8 @@ impl Recording {
             Line::ServiceDisk(disk) => self.service_disk = Some(disk),
             Line::Record(Record { at, node, what: What::Said { text }, .. }) => {
                 match hosts.iter().rfind(|host| host.name == node) {
-                    Some(host) if host.is_test => self.hear(&text),
-                    Some(host) => self.logs.hear(at.0, &host.service, &text),
+                    Some(host) if host.is_test => self.receive(&text),
+                    Some(host) => self.logs.receive(at.0, &host.service, &text),
                     None => {}
                 }
             }
@@ -140,8 +139,8 @@ impl Recording {
             return Ok(());
         }
         let connection = self.connections.entry(packet.connection).or_insert_with(|| {
-            let speech = Speech::of(&packet.bytes);
-            Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), speech, unread_at: None }
+            let protocol = Protocol::of(&packet.bytes);
+            Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), protocol, unread_at: None }
         });
         let (service, port) = (&listener.service, packet.ports[1] as u16);
         for mut message in connection.parser.feed(packet.way, &packet.bytes) {
@@ -172,14 +171,14 @@ impl Recording {
                 let (sent_us, answered_us) = (at_us, at_us);
                 self.exchanges.push(Exchange { service, port, request, answer, sent_us, answered_us, context });
             } else if message.status == 101 {
-                connection.speech = Speech::Upgraded;
+                connection.protocol = Protocol::Upgraded;
             } else if let Some(place) = connection.open.pop_front() {
                 (self.exchanges[place].answer, self.exchanges[place].answered_us) = (message, at_us);
             }
         }
         if connection.parser.is_foreign() {
-            self.others.insert((connection.speech, format!("{service}:{port}")));
-            if connection.speech.asks(packet) && listener.network.public_names.is_empty() {
+            self.others.insert((connection.protocol, format!("{service}:{port}")));
+            if connection.protocol.asks(packet) && listener.network.public_names.is_empty() {
                 connection.unread_at = Some(format!("{service}:{port}"));
             }
         }
@@ -193,7 +192,7 @@ impl Recording {
     }
 
     /// Takes a line of the test's output.
-    fn hear(&mut self, line: &str) {
+    fn receive(&mut self, line: &str) {
         self.refuses_serial_flags |= serial::is_refusal(line);
         self.lines.push(line);
     }
@@ -201,7 +200,7 @@ impl Recording {
     /// What helps to see why the test has failed.
     pub(crate) fn advice(&self, hosts: &[HostSpec]) -> String {
         let advice = match self.others.first() {
-            Some((speech @ (Speech::Tls | Speech::Http2), whom)) => speech.note(whom),
+            Some((protocol @ (Protocol::Tls | Protocol::Http2), whom)) => protocol.note(whom),
             reached if self.progress().1 == 0 => {
                 let seen = match reached {
                     Some((_, whom)) => format!(
@@ -258,17 +257,19 @@ impl Recording {
         let of_cases = notes.len();
         let has_application =
             of_hooks.iter().any(|it| it.context.unproven.is_none() || !it.context.written().is_empty());
-        for (speech, whom) in &self.others {
+        for (protocol, whom) in &self.others {
             // An application in the test's process talks to its stores, and fixtures repeat what a test writes to a database.
             let is_expected = has_application
                 || self.stores.follows(whom)
                 || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
             if !is_expected {
-                notes.push(speech.note(whom));
+                notes.push(protocol.note(whom));
             }
-            if !is_expected || *speech != Speech::Unknown {
+            if !is_expected || *protocol != Protocol::Unknown {
                 let unread = self.connections.values().filter(|it| it.unread_at.as_ref() == Some(whom));
-                unread.filter(|it| it.speech == *speech).for_each(|_| speech.omit(whom, is_expected, &mut omitted));
+                unread
+                    .filter(|it| it.protocol == *protocol)
+                    .for_each(|_| protocol.omit(whom, is_expected, &mut omitted));
             }
         }
         if let Some(Exchange { request, .. }) = self.exchanges.iter().find(|it| it.answer.status == 0) {
@@ -306,7 +307,7 @@ impl Recording {
         let why = match self.others.first() {
             _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
             _ if !self.static_files.is_empty() => "the test asks only for static files, which are left out".to_owned(),
-            Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
+            Some((protocol, whom)) if *protocol != Protocol::Unknown => protocol.note(whom),
             _ => advice::on_nothing_recorded(&test.command, &test.directory),
         };
         let output = self.lines.to_string();

@@ -64,7 +64,7 @@ impl Test {
         self.command.strip_suffix("true").and_then(|rest| rest.trim_end().strip_suffix("||"))
     }
 
-    /// The same with the program of that service.
+    /// Sets the program of that service.
     pub(crate) fn run_by(self, program: Option<Program>) -> Self {
         Self { program, ..self }
     }

@@ -7,7 +7,7 @@ use dacapo_harness::plan::{Aim, Hold, Piece, Trial, TrialRequest};
 
 use crate::{
     Test, executable,
-    script::{Access, AccessKind, Footprint, Move, Part, Played, Script, Stage, blank, calm},
+    script::{Access, AccessKind, Footprint, Move, Part, Script, ScriptRun, Stage, baseline, blank},
     trials::runs::Runs,
 };
 
@@ -36,11 +36,11 @@ fn start(roles: &[(&str, &str)]) -> Option<Arc<Runs>> {
     Some(Runs::of(&programs, Duration::ZERO, Test::default()).unwrap())
 }
 
-fn play(runs: &Runs, first: Move, tried: Move) -> Played {
+fn play(runs: &Runs, first: Move, tried: Move) -> ScriptRun {
     play_after(runs, &[first], tried)
 }
 
-fn play_after(runs: &Runs, first: &[Move], tried: Move) -> Played {
+fn play_after(runs: &Runs, first: &[Move], tried: Move) -> ScriptRun {
     let mut trial = Trial::default();
     trial.revision = Trial::REVISION;
     for (id, path) in (0..).zip(PATHS) {
@@ -49,7 +49,7 @@ fn play_after(runs: &Runs, first: &[Move], tried: Move) -> Played {
         trial.requests.push(request);
     }
     let moves = [Move::Reach(Stage::Sent), tried, Move::Rest(40_000_000), Move::Send(Part::Look, 0)];
-    runs.play(&calm(&blank(""), &trial), Script([first, &moves].concat())).unwrap()
+    runs.play(&baseline(&blank(""), &trial), Script([first, &moves].concat())).unwrap()
 }
 
 fn only_write(runs: &Runs, id: u32) -> Access {
@@ -71,11 +71,11 @@ fn a_rival_comes_between_a_read_and_its_write_in_sqlite_and_in_files() {
         let meet =
             |hold| play(&runs, Move::Aim(Aim::Hold(hold)), Move::Meet([(Part::Tried(0), id), (Part::Tried(1), 1)]));
         let met = meet(hold.clone());
-        assert_eq!((&*met.heard[2].answer.body, &*met.hit.unwrap().access), ("1", name), "{store}");
+        assert_eq!((&*met.responses[2].answer.body, &*met.hit.unwrap().access), ("1", name), "{store}");
         if store == "file" {
             hold.step.nth += 1;
             let missed = meet(hold);
-            assert_eq!((&*missed.heard[2].answer.body, missed.hit.is_some()), ("2", false));
+            assert_eq!((&*missed.responses[2].answer.body, missed.hit.is_some()), ("2", false));
         }
     }
 }
@@ -88,8 +88,8 @@ fn calls_by_https_and_smtp_are_refused_silenced_and_held() {
         let aimed = |aim| {
             let run = play(&runs, Move::Aim(aim), Move::Send(Part::Tried(0), id));
             let [call] = &run.calls[..] else { panic!("{run:#?}") };
-            assert_eq!((call.is_in_doubt, call.has_arrived), (run.struck.is_some(), call.status > 0), "{run:#?}");
-            (run.heard[0].answer.body.clone(), call.has_arrived, call.is_in_doubt, run.hit.unwrap().still_waits)
+            assert_eq!((call.is_in_doubt, call.has_arrived), (run.fault_step.is_some(), call.status > 0), "{run:#?}");
+            (run.responses[0].answer.body.clone(), call.has_arrived, call.is_in_doubt, run.hit.unwrap().still_waits)
         };
         assert_eq!(aimed(Aim::Unavailable(step.clone())), (refusal.to_owned(), false, true, false));
         assert_eq!(aimed(Aim::Hold(Hold::of(step.clone()))), (success.to_owned(), true, false, false));

@@ -8,7 +8,7 @@ use dacapo_harness::{draw::Stream, plan::Piece};
 use serde_json::json;
 
 use super::{
-    learn::{Learned, flows, routes},
+    learn::{TestModel, flows, routes},
     record::{Context, Exchange, REQUESTS_MAX, Remarks, har},
 };
 use crate::{
@@ -36,11 +36,11 @@ pub(super) fn exchange(request: &str, answer: &str) -> Exchange {
     }
 }
 
-fn learned(pairs: &[(&str, &str)]) -> Learned {
+fn model(pairs: &[(&str, &str)]) -> TestModel {
     let exchanges: Vec<Exchange> = pairs.iter().map(|(request, answer)| exchange(request, answer)).collect();
-    let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");
-    learned.choose_targets(&[]);
-    learned
+    let mut model = TestModel::as_recorded(&exchanges, &[]).expect("no read is named");
+    model.choose_targets(&[]);
+    model
 }
 
 pub(super) fn hosts() -> Vec<HostSpec> {
@@ -50,7 +50,7 @@ pub(super) fn hosts() -> Vec<HostSpec> {
 
 #[test]
 fn ids_and_tokens_flow_and_what_the_test_has_chosen_does_not() {
-    let learned = learned(&[
+    let model = model(&[
         (r#"POST /users {"name":"annabelle"}"#, r#"{"id":1,"name":"annabelle","key":"a+b/c123456="}"#),
         ("POST /orders", r#"{"order":{"id":1},"link":"http://app/pay/9f8e7d6c5b"}"#),
         (r#"POST /users/1/orders/1/9f8e7d6c5b?key=a%2Bb%2Fc123456%3D {"user_id":1,"count":1,"by":"annabelle"}"#, ""),
@@ -59,7 +59,7 @@ fn ids_and_tokens_flow_and_what_the_test_has_chosen_does_not() {
         Piece::Flow { from, place, .. } => format!("<{}:{place}>", from[0]),
         other => request::plain(std::slice::from_ref(other)),
     };
-    let last = learned.request(3);
+    let last = model.request(3);
     assert_eq!(
         last.path.iter().chain(&last.body).map(shown).collect::<String>(),
         r#"/users/<1:body.id>/orders/<2:body.order.id>/<2:text.pay.0>?key=<1:body.key>{"user_id":<1:body.id>,"count":1,"by":"annabelle"}"#
@@ -80,9 +80,9 @@ fn routes_name_procedures_and_reads_by_post_are_recognised() {
         ("POST /books/_search", "POST /books/_search", true),
         ("GET /logout", "GET /logout", false),
     ];
-    let learned = learned(&expected.map(|(request, ..)| (request, "")));
+    let model = model(&expected.map(|(request, ..)| (request, "")));
     for (id, (_, route, is_read)) in (1..).zip(expected) {
-        assert_eq!((learned.step(id).route.as_str(), learned.request(id).is_read), (route, is_read));
+        assert_eq!((model.step(id).route.as_str(), model.request(id).is_read), (route, is_read));
     }
 }
 
@@ -94,9 +94,9 @@ fn of_a_long_test_each_kind_is_tried_once_with_the_requests_that_it_needs() {
     };
     let last = (r#"POST /users/7/friends {"friend":"user-50"}"#.to_owned(), String::new());
     let all: Vec<_> = (1..=100).flat_map(of_user).chain([last]).collect();
-    let learned = learned(&all.iter().map(|(request, answer)| (&**request, &**answer)).collect::<Vec<_>>());
-    assert_eq!(learned.targets, [1, 2, 301]);
-    let slices = learned.slices(301);
+    let model = model(&all.iter().map(|(request, answer)| (&**request, &**answer)).collect::<Vec<_>>());
+    assert_eq!(model.targets, [1, 2, 301]);
+    let slices = model.slices(301);
     assert_eq!((&slices[0].before, &slices[0].look), (&vec![19, 20, 148], &vec![150, 21]));
     assert_eq!(slices.iter().map(|trial| trial.before.len()).collect::<Vec<_>>(), [3, 200, 300]);
 }
@@ -176,16 +176,16 @@ fn any_bytes_survive_the_file_and_the_flows() {
 
 #[test]
 fn the_ids_that_a_request_has_written_out_are_known() {
-    let learned = learned(&[
+    let model = model(&[
         (r#"POST /orders/1?page=2&user_id=3 {"qty":4,"tag_ids":[5]}"#, ""),
         (r#"POST / {"jsonrpc":"2.0","id":6,"method":"pay","params":[7]}"#, ""),
     ]);
-    assert_eq!([1, 2].map(|id| Vec::from_iter(request::fixed_ids(learned.request(id)))), [vec![1, 3, 5], vec![7]]);
+    assert_eq!([1, 2].map(|id| Vec::from_iter(request::fixed_ids(model.request(id)))), [vec![1, 3, 5], vec![7]]);
 }
 
 #[test]
 fn an_item_of_a_list_is_found_by_its_name_and_a_short_code_by_its_field() {
-    let learned = learned(&[
+    let model = model(&[
         ("GET /items", r#"[{"id":"a1a1a1a1","name":"milk"},{"id":"b2b2b2b2","name":"tea"}]"#),
         ("POST /links", r#"{"id":4,"code":"c3c3c3"}"#),
         (r#"POST /items/b2b2b2b2?code=c3c3c3 {"link":4,"count":4}"#, ""),
@@ -194,8 +194,7 @@ fn an_item_of_a_list_is_found_by_its_name_and_a_short_code_by_its_field() {
     let value = &mut |from: &[u32], place: &str| {
         Places::of(&Answer { body: answers[from[0] as usize - 1].into(), ..Answer::default() }).at(place)
     };
-    let sent =
-        [&learned.request(3).path, &learned.request(3).body].map(|pieces| request::filled(pieces, value)).concat();
+    let sent = [&model.request(3).path, &model.request(3).body].map(|pieces| request::filled(pieces, value)).concat();
     assert_eq!(String::from_utf8_lossy(&sent), r#"/items/new?code=d4{"link":9,"count":4}"#);
 }
 
@@ -203,9 +202,9 @@ fn an_item_of_a_list_is_found_by_its_name_and_a_short_code_by_its_field() {
 fn each_action_of_a_route_is_tried_and_no_detour_is() {
     let mut all = ["open", "buy", "buy", "moved"].map(|it| exchange(&format!(r#"POST /api {{"action":"{it}"}}"#), ""));
     all[3].answer.status = 307;
-    let mut learned = Learned::as_recorded(&all, &[]).expect("no read is named");
-    learned.choose_targets(&[]);
-    assert_eq!(learned.targets, [1, 2]);
+    let mut model = TestModel::as_recorded(&all, &[]).expect("no read is named");
+    model.choose_targets(&[]);
+    assert_eq!(model.targets, [1, 2]);
 }
 
 #[test]

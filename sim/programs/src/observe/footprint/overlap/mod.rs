@@ -58,7 +58,7 @@ enum Period {
 
 /// What a hold stops on its host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stopped {
+pub(crate) enum HoldTarget {
     Thread(u32),
     Message { connection: u64, peer: usize },
     Reply,
@@ -66,7 +66,7 @@ pub(crate) enum Stopped {
 
 /// What was seen while the rival was under way and the step was held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Meanwhile {
+enum OverlapSign {
     RivalIsAnswered,
     HostIsAsked,
     HostTransfers,
@@ -87,8 +87,8 @@ pub(crate) struct Race {
     whole_marks: BTreeMap<u32, u32>,
     sent: usize,
     answered: usize,
-    hold: Option<(usize, Stopped)>,
-    meanwhile: BTreeSet<Meanwhile>,
+    hold: Option<(usize, HoldTarget)>,
+    meanwhile: BTreeSet<OverlapSign>,
 }
 
 impl Race {
@@ -101,7 +101,7 @@ impl Race {
 
     pub(crate) fn racer_is_answered(&mut self, is_rival: bool) {
         if is_rival && self.period == Period::Together {
-            self.meanwhile.insert(Meanwhile::RivalIsAnswered);
+            self.meanwhile.insert(OverlapSign::RivalIsAnswered);
         }
         self.answered += 1;
         if self.answered == 2 {
@@ -113,20 +113,21 @@ impl Race {
         self.sent > 0
     }
 
-    pub(crate) const fn hold(&mut self, host: usize, stopped: Stopped) {
+    pub(crate) const fn hold(&mut self, host: usize, stopped: HoldTarget) {
         self.hold = Some((host, stopped));
     }
 
     pub(crate) fn release(&mut self) {
-        if self.period == Period::Together && !matches!(self.hold, Some((_, Stopped::Thread(_)))) {
+        if self.period == Period::Together && !matches!(self.hold, Some((_, HoldTarget::Thread(_)))) {
             self.period = Period::Released;
         }
     }
 
     /// Whether the rival has waited within the held host: for its connection, or for a lock in its memory.
     pub(crate) fn is_rival_stuck(&self) -> bool {
-        let waits_in_host = self.has_seen(Meanwhile::HeldConnectionIsUsed) || !self.has_seen(Meanwhile::StoreIsReached);
-        self.hold.is_some() && waits_in_host && !self.has_seen(Meanwhile::RivalIsAnswered)
+        let waits_in_host =
+            self.has_seen(OverlapSign::HeldConnectionIsUsed) || !self.has_seen(OverlapSign::StoreIsReached);
+        self.hold.is_some() && waits_in_host && !self.has_seen(OverlapSign::RivalIsAnswered)
     }
 
     pub(super) fn take_packet(&mut self, packet: &Packet, is_of_customer: bool) {
@@ -147,11 +148,11 @@ impl Race {
         }
         let Some((host, stopped)) = self.hold.filter(|_| self.period == Period::Together) else { return };
         self.meanwhile.extend(match stopped {
-            Stopped::Message { connection, .. } if connection == packet.connection => {
-                Some(Meanwhile::HeldConnectionIsUsed)
+            HoldTarget::Message { connection, .. } if connection == packet.connection => {
+                Some(OverlapSign::HeldConnectionIsUsed)
             }
-            Stopped::Message { peer, .. } if packet.hosts == [host, peer] => Some(Meanwhile::StoreIsReached),
-            _ => (listener == host).then_some(Meanwhile::HostIsAsked),
+            HoldTarget::Message { peer, .. } if packet.hosts == [host, peer] => Some(OverlapSign::StoreIsReached),
+            _ => (listener == host).then_some(OverlapSign::HostIsAsked),
         });
     }
 
@@ -181,11 +182,13 @@ impl Race {
     fn take(&mut self, mut sign: Sign) {
         use StepKind::{Create, Delete, Lock, Rename, Responds, Transfer, Write};
         if let Some((_, stopped)) = self.hold.filter(|it| it.0 == sign.process.0 && self.period == Period::Together) {
-            let is_held = stopped == Stopped::Thread(sign.thread);
+            let is_held = stopped == HoldTarget::Thread(sign.thread);
             match sign.kind {
                 Create | Delete | Lock | Rename | Write | Responds if is_held => self.period = Period::Released,
-                Transfer => self.meanwhile.extend([Meanwhile::HostTransfers]),
-                Lock if matches!(stopped, Stopped::Thread(_)) => self.meanwhile.extend([Meanwhile::StoreIsReached]),
+                Transfer => self.meanwhile.extend([OverlapSign::HostTransfers]),
+                Lock if matches!(stopped, HoldTarget::Thread(_)) => {
+                    self.meanwhile.extend([OverlapSign::StoreIsReached]);
+                }
                 _ => {}
             }
         }
@@ -201,7 +204,7 @@ impl Race {
         self.signs.extend((self.signs.len() < SIGNS_MAX).then_some(sign));
     }
 
-    fn has_seen(&self, what: Meanwhile) -> bool {
+    fn has_seen(&self, what: OverlapSign) -> bool {
         self.meanwhile.contains(&what)
     }
 
@@ -215,13 +218,13 @@ impl Race {
     }
 
     fn by_hold(&self, host: usize) -> (Overlap, usize) {
-        if self.has_seen(Meanwhile::RivalIsAnswered) {
+        if self.has_seen(OverlapSign::RivalIsAnswered) {
             return (Overlap::Met, host);
         }
-        if self.has_seen(Meanwhile::HeldConnectionIsUsed) {
+        if self.has_seen(OverlapSign::HeldConnectionIsUsed) {
             return (Overlap::BehindHold, host);
         }
-        let is_deaf = self.has_seen(Meanwhile::HostIsAsked) && !self.has_seen(Meanwhile::HostTransfers);
+        let is_deaf = self.has_seen(OverlapSign::HostIsAsked) && !self.has_seen(OverlapSign::HostTransfers);
         let queue =
             self.all(StepKind::ReadsRequest).find(|it| it.period == Period::Together && self.queues(it.process));
         let queuing = queue.map(|read| read.process.0).filter(|_| self.is_rival_stuck());

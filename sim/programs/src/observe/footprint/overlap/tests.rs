@@ -25,8 +25,8 @@ fn overlap(story: &str) -> (Overlap, usize) {
                 sign(&mut race, PROXY, StepKind::ReadsRequest);
                 sign(&mut race, PROXY, StepKind::SendsRequest);
             }
-            "hold" => race.hold(APP, Stopped::Message { connection: 5, peer: 2 }),
-            "hold-thread" => race.hold(APP, Stopped::Thread(1)),
+            "hold" => race.hold(APP, HoldTarget::Message { connection: 5, peer: 2 }),
+            "hold-thread" => race.hold(APP, HoldTarget::Thread(1)),
             "behind" => race.take_packet(&packet(5, [APP, 2]), false),
             "encrypted" => race.take_packet(&packet(6, [PROXY, APP]), false),
             "done" => race.racer_is_answered(true),

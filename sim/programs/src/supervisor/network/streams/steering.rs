@@ -1,6 +1,6 @@
 //! What the aim of a trial does to one connection. Places in it are counts of the bytes that its caller has sent.
 
-use super::{Event, Network, Part, Travelling, World};
+use super::{Event, InFlight, Network, Part, World};
 use crate::supervisor::network::Socket;
 
 impl Network {
@@ -48,7 +48,7 @@ impl Network {
         let Some([asking, answering]) = self.connections.get_mut(&id).map(|it| &mut it.flows) else { return };
         (asking.is_muted, answering.is_muted) = (true, true);
         while asking.taken_bytes > from
-            && let Some(Travelling { part, .. }) = asking.travelling.pop_back()
+            && let Some(InFlight { part, .. }) = asking.travelling.pop_back()
         {
             if let Part::Bytes(bytes) = part {
                 asking.taken_bytes -= bytes.len();

@@ -14,21 +14,21 @@ use super::targets::{TARGETS_OF_ROUTE_MAX, Target, VARIANTS_MAX};
 use crate::{
     script::{Answer, races_two_reads},
     trials::{
-        learn::{Learned, routes},
-        record::{Exchange, Omitted, cases::Unkept},
+        learn::{TestModel, routes},
+        record::{Exchange, OmittedRequests, cases::Disposal},
     },
 };
 
 /// Why a target has no trial. The line `left out` says how that run has ended.
-pub(super) const FAILS_CALMLY: &str = "a baseline run of it has failed";
+pub(super) const BASELINE_FAILS: &str = "a baseline run of it has failed";
 
 /// What is known of a test's requests before they are replayed.
 #[derive(Default)]
-pub(crate) struct Sent {
+pub(crate) struct SentRequests {
     /// By the numbers of the recorded requests.
     routes: Vec<String>,
-    pub(crate) unkept: BTreeMap<usize, Unkept>,
-    pub(crate) omitted: Omitted,
+    pub(crate) unkept: BTreeMap<usize, Disposal>,
+    pub(crate) omitted: OmittedRequests,
 }
 
 /// Who races with whom, by the ids of requests.
@@ -49,16 +49,16 @@ pub(super) enum Rival {
 
 /// Collects the claims.
 pub(super) struct Claimant<'a> {
-    learned: &'a Learned,
-    sent: &'a Sent,
+    model: &'a TestModel,
+    sent: &'a SentRequests,
     /// By the numbers of the recorded requests.
     requests: Vec<Claim>,
     rivals: BTreeMap<Rival, Claim>,
 }
 
-impl Sent {
+impl SentRequests {
     /// Gives the exchanges their numbers.
-    pub(crate) fn of(exchanges: &mut [Exchange], omitted: Omitted) -> Self {
+    pub(crate) fn of(exchanges: &mut [Exchange], omitted: OmittedRequests) -> Self {
         for (number, exchange) in exchanges.iter_mut().enumerate() {
             exchange.context.number = number;
         }
@@ -67,25 +67,25 @@ impl Sent {
 }
 
 impl<'a> Claimant<'a> {
-    pub(super) fn new(learned: &'a Learned, sent: &'a Sent) -> Self {
+    pub(super) fn new(model: &'a TestModel, sent: &'a SentRequests) -> Self {
         let lost = left_out(Weight::Gap, "no reason is known; please report that as a bug of Dacapo");
         let requests = sent.routes.iter().map(|route| Claim::new(route, lost.clone())).collect();
-        let mut claimant = Self { learned, sent, requests, rivals: BTreeMap::new() };
+        let mut claimant = Self { model, sent, requests, rivals: BTreeMap::new() };
         // A request of a suite may be sent in two scenes. The one in which it changes something counts.
-        let (changes, others): (Vec<u32>, Vec<u32>) = learned.ids().partition(|id| learned.step(*id).changes);
+        let (changes, others): (Vec<u32>, Vec<u32>) = model.ids().partition(|id| model.step(*id).changes);
         for id in others.into_iter().chain(changes) {
-            let step = learned.step(id);
-            claimant.requests[step.number] = Claim::new(&step.route, learned.state_without_trial(id));
+            let step = model.step(id);
+            claimant.requests[step.number] = Claim::new(&step.route, model.state_without_trial(id));
         }
-        for step in &learned.steps {
+        for step in &model.steps {
             for &poll in step.polls.iter().filter(|poll| **poll > step.number) {
                 claimant.let_stand(step.number, poll);
             }
         }
         for (&number, unkept) in &sent.unkept {
             match unkept {
-                Unkept::Like(other) => claimant.let_stand(*other, number),
-                Unkept::Is(state) => claimant.requests[number].otherwise = state.clone(),
+                Disposal::Like(other) => claimant.let_stand(*other, number),
+                Disposal::Is(state) => claimant.requests[number].otherwise = state.clone(),
             }
         }
         claimant
@@ -93,17 +93,17 @@ impl<'a> Claimant<'a> {
 
     /// Says which request of a target is tried, and why its trials show nothing, if that is so.
     pub(super) fn add_target(&mut self, target: &Target, tried: u32, untested: Option<&str>) {
-        let learned = self.learned;
+        let model = self.model;
         // Without any footprint, its state may be in memory.
-        let only_looks = learned.effects(tried).is_empty() && !learned.usage(tried).reads.is_empty();
+        let only_looks = model.effects(tried).is_empty() && !model.usage(tried).reads.is_empty();
         let weight = if only_looks { Weight::Harmless } else { Weight::Named };
         let reason = untested.map_or_else(Reason::pending, |why| Reason::new(weight, why));
         self.add_rival(Rival::Copy(tried), reason.clone());
-        for (id, stand_in) in learned.stand_ins(target, tried) {
-            let number = learned.step(id).number;
+        for (id, stand_in) in model.stand_ins(target, tried) {
+            let number = model.step(id).number;
             self.requests[number].otherwise = State::LeftOut(reason.clone());
             if let Some(other) = stand_in {
-                self.let_stand(learned.step(other).number, number);
+                self.let_stand(model.step(other).number, number);
             } else if untested.is_none() {
                 let why = format!(
                     "some of its requests; where no statement is seen, only {VARIANTS_MAX} more contents are tried"
@@ -115,16 +115,16 @@ impl<'a> Claimant<'a> {
 
     /// Lets the first of some refused requests that write stand for all, and says why it would have no trial.
     pub(super) fn add_refusals(&mut self, alike: &[u32], reason: Reason) {
-        let first = self.learned.step(alike[0]).number;
+        let first = self.model.step(alike[0]).number;
         self.requests[first].otherwise = State::LeftOut(reason);
         for &id in alike {
-            self.let_stand(first, self.learned.step(id).number);
+            self.let_stand(first, self.model.step(id).number);
         }
     }
 
     pub(super) fn add_failed_target(&mut self, target: &Target) {
         for &id in &target.requests {
-            self.requests[self.learned.step(id).number].otherwise = left_out(Weight::Gap, FAILS_CALMLY);
+            self.requests[self.model.step(id).number].otherwise = left_out(Weight::Gap, BASELINE_FAILS);
         }
     }
 
@@ -138,13 +138,13 @@ impl<'a> Claimant<'a> {
         if trial.untested.is_some() {
             return;
         }
-        let learned = self.learned;
-        for (place, &id) in trial.tried.iter().enumerate().filter(|(_, id)| learned.has_step(**id)) {
-            if place == 0 || !learned.step(id).changes {
-                self.requests[learned.step(id).number].seeds.extend(seed);
+        let model = self.model;
+        for (place, &id) in trial.tried.iter().enumerate().filter(|(_, id)| model.has_step(**id)) {
+            if place == 0 || !model.step(id).changes {
+                self.requests[model.step(id).number].seeds.extend(seed);
             }
         }
-        if let Some(rival) = learned.rival_in(trial) {
+        if let Some(rival) = model.rival_in(trial) {
             self.add_rival(rival, Reason::pending());
             self.rival(rival).seeds.extend(seed);
         }
@@ -152,7 +152,7 @@ impl<'a> Claimant<'a> {
 
     /// Says that an added trial holds a step.
     pub(super) fn add_hold(&mut self, trial: &Trial, seed: u64) {
-        if let Some(pair @ Rival::Pair(_)) = self.learned.rival_in(trial).filter(|_| trial.untested.is_none()) {
+        if let Some(pair @ Rival::Pair(_)) = self.model.rival_in(trial).filter(|_| trial.untested.is_none()) {
             self.rival(pair).holds.push(seed);
         }
     }
@@ -171,7 +171,7 @@ impl<'a> Claimant<'a> {
     }
 
     fn rival(&mut self, rival: Rival) -> &mut Claim {
-        let route = |id| &self.learned.step(id).route;
+        let route = |id| &self.model.step(id).route;
         let name = match rival {
             Rival::Copy(id) => format!("{} against its copy", route(id)),
             Rival::Pair([first, second]) => format!("{} against {}", route(first), route(second)),
@@ -184,7 +184,7 @@ impl<'a> Claimant<'a> {
     }
 }
 
-impl Learned {
+impl TestModel {
     pub(super) fn has_step(&self, id: u32) -> bool {
         id as usize <= self.steps.len()
     }

@@ -5,9 +5,9 @@ use dacapo_harness::{draw::Stream, plan::Fixture, tested::ledger::Ran};
 use super::*;
 use crate::trials::{
     choose::{
+        analysis::without_rival,
         races::twice,
-        survey::without_rival,
-        tests::{footprint, learned},
+        tests::{footprint, model},
     },
     record::Cause,
     tests::exchange,
@@ -19,7 +19,7 @@ fn each_request_has_one_state_and_is_tried_only_by_a_trial_that_counts() {
         ["GET /a", "GET /a", "POST /a", "POST /a/step1", "POST /a/step2", "PUT /b/7", "POST /search"];
     for seed in 0..200 {
         let mut stream = Stream::new(seed, "ledger");
-        let (mut exchanges, mut omitted) = (Vec::new(), Omitted::default());
+        let (mut exchanges, mut omitted) = (Vec::new(), OmittedRequests::default());
         let all = stream.between(1, 60);
         for _ in 0..all {
             let request = *stream.pick(&REQUESTS);
@@ -31,15 +31,15 @@ fn each_request_has_one_state_and_is_tried_only_by_a_trial_that_counts() {
                 _ => exchanges.push(one),
             }
         }
-        let sent = Sent::of(&mut exchanges, omitted);
-        let (mut learned, _) = Learned::with_polls_as_waits(exchanges, &[]).expect("no read is named");
-        for step in learned.steps.iter_mut().filter(|step| step.changes) {
+        let sent = SentRequests::of(&mut exchanges, omitted);
+        let (mut model, _) = TestModel::with_polls_as_waits(exchanges, &[]).expect("no read is named");
+        for step in model.steps.iter_mut().filter(|step| step.changes) {
             step.footprint = footprint(stream.pick::<&str>(&["", "read:a write:a", "write:b"]));
         }
-        let (targets, mut claimant, mut ran) = (learned.all_targets().0, Claimant::new(&learned, &sent), Ran::new());
+        let (targets, mut claimant, mut ran) = (model.all_targets().0, Claimant::new(&model, &sent), Ran::new());
         for (number, target) in (1..).zip(&targets) {
             claimant.add_target(target, target.requests[0], None);
-            claimant.add_trial(&twice(&learned.slices(target.requests[0])[0]), Some(number));
+            claimant.add_trial(&twice(&model.slices(target.requests[0])[0]), Some(number));
             let results = [None, Some(None), Some(Some(Reason::new(Weight::Gap, "they have not met")))];
             ran.extend(stream.pick(&results).clone().map(|result| (number, result)));
         }
@@ -65,36 +65,36 @@ fn each_request_has_one_state_and_is_tried_only_by_a_trial_that_counts() {
 fn no_number_of_spellings_keeps_a_request_from_being_tried() {
     for all in [2, 30] {
         let lines: Vec<_> = (0..all).map(|n| format!("POST /cart/step{n} -> 200 -> read:cart write:cart")).collect();
-        let learned = learned(&lines);
-        let tried = learned.all_targets().0.into_iter().map(|it| 1 + learned.variants(&it, it.requests[0]).len());
+        let model = model(&lines);
+        let tried = model.all_targets().0.into_iter().map(|it| 1 + model.variants(&it, it.requests[0]).len());
         assert_eq!(tried.sum::<usize>(), all);
     }
 }
 
 #[test]
 fn a_request_stands_only_for_those_with_its_statements() {
-    let mut learned = learned(&["POST /rpc -> 200 -> read:rates write:cart"; 4]);
-    for (step, statements) in learned.steps.iter_mut().zip([[1, 2], [1, 2], [3, 2], [1, 4]]) {
+    let mut model = model(&["POST /rpc -> 200 -> read:rates write:cart"; 4]);
+    for (step, statements) in model.steps.iter_mut().zip([[1, 2], [1, 2], [3, 2], [1, 4]]) {
         for (access, statement) in step.footprint.accesses.iter_mut().zip(statements) {
             access.statement = Some(statement);
         }
     }
-    let targets = learned.all_targets().0;
-    assert_eq!(learned.stand_ins(&targets[0], 1), [(1, Some(1)), (2, Some(1)), (3, Some(3))]);
+    let targets = model.all_targets().0;
+    assert_eq!(model.stand_ins(&targets[0], 1), [(1, Some(1)), (2, Some(1)), (3, Some(3))]);
     assert_eq!(targets[1].requests, [4]);
 }
 
 #[test]
 fn the_pair_that_names_the_same_row_races_and_not_the_nearest() {
     let lines = ["/jars/1/fill", "/jars/2/fill", "/jars/1/take"];
-    let learned = learned(&lines.map(|path| format!("POST {path} -> 200 -> read:jars write:jars")));
-    assert!(learned.pairs(&learned.all_targets().0).chosen.iter().any(|pair| pair.ids == [1, 3]));
+    let model = model(&lines.map(|path| format!("POST {path} -> 200 -> read:jars write:jars")));
+    assert!(model.pairs(&model.all_targets().0).chosen.iter().any(|pair| pair.ids == [1, 3]));
 }
 
 #[test]
 fn a_racer_keeps_the_rows_that_its_rival_carries() {
-    let learned = learned(&["POST /join -> 200 -> write:members", "POST /join -> 404 -> read:members"]);
-    let mut trial = learned.with_rival(&learned.slices(1)[0], 2);
+    let model = model(&["POST /join -> 200 -> write:members", "POST /join -> 404 -> read:members"]);
+    let mut trial = model.with_rival(&model.slices(1)[0], 2);
     trial.requests[0].fixture = Some(Fixture::new(None, Vec::new()));
     trial.tried.reverse();
     let mut single = without_rival(&trial);

@@ -1,4 +1,4 @@
-//! The order of seeds, for made-up tracks that need no calm run.
+//! The order of seeds, for made-up tracks that need no baseline.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -15,39 +15,39 @@ use crate::{
     trials::{
         Runs, Test,
         choose::{
-            Surveyor, Tier, Tracks, strikes,
-            tests::{allowed, learned},
+            Analyser, Tier, Tracks, crashes,
+            tests::{allowed, model},
         },
     },
 };
 
 /// Three routes, whose first races have the seeds 1 to 3. Each track has these trials:
 ///
-/// | route | race | pair with the next route | strike | strike |
+/// | route | race | pair with the next route | crash | crash |
 /// |---|---|---|---|---|
 /// | `/a` | 4 | 7 | 10 | 13 |
 /// | `/b` | 5 | 8 | 11 | 14 |
 /// | `/c` | 6 | 9 | 12 | 15 |
 fn suite(footprint_of_b: &str) -> Suite {
     let second = format!("POST /b -> 200 -> {footprint_of_b}");
-    let learned = learned(&["POST /a -> 200 -> write:a", second.as_str(), "POST /c -> 200 -> write:c"]);
-    let (targets, _) = learned.all_targets();
-    let tracks = Tracks::of(&learned, &targets);
+    let model = model(&["POST /a -> 200 -> write:a", second.as_str(), "POST /c -> 200 -> write:c"]);
+    let (targets, _) = model.all_targets();
+    let tracks = Tracks::of(&model, &targets);
     for track in tracks.all() {
         lock(&track.backlog).batches.clear();
     }
     for (id, track) in (1..).zip(&tracks.of_routes) {
-        let strike = || ready(&[id], Form::Strike(strikes::when_idle(&NodeName::of("app-0"))));
+        let crash = || ready(&[id], Form::Crash(crashes::when_idle(&NodeName::of("app-0"))));
         let [race, pair] = [id, id % 3 + 1].map(|other| ready(&[id, other], Form::Timing(0)));
-        lock(&track.backlog).queue.add(Tier::Likely, [race, pair, strike(), strike()]);
+        lock(&track.backlog).queue.add(Tier::Likely, [race, pair, crash(), crash()]);
     }
     let runs = Runs::of(&[], Duration::ZERO, Test::default()).unwrap();
     let (sent, lost_routes, pairs, webhooks, memory) = Default::default();
     Suite {
-        surveyor: Surveyor { runs, blank: blank(""), learned },
-        allowed: allowed(&strikes::KINDS),
+        analyser: Analyser { runs, blank: blank(""), model },
+        allowed: allowed(&crashes::KINDS),
         is_narrowed: false,
-        surveys: targets.iter().map(|_| OnceLock::from(Err("it is made up".to_owned()))).collect(),
+        analyses: targets.iter().map(|_| OnceLock::from(Err("it is made up".to_owned()))).collect(),
         targets,
         sent,
         lost_routes,
@@ -71,17 +71,17 @@ fn second_order(footprint_of_b: &str) -> Vec<u64> {
     let project = Scratch::new("priority");
     first.recall_in(&project, None);
     assert!(first.ordered_seeds().eq(1..=15));
-    // A route whose calm run has failed would not be remembered as complete.
-    first.surveys.fill_with(OnceLock::new);
+    // A route whose baseline has failed would not be remembered as complete.
+    first.analyses.fill_with(OnceLock::new);
     let remembered = first.remember(&(1..=15).collect(), &BTreeSet::new()).unwrap();
     second.recall_in(&project, Some(remembered.as_bytes()));
     second.ordered_seeds().collect()
 }
 
 #[test]
-fn unchanged_routes_get_their_first_race_strike_and_pair_before_the_rest() {
-    let [races, strikes, pairs] = [[1, 2, 3], [10, 11, 12], [7, 8, 9]];
-    assert_eq!(second_order("write:b"), [races, strikes, pairs, [4, 5, 6], [13, 14, 15]].concat());
+fn unchanged_routes_get_their_first_race_crash_and_pair_before_the_rest() {
+    let [races, crashes, pairs] = [[1, 2, 3], [10, 11, 12], [7, 8, 9]];
+    assert_eq!(second_order("write:b"), [races, crashes, pairs, [4, 5, 6], [13, 14, 15]].concat());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::NodeName;
 
-use crate::script::{Access, AccessKind, Footprint, Part, Played};
+use crate::script::{Access, AccessKind, Footprint, Part, ScriptRun};
 
 /// The reads that lead up to an effect follow each other within this time, and the effects of one job within that.
 const READS_GAP_US: u64 = 500_000;
@@ -34,7 +34,7 @@ pub(super) struct Job {
 }
 
 /// The jobs of a run of [`Script::of_timers`](crate::script::Script::of_timers), the earliest first.
-pub(super) fn of(run: &Played) -> Vec<Job> {
+pub(super) fn of(run: &ScriptRun) -> Vec<Job> {
     let mut hosts: BTreeMap<&NodeName, Vec<&Access>> = BTreeMap::new();
     for access in late(run) {
         if let Some(step) = &access.step {
@@ -64,7 +64,7 @@ pub(super) fn of(run: &Played) -> Vec<Job> {
 }
 
 /// The reads and writes after the response to the tried request.
-pub(super) fn late(run: &Played) -> impl Iterator<Item = &Access> {
+pub(super) fn late(run: &ScriptRun) -> impl Iterator<Item = &Access> {
     let is_late = |it: &&Access| it.request.0 == Part::Tried(0) && it.late_us.is_some();
     run.accesses.iter().filter(is_late).filter(|it| it.kind != AccessKind::Control)
 }

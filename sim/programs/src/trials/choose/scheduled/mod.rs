@@ -22,14 +22,14 @@ use dacapo_harness::{
 
 use self::jobs::Job;
 use super::{
+    analysis::{Analyser, Analysis},
     conflicts::Usage,
+    crashes::{self, AllowedFaults},
     holds::{self, Earliest},
     order::{Drafts, Form, Tier},
-    strikes::{self, Allowed},
-    survey::{Survey, Surveyor},
 };
 use crate::{
-    script::{ANSWER, AccessKind, HOURS_US, Part, Played, REST_US, Script, Way, calm},
+    script::{ANSWER, AccessKind, HOURS_US, Part, REST_US, Script, ScriptRun, Way, baseline},
     trials::{compare::Rules, judge::scheduled::repeated_call},
 };
 
@@ -49,63 +49,63 @@ const LEASED_US: u64 = 2_000_000;
 /// So many effects name a job.
 const NAMED_EFFECTS_MAX: usize = 3;
 
-impl Surveyor {
-    /// Also returns why calm runs have failed.
-    pub(super) fn trials_of_jobs(&self, surveys: &[&Survey], allowed: &Allowed) -> (Drafts, Vec<String>) {
+impl Analyser {
+    /// Also returns why baselines have failed.
+    pub(super) fn trials_of_jobs(&self, analyses: &[&Analysis], allowed: &AllowedFaults) -> (Drafts, Vec<String>) {
         let (mut drafts, mut failures, mut known) = (Drafts::default(), Vec::new(), BTreeSet::new());
-        for survey in drafts.at_most(TARGETS_MAX, self.feeding_timers(surveys)) {
-            failures.extend(self.add_jobs_after(survey, allowed, &mut known, &mut drafts).err());
+        for analysis in drafts.at_most(TARGETS_MAX, self.feeding_timers(analyses)) {
+            failures.extend(self.add_jobs_after(analysis, allowed, &mut known, &mut drafts).err());
         }
         (drafts, failures)
     }
 
     /// The targets that may leave work for a timer.
-    fn feeding_timers<'a>(&self, surveys: &[&'a Survey]) -> Vec<&'a Survey> {
-        let latest = surveys.iter().max_by_key(|survey| survey.trial.before.len());
-        let run = latest.filter(|_| surveys.len() > FEW_TARGETS).and_then(|it| self.trace_timers(&it.trial).ok());
-        let Some(run) = run else { return surveys.to_vec() };
+    fn feeding_timers<'a>(&self, analyses: &[&'a Analysis]) -> Vec<&'a Analysis> {
+        let latest = analyses.iter().max_by_key(|analysis| analysis.trial.before.len());
+        let run = latest.filter(|_| analyses.len() > FEW_TARGETS).and_then(|it| self.trace_timers(&it.trial).ok());
+        let Some(run) = run else { return analyses.to_vec() };
         let mut timers = Usage::default();
         for access in jobs::late(&run) {
             timers.add(Usage::of_access(access));
         }
-        let feeds = |survey: &&Survey| {
-            let written = Usage { writes: self.learned.usage_in(&survey.footprint).writes, ..Usage::default() };
-            written.conflicts_with(&timers) || self.learned.step(survey.trial.tried[0]).must_not_wait
+        let feeds = |analysis: &&Analysis| {
+            let written = Usage { writes: self.model.usage_in(&analysis.footprint).writes, ..Usage::default() };
+            written.conflicts_with(&timers) || self.model.step(analysis.trial.tried[0]).must_not_wait
         };
-        surveys.iter().copied().filter(feeds).collect()
+        analyses.iter().copied().filter(feeds).collect()
     }
 
     fn add_jobs_after(
         &self,
-        survey: &Survey,
-        allowed: &Allowed,
+        analysis: &Analysis,
+        allowed: &AllowedFaults,
         known: &mut BTreeSet<Vec<String>>,
         drafts: &mut Drafts,
     ) -> Result<(), String> {
-        let run = self.trace_timers(&survey.trial)?;
-        let repeat = repeated_call(&run, &Rules::of(&survey.trial, &self.runs.test.ignored));
+        let run = self.trace_timers(&analysis.trial)?;
+        let repeat = repeated_call(&run, &Rules::of(&analysis.trial, &self.runs.test.ignored));
         // The end of the hours has cut their last leap short, so no trial would find a job there again.
         for job in jobs::of(&run).into_iter().filter(|job| job.ends_us() < HOURS_US - REST_US) {
             let accesses = &job.footprint.accesses;
             let repeats = repeat.as_ref().is_some_and(|repeat| accesses.iter().any(|it| it.step == repeat.access.step));
             if repeats {
-                // Its calm run is wrong already. The shortest hold shows that, and nothing else can be compared with it.
-                drafts.add(Tier::Likely, &job.trial(&survey.trial, 0), accesses[0].step.clone().map(Hold::of));
+                // Its baseline is wrong already. The shortest hold shows that, and nothing else can be compared with it.
+                drafts.add(Tier::Likely, &job.trial(&analysis.trial, 0), accesses[0].step.clone().map(Hold::of));
                 return Ok(());
             }
             if !known.insert(job.effects()) {
                 continue;
             }
-            let mut background = survey.footprint.accesses.iter().filter(|it| it.late_us.is_some());
+            let mut background = analysis.footprint.accesses.iter().filter(|it| it.late_us.is_some());
             let is_awaited = background.any(|it| !it.writes.is_empty() && job.effects().contains(&it.name));
             if !job.is_habit {
-                job.add_peer(&survey.trial, drafts);
+                job.add_peer(&analysis.trial, drafts);
             }
             if !is_awaited {
-                self.add_rivals(&survey.trial, &job, drafts)?;
+                self.add_rivals(&analysis.trial, &job, drafts)?;
             }
             if !is_awaited && !job.is_habit {
-                job.add_kills(&survey.trial, &run, allowed, drafts);
+                job.add_kills(&analysis.trial, &run, allowed, drafts);
             }
         }
         Ok(())
@@ -113,25 +113,25 @@ impl Surveyor {
 
     /// The rivals are the test's next changes, one of each route, and a copy of the request that has left the work.
     fn add_rivals(&self, single: &Trial, job: &Job, drafts: &mut Drafts) -> Result<(), String> {
-        let (learned, id, mut routes) = (&self.learned, single.tried[0], BTreeSet::new());
+        let (model, id, mut routes) = (&self.model, single.tried[0], BTreeSet::new());
         let mut rivals: Vec<u32> = single.after.iter().copied().chain([id]).collect();
         rivals.retain(|rival| {
-            learned.step(*rival).changes
-                && learned.sources_between([id, *rival]).is_some()
-                && !job.holds_for(&learned.usage(*rival)).is_empty()
-                && routes.insert(&learned.step(*rival).route)
+            model.step(*rival).changes
+                && model.sources_between([id, *rival]).is_some()
+                && !job.holds_for(&model.usage(*rival)).is_empty()
+                && routes.insert(&model.step(*rival).route)
         });
         let written = Usage::of(&job.footprint).writes;
-        rivals.sort_by_key(|rival| learned.usage(*rival).writes.is_disjoint(&written));
+        rivals.sort_by_key(|rival| model.usage(*rival).writes.is_disjoint(&written));
         for rival in drafts.at_most(RIVALS_MAX, rivals) {
-            let race = learned.with_rival(single, rival);
+            let race = model.with_rival(single, rival);
             // What the rival needs is sent first, and may move the job's steps.
             let moved = jobs::of(&*self.trace_timers(&race)?).into_iter().find(|it| it.effects() == job.effects());
             let Some(moved) = moved else {
                 drafts.left_out += 1;
                 continue;
             };
-            let mut holds = moved.holds_for(&learned.usage(rival));
+            let mut holds = moved.holds_for(&model.usage(rival));
             holds.truncate(HOLDS_MAX);
             let Some(first) = holds.first() else { continue };
             let race = self.with_valid_login(moved.trial(&race, 0), first)?;
@@ -146,11 +146,11 @@ impl Surveyor {
             let mut aimed = trial.clone();
             aimed.aim = Some(Aim::Hold(hold.clone()));
             let run = self.play(&aimed, Way::BeforeWork)?;
-            Ok::<_, String>(run.of(Part::Tried(1)).all(|rival| self.learned.step(rival.id).is_like(&rival.answer)))
+            Ok::<_, String>(run.of(Part::Tried(1)).all(|rival| self.model.step(rival.id).is_like(&rival.answer)))
         };
         let (mut renewed, mut wanted) = (Trial::clone(&race), vec![race.tried[1]]);
         while let Some(id) = wanted.pop() {
-            for piece in self.learned.request(id).headers.iter().flat_map(|(_, value)| value) {
+            for piece in self.model.request(id).headers.iter().flat_map(|(_, value)| value) {
                 // A cookie comes of its first page and of the login. Other responses only renew it.
                 if let Piece::Flow { from, .. } = piece {
                     wanted.extend(from.iter().rev().take(2).filter(|source| renewed.log_ins.insert(**source)));
@@ -161,13 +161,13 @@ impl Surveyor {
         Ok(if helps { Arc::new(renewed) } else { race })
     }
 
-    fn trace_timers(&self, trial: &Trial) -> Result<Arc<Played>, String> {
+    fn trace_timers(&self, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
         let mut beginning = trial.clone();
         beginning.tried.truncate(1);
         beginning.look.clear();
         beginning.after.clear();
         beginning.tidy();
-        self.runs.play_once(&calm(&self.blank, &beginning), Script::of_timers(&beginning))
+        self.runs.play_once(&baseline(&self.blank, &beginning), Script::of_timers(&beginning))
     }
 }
 
@@ -185,7 +185,7 @@ impl Job {
         Arc::new(trial)
     }
 
-    /// A hold of its first step is a calm order.
+    /// A hold of its first step is a baseline order.
     fn holds_for(&self, rival: &Usage) -> Vec<Hold> {
         let holds = holds::against(&self.footprint, rival, Earliest::Response);
         let all = holds.likely.into_iter().chain(holds.later);
@@ -214,7 +214,7 @@ impl Job {
         }
     }
 
-    fn add_kills(&self, single: &Trial, run: &Played, allowed: &Allowed, drafts: &mut Drafts) {
+    fn add_kills(&self, single: &Trial, run: &ScriptRun, allowed: &AllowedFaults, drafts: &mut Drafts) {
         let mut footprint = self.footprint.clone();
         let moments = || self.footprint.accesses.iter().map(|access| access.moment);
         let (Some(first), Some(last)) = (moments().min(), moments().max()) else { return };
@@ -222,12 +222,12 @@ impl Job {
             access.moment -= first;
         }
         let own = &run.moments[first..run.moments.len().min(last + 1)];
-        let all = strikes::of(&self.host, own, &footprint, allowed);
-        let kills = all.likely.into_iter().chain(all.later).filter(|strike| {
-            matches!(&strike.what, Harm::Crash { host, .. } if *host == self.host)
-                && matches!(&strike.trigger, Trigger::On { point, .. } if point != ANSWER)
+        let all = crashes::of(&self.host, own, &footprint, allowed);
+        let kills = all.likely.into_iter().chain(all.later).filter(|crash| {
+            matches!(&crash.what, Harm::Crash { host, .. } if *host == self.host)
+                && matches!(&crash.trigger, Trigger::On { point, .. } if point != ANSWER)
         });
         let kills = drafts.at_most(KILLS_MAX, kills.collect());
-        drafts.add(Tier::Likely, &self.trial(single, 0), kills.into_iter().map(Form::Strike));
+        drafts.add(Tier::Likely, &self.trial(single, 0), kills.into_iter().map(Form::Crash));
     }
 }

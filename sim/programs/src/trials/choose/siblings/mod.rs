@@ -22,11 +22,11 @@ use dacapo_harness::{
 
 use super::{
     Suite,
+    analysis::Analysis,
     holds::{self, Earliest},
     likeness::field_names,
     order::{Draft, Drafts, Form, Tier},
     repetition::LAST_ID,
-    survey::Survey,
     targets::message,
 };
 use crate::{
@@ -55,13 +55,13 @@ pub(super) struct Siblings {
 
 impl Suite {
     /// The siblings of the tested targets of one route, the likeliest first. Each two sets of fields meet once.
-    pub(super) fn siblings(&self, surveys: &[(usize, &Survey)]) -> Vec<Siblings> {
-        let (learned, mut all, mut met) = (&self.surveyor.learned, Vec::new(), BTreeSet::new());
-        let fields = |id| field_names(learned.request(id));
-        for &(target, Survey { trial, .. }) in surveys {
+    pub(super) fn siblings(&self, analyses: &[(usize, &Analysis)]) -> Vec<Siblings> {
+        let (model, mut all, mut met) = (&self.analyser.model, Vec::new(), BTreeSet::new());
+        let fields = |id| field_names(model.request(id));
+        for &(target, Analysis { trial, .. }) in analyses {
             let tried = trial.tried[0];
             for ids in self.pairs_within(&trial.route) {
-                let [one, other] = ids.map(|id| moving::address(learned.request(id)));
+                let [one, other] = ids.map(|id| moving::address(model.request(id)));
                 if one == other {
                     met.insert(BTreeSet::from(ids.map(fields)));
                 }
@@ -86,55 +86,55 @@ impl Suite {
 
     /// The likeliest races of a target with a sibling, in which each is held for the other.
     pub(super) fn races_with_sibling(&self, siblings: &Siblings) -> Result<Drafts, String> {
-        let (survey, learned) = (self.survey(siblings.target)?, &self.surveyor.learned);
+        let (analysis, model) = (self.analysis(siblings.target)?, &self.analyser.model);
         for &other in &siblings.candidates {
-            let Some(mut sibling) = moving::to_object(learned.request(other), &survey.trial) else { continue };
-            let (id, mut trial) = (LAST_ID - other, survey.trial.clone());
+            let Some(mut sibling) = moving::to_object(model.request(other), &analysis.trial) else { continue };
+            let (id, mut trial) = (LAST_ID - other, analysis.trial.clone());
             sibling.id = id;
             trial.requests.push(sibling);
             trial.tried.insert(0, id);
-            let run = self.surveyor.trace(&trial)?;
+            let run = self.analyser.trace(&trial)?;
             let footprint = Footprint::of(&run, Part::Tried(0), id);
-            let is_idle = learned.usage(other).is_precise() && learned.usage_in(&footprint).writes.is_empty();
+            let is_idle = model.usage(other).is_precise() && model.usage_in(&footprint).writes.is_empty();
             if run.answer_to(id).is_some_and(Answer::is_good) && !is_idle {
-                return Ok(self.races_in_both_orders(trial, [&footprint, &survey.footprint], siblings.tier));
+                return Ok(self.races_in_both_orders(trial, [&footprint, &analysis.footprint], siblings.tier));
             }
         }
-        let weight = if self.missing_request(survey)?.is_some() { Weight::Named } else { Weight::Harmless };
+        let weight = if self.missing_request(analysis)?.is_some() { Weight::Named } else { Weight::Harmless };
         let why = "one is refused or changes nothing at the object of the other; send both to one object in one case";
         Ok(Drafts { why_none: Some(Reason::new(weight, why)), ..Drafts::default() })
     }
 
     /// Why a target counts as not raced, if its route has only copies of it, and those change nothing.
-    pub(super) fn why_not_raced(&self, survey: &Survey) -> Result<Option<Reason>, String> {
+    pub(super) fn why_not_raced(&self, analysis: &Analysis) -> Result<Option<Reason>, String> {
         // Requests without a body differ by their paths or users, and race as pairs.
-        let has_body = !self.surveyor.learned.request(survey.trial.tried[0]).body.is_empty();
-        let has_pair = !has_body && !self.pairs_within(&survey.trial.route).is_empty();
-        if has_pair || !self.different_requests(&survey.trial).is_empty() {
+        let has_body = !self.analyser.model.request(analysis.trial.tried[0]).body.is_empty();
+        let has_pair = !has_body && !self.pairs_within(&analysis.trial.route).is_empty();
+        if has_pair || !self.different_requests(&analysis.trial).is_empty() {
             return Ok(None);
         }
-        Ok(self.missing_request(survey)?.map(|how| Reason::only_copy(&how)))
+        Ok(self.missing_request(analysis)?.map(|how| Reason::only_copy(&how)))
     }
 
     /// The confirmed requests of a route that still differ from the tried one when they are sent to its object.
     fn different_requests(&self, single: &Trial) -> Vec<u32> {
-        let learned = &self.surveyor.learned;
-        let mut ids: Vec<u32> = learned.own_requests().collect();
-        ids.retain(|id| *id != single.tried[0] && learned.step(*id).changes && learned.step(*id).route == single.route);
-        ids.retain(|id| moving::to_object(learned.request(*id), single).is_some());
+        let model = &self.analyser.model;
+        let mut ids: Vec<u32> = model.own_requests().collect();
+        ids.retain(|id| *id != single.tried[0] && model.step(*id).changes && model.step(*id).route == single.route);
+        ids.retain(|id| moving::to_object(model.request(*id), single).is_some());
         ids
     }
 
     /// The chosen pairs of two confirmed requests of this route.
     fn pairs_within(&self, route: &str) -> Vec<[u32; 2]> {
-        let learned = &self.surveyor.learned;
-        let is_own = |id: &u32| learned.step(*id).changes && learned.step(*id).route == route;
+        let model = &self.analyser.model;
+        let is_own = |id: &u32| model.step(*id).changes && model.step(*id).route == route;
         self.pairs.chosen.iter().map(|pair| pair.ids).filter(|ids| ids.iter().all(is_own)).collect()
     }
 
     /// `footprints` are those of the two tried requests, each when it comes first.
     fn races_in_both_orders(&self, mut trial: Trial, footprints: [&Footprint; 2], tier: Tier) -> Drafts {
-        let usages = footprints.map(|footprint| self.surveyor.learned.usage_of_state(&trial, footprint));
+        let usages = footprints.map(|footprint| self.analyser.model.usage_of_state(&trial, footprint));
         let mut drafts = Drafts::default();
         for [held, rival] in [[0, 1], [1, 0]] {
             let holds = holds::against(footprints[held], &usages[rival], Earliest::Start).likely;
@@ -149,18 +149,18 @@ impl Suite {
     }
 
     /// How a second request would have to differ, if a copy cannot show a lost update.
-    fn missing_request(&self, survey: &Survey) -> Result<Option<String>, String> {
-        let Survey { trial: single, footprint, .. } = survey;
-        let usage = self.surveyor.learned.usage_of_state(single, footprint);
+    fn missing_request(&self, analysis: &Analysis) -> Result<Option<String>, String> {
+        let Analysis { trial: single, footprint, .. } = analysis;
+        let usage = self.analyser.model.usage_of_state(single, footprint);
         if usage.is_precise() && holds::against(footprint, &usage, Earliest::Start).likely.is_empty() {
             return Ok(None);
         }
-        let effects = self.surveyor.effects(single)?.unwrap_or_default();
+        let effects = self.analyser.effects(single)?.unwrap_or_default();
         let mut rows = effects.iter().filter(|it| matches!(it.origin, Origin::Table { .. })).peekable();
         if rows.peek().is_some() && !rows.any(is_update) {
             return Ok(None);
         }
-        let sent = message(self.surveyor.learned.request(single.tried[0]));
+        let sent = message(self.analyser.model.request(single.tried[0]));
         let mut names: Vec<String> = request::fields_with_uploads(&sent).into_iter().map(|(name, _)| name).collect();
         names.retain(|name| !moving::is_token_of_form(name));
         // A log-in has only one right content.
@@ -175,20 +175,20 @@ impl Suite {
         } else {
             return Ok(None);
         };
-        Ok(self.is_copy_idle(survey)?.then_some(how))
+        Ok(self.is_copy_idle(analysis)?.then_some(how))
     }
 
     /// Whether a copy is confirmed, and leaves the state as it is. The baseline of the first race shows that.
-    fn is_copy_idle(&self, survey: &Survey) -> Result<bool, String> {
-        let Some(Draft { trial, form }) = self.races_with_copy(survey).take_first() else { return Ok(false) };
+    fn is_copy_idle(&self, analysis: &Analysis) -> Result<bool, String> {
+        let Some(Draft { trial, form }) = self.races_with_copy(analysis).take_first() else { return Ok(false) };
         let mut race = Trial::clone(&trial);
         if let Form::Aim(aim @ Aim::Hold(_)) = form {
             race.aim = Some(aim);
         }
-        let twice = self.surveyor.play(&race, Way::InTurn(&[0, 1]))?;
-        let once = self.surveyor.play(&survey.trial, Way::InTurn(&[0]))?;
-        let differences = Rules::of(&race, &self.surveyor.runs.test.ignored).between(&twice, &once);
-        let changes = self.surveyor.of_state(&race, differences).iter().any(|it| it.part == Part::Look);
+        let twice = self.analyser.play(&race, Way::InTurn(&[0, 1]))?;
+        let once = self.analyser.play(&analysis.trial, Way::InTurn(&[0]))?;
+        let differences = Rules::of(&race, &self.analyser.runs.test.ignored).between(&twice, &once);
+        let changes = self.analyser.of_state(&race, differences).iter().any(|it| it.part == Part::Look);
         Ok(!changes && twice.of(Part::Tried(1)).all(|copy| copy.answer.is_good()))
     }
 }

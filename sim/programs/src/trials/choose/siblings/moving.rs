@@ -113,7 +113,7 @@ fn around(pieces: &[Piece], word: &str, value: &str) -> Option<[Vec<Piece>; 3]> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trials::choose::tests::learned;
+    use crate::trials::choose::tests::model;
 
     #[test]
     fn a_sibling_keeps_its_content_and_takes_the_address_of_the_tried_request() {
@@ -124,8 +124,8 @@ mod tests {
             (r#"/posts/1 {"tag_id":5}"#, r#"/posts/2 {"tag_id":6}"#, Some(r#"/posts/1 {"tag_id":6}"#)),
             (r#"/tasks/1 {"a":1,"version":1}"#, r#"/tasks/2 {"a":1,"version":4}"#, None),
         ] {
-            let learned = learned(&[tried, other].map(|it| format!("POST {it} -> 200 -> read:t write:t")));
-            let moved = to_object(learned.request(2), &learned.slices(1)[0]);
+            let model = model(&[tried, other].map(|it| format!("POST {it} -> 200 -> read:t write:t")));
+            let moved = to_object(model.request(2), &model.slices(1)[0]);
             assert_eq!(moved.map(|it| format!("{} {}", plain(&it.path), plain(&it.body))).as_deref(), expected);
         }
     }

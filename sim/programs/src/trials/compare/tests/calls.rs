@@ -8,17 +8,17 @@ use crate::trials::compare::{
     Origin,
 };
 
-fn called(calls: &[Call]) -> Played {
-    Played { calls: calls.to_vec(), ..Played::default() }
+fn called(calls: &[Call]) -> ScriptRun {
+    ScriptRun { calls: calls.to_vec(), ..ScriptRun::default() }
 }
 
 fn charge() -> Call {
     call("POST /v1/charges", "amount=40")
 }
 
-fn excesses(run: &Played, calm: &Played) -> Vec<CallExcess> {
+fn excesses(run: &ScriptRun, baseline: &ScriptRun) -> Vec<CallExcess> {
     let excess = |origin| if let Origin::Call { excess, .. } = origin { excess } else { panic!("{origin:?}") };
-    rules(&[]).between(run, calm).into_iter().map(|difference| excess(difference.origin)).collect()
+    rules(&[]).between(run, baseline).into_iter().map(|difference| excess(difference.origin)).collect()
 }
 
 #[test]
@@ -49,10 +49,10 @@ fn calls_count_by_their_keys_and_one_in_doubt_is_told_apart() {
 
 #[test]
 fn a_provider_or_its_route_can_be_ignored_and_the_tests_reads_of_it_always_are() {
-    let [run, calm] = [2, 1].map(|n| Played { calls: vec![charge(); n], ..look(&[&n.to_string()]) });
+    let [run, baseline] = [2, 1].map(|n| ScriptRun { calls: vec![charge(); n], ..look(&[&n.to_string()]) });
     let mut trial = trial(&["GET /v1/charges"]);
     trial.requests[0].service = ServiceName::of("bank");
-    let ignoring = |name: &str| told(&Rules::of(&trial, &[name.to_owned()]), &run, &calm);
+    let ignoring = |name: &str| sentences(&Rules::of(&trial, &[name.to_owned()]), &run, &baseline);
     assert_eq!(ignoring("POST /track"), [r#"bank got two calls of POST /v1/charges {"amount":"40"}, but one"#]);
     assert_eq!(["bank", "POST /v1/charges", "/v1/*"].map(ignoring), [NONE; 3]);
 }
@@ -69,9 +69,13 @@ fn signatures_boundaries_and_tokens_hide_no_amount() {
             let body = form.replace('$', token).replace("a@b", "ann").replace('@', amount);
             called(&[call(&line.replace('$', token), &body)])
         };
-        let calm = run("a1b2c3d4", "40");
-        let rules = learned([&calm, &run("e5f6a7b8", "40")]);
-        assert_eq!(["40", "80"].map(|amount| rules.between(&run("0c9d8e7f", amount), &calm).len()), [0, 1], "{line}");
+        let baseline = run("a1b2c3d4", "40");
+        let rules = learned([&baseline, &run("e5f6a7b8", "40")]);
+        assert_eq!(
+            ["40", "80"].map(|amount| rules.between(&run("0c9d8e7f", amount), &baseline).len()),
+            [0, 1],
+            "{line}"
+        );
     }
 }
 
@@ -82,7 +86,7 @@ fn ids_of_rows_may_differ_in_calls_and_those_of_providers_in_rows() {
         let capture =
             call(&format!("POST /v1/charges/{id}"), &format!("order={order}&mac={}", format!("f{order}e").repeat(9)));
         let orders = table("orders", "n:issued charge", json!([[order, id]]));
-        Played { calls: vec![made(id, charge()), capture], ..stored(vec![orders]) }
+        ScriptRun { calls: vec![made(id, charge()), capture], ..stored(vec![orders]) }
     };
     let mut repeated = run(34, "ch_2");
     repeated.calls.insert(0, made("ch_1", Call { is_in_doubt: true, ..charge() }));
@@ -92,10 +96,10 @@ fn ids_of_rows_may_differ_in_calls_and_those_of_providers_in_rows() {
 #[test]
 fn an_id_that_the_provider_only_repeats_excuses_nothing() {
     for (line, body) in [("POST /refunds", "data[order_id]=@"), ("POST /refunds/@", "")] {
-        let [run, calm] = ["1", "2"].map(|id| {
+        let [run, baseline] = ["1", "2"].map(|id| {
             let response = json!({ "order_id": id }).to_string();
             called(&[Call { response, ..call(&line.replace('@', id), &body.replace('@', id)) }])
         });
-        assert_eq!(excesses(&run, &calm), [Changed], "{line}");
+        assert_eq!(excesses(&run, &baseline), [Changed], "{line}");
     }
 }

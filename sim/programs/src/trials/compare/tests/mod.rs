@@ -12,7 +12,7 @@ use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 use serde_json::Value;
 
 use super::Rules;
-use crate::script::{Answer, Call, Column, Heard, Part, Played, Reading, Role, Table};
+use crate::script::{Answer, Call, Column, Part, Reading, Role, RunResponse, ScriptRun, Table};
 
 const NONE: [&str; 0] = [];
 
@@ -35,16 +35,16 @@ fn rules(ignored: &[&str]) -> Rules {
     Rules::of(&trial(&["GET /", "GET /orders/1"]), &ignored)
 }
 
-/// The rules after two calm runs, as a saved trial has them.
-fn learned(calm: [&Played; 2]) -> Rules {
+/// The rules after two baselines, as a saved trial has them.
+fn learned(baseline: [&ScriptRun; 2]) -> Rules {
     let (mut rules, mut trial) = (rules(&[]), trial(&["GET /", "GET /orders/1"]));
-    rules.learn(calm);
+    rules.learn(baseline);
     rules.store_in(&mut trial);
     Rules::of(&serde_json::from_str(&serde_json::to_string(&trial).unwrap()).unwrap(), &[])
 }
 
-pub(in crate::trials) fn heard(part: Part, id: u32, body: &str) -> Heard {
-    Heard {
+pub(in crate::trials) fn response(part: Part, id: u32, body: &str) -> RunResponse {
+    RunResponse {
         part,
         id,
         operation: id.into(),
@@ -57,8 +57,11 @@ pub(in crate::trials) fn heard(part: Part, id: u32, body: &str) -> Heard {
     }
 }
 
-fn look(bodies: &[&str]) -> Played {
-    Played { heard: (1..).zip(bodies).map(|(id, body)| heard(Part::Look, id, body)).collect(), ..Played::default() }
+fn look(bodies: &[&str]) -> ScriptRun {
+    ScriptRun {
+        responses: (1..).zip(bodies).map(|(id, body)| response(Part::Look, id, body)).collect(),
+        ..ScriptRun::default()
+    }
 }
 
 /// A column is written `name`, `name:issued`, `name:key`, `name:time`, or `name:TABLE` for a reference to its `n`.
@@ -77,8 +80,8 @@ pub(in crate::trials) fn table(name: &str, columns: &str, added: Value) -> Table
     Table { store: "db".to_owned(), name: name.to_owned(), columns, added, removed: Vec::new() }
 }
 
-fn stored(tables: Vec<Table>) -> Played {
-    Played { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..Played::default() }
+fn stored(tables: Vec<Table>) -> ScriptRun {
+    ScriptRun { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..ScriptRun::default() }
 }
 
 pub(in crate::trials) fn call(line: &str, body: &str) -> Call {
@@ -98,7 +101,7 @@ pub(in crate::trials) fn call(line: &str, body: &str) -> Call {
     }
 }
 
-fn told(rules: &Rules, run: &Played, calm: &Played) -> Vec<String> {
-    let sentences = rules.between(run, calm).into_iter().map(|difference| difference.sentence(&BTreeSet::new()));
-    sentences.map(|sentence| sentence.trim_start_matches("GET /").trim_start_matches([':', ' ']).to_owned()).collect()
+fn sentences(rules: &Rules, run: &ScriptRun, baseline: &ScriptRun) -> Vec<String> {
+    let all = rules.between(run, baseline).into_iter().map(|difference| difference.sentence(&BTreeSet::new()));
+    all.map(|sentence| sentence.trim_start_matches("GET /").trim_start_matches([':', ' ']).to_owned()).collect()
 }

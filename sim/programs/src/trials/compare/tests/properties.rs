@@ -71,11 +71,11 @@ impl Generator {
         page
     }
 
-    fn run(&mut self) -> Played {
+    fn run(&mut self) -> ScriptRun {
         let columns = format!("{}:issued {} {} {}", self.name(0), self.name(1), self.name(2), self.name(3));
         let rows = json!([[self.id, self.noise, self.state(), self.json(1)]]);
-        Played {
-            heard: look(&[&self.json(0).to_string(), &self.page()]).heard,
+        ScriptRun {
+            responses: look(&[&self.json(0).to_string(), &self.page()]).responses,
             calls: vec![call(&format!("POST /{}/{}", self.name(4), self.id), &self.json(0).to_string())],
             ..stored(vec![table(self.name(5), &columns, rows)])
         }
@@ -87,21 +87,21 @@ fn each_change_of_state_and_nothing_else_is_a_difference_under_any_names() {
     for seed in 0..12 {
         for renaming in [seed as usize, seed as usize + 5] {
             let mut first = Generator::new(seed, renaming, 10, 2, None);
-            let (calm, routes) = (first.run(), [6, 7].map(|nth| format!("GET /{}", first.name(nth))));
+            let (baseline, routes) = (first.run(), [6, 7].map(|nth| format!("GET /{}", first.name(nth))));
             let run = |noise, id, changed| Generator::new(seed, renaming, noise, id, changed).run();
             let mut rules = Rules::of(&trial(&[&routes[0], &routes[1]]), &[]);
-            rules.learn([&calm, &run(11, 2, None)]);
+            rules.learn([&baseline, &run(11, 2, None)]);
             let id = if seed % 2 == 0 { 2 } else { 34 };
-            assert_eq!(told(&rules, &run(12, id, None), &calm), NONE, "seed {seed}");
+            assert_eq!(sentences(&rules, &run(12, id, None), &baseline), NONE, "seed {seed}");
             for leaf in 0..first.leaves {
-                assert_ne!(told(&rules, &run(12, id, Some(leaf)), &calm), NONE, "seed {seed}, leaf {leaf}");
+                assert_ne!(sentences(&rules, &run(12, id, Some(leaf)), &baseline), NONE, "seed {seed}, leaf {leaf}");
             }
         }
     }
 }
 
 #[test]
-fn any_two_texts_are_equal_once_they_were_learned_as_calm() {
+fn any_two_texts_are_equal_once_they_were_learned_from_baselines() {
     #[rustfmt::skip]
     const PARTS: [&str; 22] = [
         "ä", "\"", "'", "<input name=", " value=", ">", "<", "<p>", "</p>", "<script>", "=", ":", "/", "&", "&#228;", "id", "1",
@@ -111,6 +111,6 @@ fn any_two_texts_are_equal_once_they_were_learned_as_calm() {
         let mut stream = Stream::new(seed, "texts");
         let [one, other] =
             [(); 2].map(|()| look(&[&(0..stream.between(0, 25)).map(|_| *stream.pick(&PARTS)).collect::<String>()]));
-        assert_eq!(told(&learned([&one, &other]), &one, &other), NONE, "seed {seed}");
+        assert_eq!(sentences(&learned([&one, &other]), &one, &other), NONE, "seed {seed}");
     }
 }

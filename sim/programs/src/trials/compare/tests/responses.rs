@@ -5,20 +5,23 @@ use serde_json::json;
 use super::*;
 use crate::script::{markup::inputs, request::is_hint, shape};
 
-/// How a response differs from the first of two calm ones.
-fn differences(body: &str, calm: [&str; 2]) -> Vec<String> {
-    let [one, other] = calm.map(|body| look(&[body]));
-    told(&learned([&one, &other]), &look(&[body]), &one)
+/// How a response differs from the first of two baselines.
+fn differences(body: &str, baseline: [&str; 2]) -> Vec<String> {
+    let [one, other] = baseline.map(|body| look(&[body]));
+    sentences(&learned([&one, &other]), &look(&[body]), &one)
 }
 
 #[test]
 fn noise_order_and_the_numbers_of_ids_do_not_count_and_all_else_does() {
-    let calm =
+    let baseline =
         [r#"[{"id":1,"at":5,"n":7},{"id":2,"at":6,"of":2}]"#, r#"[{"id":1,"at":8,"n":7},{"id":2,"at":9,"of":2}]"#];
-    assert_eq!(differences(r#"[{"id":34,"at":0,"of":34},{"id":1,"at":0,"n":7}]"#, calm), NONE);
-    assert_eq!(differences(r#"[{"id":1,"at":0,"n":8},{"id":2,"at":0,"of":2}]"#, calm), ["n is 8, but 7"]);
-    assert_eq!(differences(r#"[{"id":1,"at":null,"n":7},{"id":2,"at":0,"of":2}]"#, calm), [r#"at is null, but "~""#]);
-    assert_eq!(differences(r#"[{"id":1,"at":0,"n":7},{"id":1,"at":0,"of":2}]"#, calm), ["id has 1 value, but 2"]);
+    assert_eq!(differences(r#"[{"id":34,"at":0,"of":34},{"id":1,"at":0,"n":7}]"#, baseline), NONE);
+    assert_eq!(differences(r#"[{"id":1,"at":0,"n":8},{"id":2,"at":0,"of":2}]"#, baseline), ["n is 8, but 7"]);
+    assert_eq!(
+        differences(r#"[{"id":1,"at":null,"n":7},{"id":2,"at":0,"of":2}]"#, baseline),
+        [r#"at is null, but "~""#]
+    );
+    assert_eq!(differences(r#"[{"id":1,"at":0,"n":7},{"id":1,"at":0,"of":2}]"#, baseline), ["id has 1 value, but 2"]);
     assert_eq!(differences(r#"{"34":{"n":1}}"#, [r#"{"2":{"n":1}}"#; 2]), NONE);
     assert_eq!(differences("{}", [r#"{"2":{"n":1}}"#; 2]), [r#"the response has 0 items (without {"n":1}), but 1"#]);
 }
@@ -49,7 +52,7 @@ fn noise_hides_no_field_of_its_name_in_another_object_or_route_and_is_listed() {
         look(&[&cart.to_string(), &json!({ "total": time }).to_string()])
     };
     let rules = learned([&run(2, 10), &run(2, 11)]);
-    assert_eq!(told(&rules, &run(1, 12), &run(2, 10)), ["total is 1, but 2"]);
+    assert_eq!(sentences(&rules, &run(1, 12), &run(2, 10)), ["total is 1, but 2"]);
     let noise = ("noise", "timing.total of GET / · total of GET /orders/1".to_owned());
     assert_eq!(rules.summary(&run(2, 10)), [noise, ("ids", "only by their names or forms: owner_id of GET /".into())]);
 }
@@ -88,7 +91,10 @@ fn a_page_is_told_by_what_its_reader_sees_and_without_secrets() {
 fn a_value_that_the_test_addresses_with_is_an_identifier_under_any_name() {
     let run = |key: u32| {
         let note = json!({ "key": key }).to_string();
-        Played { heard: vec![heard(Part::Retry, 1, &note), heard(Part::After, 2, &format!("[{note}]"))], ..look(&[]) }
+        ScriptRun {
+            responses: vec![response(Part::Retry, 1, &note), response(Part::After, 2, &format!("[{note}]"))],
+            ..look(&[])
+        }
     };
     for (route, count) in [("GET /notes/", 0), ("POST /pay?amount=", 2)] {
         let mut trial = trial(&["POST /notes", route]);
@@ -103,12 +109,12 @@ fn a_skipped_id_may_show_in_any_text_and_excuses_no_other_number() {
     let rows =
         |ids: [u32; 2]| ids.map(|id| format!("<tr id=row-{id}><td>{id}</td><a href='/orders/{id}'>tea</a>")).concat();
     let order = |id, a, b| json!({ "id": id, "label": format!("No. {id}"), "a": a, "b": b }).to_string();
-    for (here, calm, expected) in [
+    for (here, baseline, expected) in [
         (rows([2, 3]), rows([1, 2]), &[][..]),
         (order(2, 1, 1), order(1, 1, 1), &[]),
         (order(2, 2, 1), order(1, 1, 2), &["a is 2, but 1", "b is 1, but 2"]),
     ] {
-        assert_eq!(differences(&here, [&calm; 2]), expected);
+        assert_eq!(differences(&here, [&baseline; 2]), expected);
     }
 }
 
@@ -116,24 +122,24 @@ fn a_skipped_id_may_show_in_any_text_and_excuses_no_other_number() {
 fn a_number_that_changes_in_place_or_that_the_test_has_chosen_is_never_an_id() {
     let run = |id: u32, earlier: &str| {
         let mut run = look(&[&json!({ "id": id }).to_string(), &json!({ "x": id }).to_string()]);
-        run.heard.insert(0, heard(Part::Before, 2, earlier));
+        run.responses.insert(0, response(Part::Before, 2, earlier));
         run
     };
-    assert_eq!(told(&rules(&[]), &run(2, "{}"), &run(1, "{}")), NONE);
-    assert_eq!(told(&rules(&[]), &run(2, r#"{"x":0}"#), &run(1, r#"{"x":0}"#)), ["x is 2, but 1"]);
+    assert_eq!(sentences(&rules(&[]), &run(2, "{}"), &run(1, "{}")), NONE);
+    assert_eq!(sentences(&rules(&[]), &run(2, r#"{"x":0}"#), &run(1, r#"{"x":0}"#)), ["x is 2, but 1"]);
     let chosen = Rules::of(&trial(&["GET /a", "GET /b", "POST /c?x=1"]), &[]);
-    assert_eq!(told(&chosen, &run(2, "{}"), &run(1, "{}")), ["x is 2, but 1"]);
+    assert_eq!(sentences(&chosen, &run(2, "{}"), &run(1, "{}")), ["x is 2, but 1"]);
 }
 
 #[test]
 fn racers_with_swapped_or_equal_ids_excuse_no_lost_update() {
     let run = |ids: [u32; 2], likes: u32| {
         let mut run = look(&[&json!({ "likes": likes }).to_string()]);
-        run.heard.extend([0, 1].map(|n| heard(Part::Tried(n), 2, &json!({ "id": ids[n] }).to_string())));
+        run.responses.extend([0, 1].map(|n| response(Part::Tried(n), 2, &json!({ "id": ids[n] }).to_string())));
         run
     };
     for ids in [[2, 1], [1, 1]] {
-        assert_eq!(told(&rules(&[]), &run(ids, 1), &run([1, 2], 2)), ["likes is 1, but 2"]);
+        assert_eq!(sentences(&rules(&[]), &run(ids, 1), &run([1, 2], 2)), ["likes is 1, but 2"]);
     }
 }
 
@@ -141,7 +147,7 @@ fn racers_with_swapped_or_equal_ids_excuse_no_lost_update() {
 fn a_fixed_number_is_not_compared_where_the_runs_have_given_out_other_ids() {
     for (number, count) in [(2, 0), (5, 1)] {
         let mut run = look(&[r#"[{"id":3}]"#, "null"]);
-        run.heard[1].fixed_ids.insert(number);
+        run.responses[1].fixed_ids.insert(number);
         assert_eq!(rules(&[]).between(&run, &look(&[r#"[{"id":2}]"#, "{}"])).len(), count);
     }
 }
@@ -150,7 +156,8 @@ fn a_fixed_number_is_not_compared_where_the_runs_have_given_out_other_ids() {
 fn of_an_error_only_the_status_counts_and_of_a_redirect_the_target() {
     let run = |status, text: &str| {
         let mut run = look(&[text]);
-        (run.heard[0].answer.status, run.heard[0].answer.headers) = (status, vec![("location".into(), text.into())]);
+        (run.responses[0].answer.status, run.responses[0].answer.headers) =
+            (status, vec![("location".into(), text.into())]);
         run
     };
     for (statuses, expected) in [
@@ -159,7 +166,7 @@ fn of_an_error_only_the_status_counts_and_of_a_redirect_the_target() {
         ([500, 200], &["answers 500, but 200"]),
         ([302, 302], &["shows `<to /a>`, but `<to /b>`"]),
     ] {
-        assert_eq!(told(&rules(&[]), &run(statuses[0], "/a"), &run(statuses[1], "/b")), expected);
+        assert_eq!(sentences(&rules(&[]), &run(statuses[0], "/a"), &run(statuses[1], "/b")), expected);
     }
 }
 
@@ -172,13 +179,13 @@ fn released_noise_and_ignored_names_apply_to_every_route() {
     let mut saved = Trial::default();
     saved.noise = ["now", "seen.value", "text after b #", "answer 3"].map(str::to_owned).into();
     for rules in [Rules::of(&saved, &[]), rules(&["a[].now", "seen", "Views"])] {
-        assert_eq!(told(&rules, &run(1), &run(2)), ["left.value is 1, but 2"]);
+        assert_eq!(sentences(&rules, &run(1), &run(2)), ["left.value is 1, but 2"]);
     }
 }
 
 #[test]
 fn a_shape_has_nulls_empty_lists_and_booleans_but_no_values() {
-    let of = |body: Value| shape(&heard(Part::Look, 1, &body.to_string()).answer);
+    let of = |body: Value| shape(&response(Part::Look, 1, &body.to_string()).answer);
     assert_eq!(of(json!({ "a": [1], "b": "x" })), of(json!({ "a": [2, 3], "b": "y" })));
     for [one, other] in [[json!(1), json!(null)], [json!([]), json!([1])], [json!(true), json!(false)]] {
         assert_ne!(of(json!({ "a": one })), of(json!({ "a": other })));
@@ -197,8 +204,8 @@ fn deep_and_long_bodies_need_little_stack_and_give_few_differences() {
 
 #[test]
 fn only_a_trial_of_revision_0_takes_any_name_that_ends_with_id_for_one() {
-    let (mut saved, [run, calm]) = (trial(&["GET /"]), [r#"{"tid":34}"#, r#"{"tid":2}"#].map(|body| look(&[body])));
-    assert_eq!(told(&Rules::of(&saved, &[]), &run, &calm), ["tid is 34, but 2"]);
+    let (mut saved, [run, baseline]) = (trial(&["GET /"]), [r#"{"tid":34}"#, r#"{"tid":2}"#].map(|body| look(&[body])));
+    assert_eq!(sentences(&Rules::of(&saved, &[]), &run, &baseline), ["tid is 34, but 2"]);
     saved.revision = 0;
-    assert_eq!(told(&Rules::of(&saved, &[]), &run, &calm), NONE);
+    assert_eq!(sentences(&Rules::of(&saved, &[]), &run, &baseline), NONE);
 }

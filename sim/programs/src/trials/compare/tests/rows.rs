@@ -10,15 +10,15 @@ fn users(rows: Value) -> Table {
 
 #[test]
 fn an_extra_a_missing_and_a_changed_row_each_have_their_sentence() {
-    let calm = stored(vec![users(json!([[1, "a@b"]]))]);
+    let baseline = stored(vec![users(json!([[1, "a@b"]]))]);
     for (tables, sentence, is_loss) in [
         (vec![users(json!([[1, "a@b"], [2, "a@b"]]))], "`users` has two rows with this `email`, but one", false),
         (vec![], r#"`users` has no row like {"email":"a@b"}, but one"#, true),
         (vec![users(json!([[34, null]]))], r#"`users`: email is null, but "a@b""#, true),
     ] {
         let run = stored(tables);
-        assert_eq!(told(&rules(&[]), &run, &calm), [sentence]);
-        assert_eq!(rules(&[]).between(&run, &calm)[0].is_loss(), is_loss);
+        assert_eq!(sentences(&rules(&[]), &run, &baseline), [sentence]);
+        assert_eq!(rules(&[]).between(&run, &baseline)[0].is_loss(), is_loss);
     }
 }
 
@@ -28,7 +28,7 @@ fn a_row_that_one_run_has_left_alone_is_compared_in_its_old_version() {
         let removed = vec![vec![json!(1), json!(100), json!("9:00")]];
         stored(vec![Table { removed, ..table("cards", "n:issued balance at:time", json!([row])) }])
     };
-    let differences = |row| told(&rules(&[]), &stored(vec![]), &updated(row));
+    let differences = |row| sentences(&rules(&[]), &stored(vec![]), &updated(row));
     assert_eq!(differences(json!([1, 100, "9:05"])), NONE);
     assert_eq!(
         differences(json!([1, 70, null])),
@@ -51,7 +51,7 @@ fn a_reference_follows_the_mapping_of_its_table() {
         ([1, 2], [2, 1], false),
     ] {
         for rules in [rules(&[]), rules(&["users"])] {
-            let found = told(&rules, &run(ids, references), &run([1, 2], [1, 2]));
+            let found = sentences(&rules, &run(ids, references), &run([1, 2], [1, 2]));
             assert_eq!(found.is_empty(), is_equal, "{ids:?} {references:?}: {found:?}");
         }
     }
@@ -63,8 +63,8 @@ fn equal_rows_may_stand_for_each_other_but_not_for_both() {
         let orders = table("orders", "by:users what", json!([[tea, "tea"], [milk, "milk"]]));
         stored(vec![users(json!([[1, "guest"], [2, "guest"]])), orders])
     };
-    assert_eq!(told(&rules(&[]), &run(2, 1), &run(1, 2)), NONE);
-    assert_eq!(told(&rules(&[]), &run(1, 1), &run(1, 2)), ["`orders`: by is 1, but 2"]);
+    assert_eq!(sentences(&rules(&[]), &run(2, 1), &run(1, 2)), NONE);
+    assert_eq!(sentences(&rules(&[]), &run(1, 1), &run(1, 2)), ["`orders`: by is 1, but 2"]);
 }
 
 #[test]
@@ -73,53 +73,59 @@ fn an_undeclared_reference_is_excused_only_by_the_mapping_and_a_quantity_not_eve
         let job = json!([[user, named, { "user_id": named }, format!("gid://app/User/{named}")]]);
         stored(vec![users(json!([[user, "ann"]])), table("jobs", "id:key arg data link", job)])
     };
-    assert_eq!(told(&rules(&[]), &run(2, 2), &run(1, 1)), NONE);
-    assert_eq!(told(&rules(&[]), &run(1, 2), &run(1, 1)).len(), 3);
+    assert_eq!(sentences(&rules(&[]), &run(2, 2), &run(1, 1)), NONE);
+    assert_eq!(sentences(&rules(&[]), &run(1, 2), &run(1, 1)).len(), 3);
     let counted = |id: u32| {
         let counter = Table { removed: vec![vec![json!(0)]], ..table("counter", "x", json!([[id]])) };
         stored(vec![users(json!([[id, "ann"]])), counter, table("lines", "n:issued by:users y", json!([[id, id, id]]))])
     };
-    assert_eq!(told(&rules(&[]), &counted(2), &counted(1)), ["`counter`: x is 2, but 1", "`lines`: y is 2, but 1"]);
+    assert_eq!(
+        sentences(&rules(&[]), &counted(2), &counted(1)),
+        ["`counter`: x is 2, but 1", "`lines`: y is 2, but 1"]
+    );
 }
 
 #[test]
 fn noise_ignored_names_and_unread_stores_are_left_out_and_secrets_are_masked() {
     let run = |salt: &str, word: &str| stored(vec![table("users", "salt password", json!([[salt, word]]))]);
-    let (mut here, calm) = (run("c", "sesame"), run("a", "x"));
-    assert_eq!(told(&learned([&calm, &run("b", "x")]), &here, &calm), ["`users`: password is ***, but another"]);
-    assert!(!told(&rules(&[]), &here, &stored(vec![]))[0].contains("sesame"));
+    let (mut here, baseline) = (run("c", "sesame"), run("a", "x"));
+    assert_eq!(
+        sentences(&learned([&baseline, &run("b", "x")]), &here, &baseline),
+        ["`users`: password is ***, but another"]
+    );
+    assert!(!sentences(&rules(&[]), &here, &stored(vec![]))[0].contains("sesame"));
     for (ignored, count) in [("Users", 0), ("users.salt", 1), ("salt", 1), ("teams.salt", 2)] {
-        assert_eq!(rules(&[ignored]).between(&here, &calm).len(), count, "{ignored}");
-        assert_eq!(rules(&[ignored]).summary(&calm).iter().any(|(label, _)| *label == "note"), count == 2);
+        assert_eq!(rules(&[ignored]).between(&here, &baseline).len(), count, "{ignored}");
+        assert_eq!(rules(&[ignored]).summary(&baseline).iter().any(|(label, _)| *label == "note"), count == 2);
     }
-    assert_eq!(told(&Rules::of(&Trial::default(), &[]), &here, &calm), NONE);
+    assert_eq!(sentences(&Rules::of(&Trial::default(), &[]), &here, &baseline), NONE);
     here.readings[0].unread.push(("db".to_owned(), "it is down".to_owned()));
-    assert_eq!([told(&rules(&[]), &here, &calm), told(&rules(&[]), &calm, &here)], [NONE; 2]);
+    assert_eq!([sentences(&rules(&[]), &here, &baseline), sentences(&rules(&[]), &baseline, &here)], [NONE; 2]);
 }
 
 #[test]
 fn an_ignored_field_is_ignored_in_the_spelling_of_its_column() {
     let run = |number: u32| stored(vec![table("bills", "invoice_number", json!([[number]]))]);
-    assert_eq!(told(&rules(&["invoiceNumber"]), &run(2), &run(1)), NONE);
-    assert_ne!(told(&rules(&["number"]), &run(2), &run(1)), NONE);
+    assert_eq!(sentences(&rules(&["invoiceNumber"]), &run(2), &run(1)), NONE);
+    assert_ne!(sentences(&rules(&["number"]), &run(2), &run(1)), NONE);
 }
 
 #[test]
 fn one_changed_row_shows_among_thousands() {
     let run =
         |last: &str| stored(vec![users((1..=2_000).map(|n| json!([n, if n < 2_000 { "a" } else { last }])).collect())]);
-    assert_eq!(told(&rules(&[]), &run("b"), &run("c")), [r#"`users`: email is "b", but "c""#]);
+    assert_eq!(sentences(&rules(&[]), &run("b"), &run("c")), [r#"`users`: email is "b", but "c""#]);
 }
 
 #[test]
 fn merging_two_rows_repairs_them_and_deleting_both_does_not() {
     for (last, is_deleted) in [(json!([[1, "a"]]), false), (json!([]), true)] {
-        let [run, calm] = [json!([[1, "a"], [2, "a"]]), json!([[1, "a"]])].map(|rows| {
+        let [run, baseline] = [json!([[1, "a"], [2, "a"]]), json!([[1, "a"]])].map(|rows| {
             let mut run = stored(vec![users(rows)]);
             run.readings.push(Reading { part: Part::After, tables: vec![users(last.clone())], unread: Vec::new() });
             run
         });
-        let [difference] = &rules(&[]).between(&run, &calm)[..] else { panic!("only the look differs") };
-        assert_eq!(rules(&[]).is_deleted_later(&run, &calm, difference), is_deleted);
+        let [difference] = &rules(&[]).between(&run, &baseline)[..] else { panic!("only the look differs") };
+        assert_eq!(rules(&[]).is_deleted_later(&run, &baseline, difference), is_deleted);
     }
 }

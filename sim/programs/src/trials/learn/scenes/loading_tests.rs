@@ -12,7 +12,7 @@ use dacapo_testkit::{Scratch, skip};
 use crate::{
     Compose, ProgramScenario,
     engine::Engine,
-    script::{Move, ParsedPlan, Part, Played, Script, blank},
+    script::{Move, ParsedPlan, Part, Script, ScriptRun, blank},
     system::SystemSpec,
     trials::{Runs, Test},
 };
@@ -50,7 +50,7 @@ const SHOW: &str = "
 const YEAR_2036_US: u64 = 2_090_000_000_000_000;
 
 /// A system, and what its test has recorded.
-struct Recorded {
+struct RecordedSystem {
     engine: Engine<ProgramScenario>,
     tables: Vec<TableRows>,
     /// The response that followed these rows, but in the year 2036.
@@ -58,7 +58,7 @@ struct Recorded {
     _scratch: Scratch,
 }
 
-impl Recorded {
+impl RecordedSystem {
     /// `client` runs the statements of its input.
     fn of(name: &str, compose: &str, client: &str, [serial, trigger, kinds]: [&str; 3]) -> Self {
         let tables = TABLES.replace("$serial", serial).replace("$trigger", trigger) + kinds;
@@ -87,7 +87,7 @@ impl Recorded {
     }
 
     /// Loads each fixture, and asks the service. Between the last two steps, a host loses its power.
-    fn play(&self, fixtures: Vec<Vec<TableRows>>, host: &str) -> Played {
+    fn play(&self, fixtures: Vec<Vec<TableRows>>, host: &str) -> ScriptRun {
         // As in a trial, the database gets time to start.
         let (mut trial, mut moves) = (Trial::default(), vec![Move::Rest(1_000_000)]);
         for (id, tables) in (1..).zip(fixtures) {
@@ -120,10 +120,10 @@ impl Recorded {
         }
         let users = refused.iter_mut().find(|it| it.table == "users").unwrap();
         (users.rows[0][1], users.rows[1][1]) = ("sesame".into(), "sesame".into());
-        let played = self.play(vec![self.tables.clone(), refused, renamed], host);
-        assert_eq!(played.unloaded.keys().collect::<Vec<_>>(), [&2], "{:?}", played.unloaded);
-        assert!(!played.unloaded[&2].why.contains("sesame"), "{:?}", played.unloaded);
-        assert_eq!([&played.heard[0].answer.body, &played.heard[2].answer.body], [&self.expected; 2]);
+        let run = self.play(vec![self.tables.clone(), refused, renamed], host);
+        assert_eq!(run.unloaded.keys().collect::<Vec<_>>(), [&2], "{:?}", run.unloaded);
+        assert!(!run.unloaded[&2].why.contains("sesame"), "{:?}", run.unloaded);
+        assert_eq!([&run.responses[0].answer.body, &run.responses[2].answer.body], [&self.expected; 2]);
     }
 }
 
@@ -144,7 +144,7 @@ fn a_fixture_reaches_an_open_connection_to_sqlite() {
         r#"/usr/bin/python3 -ISc 'import sqlite3, sys; sqlite3.connect("shop.db").executescript(sys.stdin.read())'"#;
     let trigger = "create trigger noted after insert on users begin insert into audit values (new.name); end";
     let compose = "services: { app: { command: /usr/bin/python3 -IS app.py sqlite } }";
-    Recorded::of("copying-sqlite", compose, client, ["integer primary key autoincrement", trigger, KINDS])
+    RecordedSystem::of("copying-sqlite", compose, client, ["integer primary key autoincrement", trigger, KINDS])
         .assert_loads("app-0");
 }
 
@@ -163,7 +163,7 @@ services:
     }
     let [keys, show] = [KEYS, SHOW].map(|script| script.replace(';', "\n"));
     let client = "redis-cli -h cache -p 7000 -a sesame";
-    let recorded = Recorded::of_scripts("copying-redis", COMPOSE, client, [&keys, &show, "get code"]);
+    let recorded = RecordedSystem::of_scripts("copying-redis", COMPOSE, client, [&keys, &show, "get code"]);
     assert!(
         recorded.expected.contains(r"\x00\xfe\n1\n2\na\n") && recorded.expected.contains("nine"),
         "{}",
@@ -172,9 +172,9 @@ services:
     let mut refused = recorded.tables.clone();
     let hash = refused.iter_mut().flat_map(|table| &mut table.rows).find(|row| row[0] == "hash").unwrap();
     hash[2] = "no dump".into();
-    let played = recorded.play(vec![recorded.tables.clone(), refused, recorded.tables.clone()], "app-0");
-    assert_eq!(played.unloaded.keys().collect::<Vec<_>>(), [&2], "{:?}", played.unloaded);
-    assert_eq!([&played.heard[0].answer.body, &played.heard[2].answer.body], [&recorded.expected; 2]);
+    let run = recorded.play(vec![recorded.tables.clone(), refused, recorded.tables.clone()], "app-0");
+    assert_eq!(run.unloaded.keys().collect::<Vec<_>>(), [&2], "{:?}", run.unloaded);
+    assert_eq!([&run.responses[0].answer.body, &run.responses[2].answer.body], [&recorded.expected; 2]);
 }
 
 /// MariaDB is left to `tools/nightly`, which has it from `examples/stacks/install`.
@@ -211,7 +211,8 @@ services:
         return skip("PostgreSQL, Python or curl is not installed");
     }
     let own = ["int generated always as identity primary key", TRIGGER, KINDS];
-    Recorded::of("copying-postgres", COMPOSE, "psql -v ON_ERROR_STOP=1 postgres://shop@db", own).assert_loads("db-0");
+    RecordedSystem::of("copying-postgres", COMPOSE, "psql -v ON_ERROR_STOP=1 postgres://shop@db", own)
+        .assert_loads("db-0");
 }
 
 fn mariadb_takes_its_own_types() {
@@ -231,5 +232,5 @@ services:
         insert into kinds (h) select seq from seq_1_to_300;"#;
     let trigger = "create trigger noted after insert on users for each row insert into audit values (new.name)";
     let own = ["int auto_increment primary key", trigger, KINDS];
-    Recorded::of("copying-mariadb", COMPOSE, "mariadb --no-defaults -h db test", own).assert_loads("db-0");
+    RecordedSystem::of("copying-mariadb", COMPOSE, "mariadb --no-defaults -h db test", own).assert_loads("db-0");
 }

@@ -1,4 +1,4 @@
-//! The calm run that reads rows and counters before and after each request that is not understood.
+//! The baseline that reads rows and counters before and after each request that is not understood.
 //!
 //! Counters come late, so the run waits for them. A request that then fares otherwise, as when its token has expired, stays
 //! unknown. The last interval has no request, and shows what pollers use.
@@ -13,12 +13,12 @@ use super::{
 };
 use crate::{
     script::{
-        AccessKind, Footprint, Move, Part, Played, Resource, Script,
+        AccessKind, Footprint, Move, Part, Resource, Script, ScriptRun,
         databases::{Catalogue, Counters, Question, Report},
         staged, wait_us,
     },
     trials::learn::{
-        Learned,
+        TestModel,
         replay::{Replay, in_order},
         settling::PROMPT_US,
     },
@@ -39,7 +39,7 @@ struct Marks<'a> {
     before: BTreeMap<u32, usize>,
 }
 
-impl Learned {
+impl TestModel {
     /// Completes the footprints of the replay, and of all later runs. That takes one run if a statement is not understood.
     pub(in crate::trials::learn) fn ask_stores(&mut self, replay: &mut Replay<'_>) {
         let mut stores = Stores::of(&replay.run);
@@ -59,7 +59,7 @@ impl Learned {
     }
 
     /// The requests to measure. Each route and status has its turn before any comes again.
-    fn unclear_requests(&self, stores: &Stores, replay: &Played) -> BTreeSet<u32> {
+    fn unclear_requests(&self, stores: &Stores, replay: &ScriptRun) -> BTreeSet<u32> {
         let unclear = replay.accesses.iter().filter(|it| it.unseen.is_sql && stores.reach(it) != Reach::Nothing);
         let unclear: BTreeSet<u32> = unclear.map(|access| access.request.1).collect();
         let (mut turns, mut ranked) = (BTreeMap::new(), BTreeSet::new());
@@ -138,19 +138,19 @@ impl<'a> Marks<'a> {
 }
 
 /// From a mark to the next.
-fn interval(run: &Played, mark: usize) -> Option<Interval<'_>> {
+fn interval(run: &ScriptRun, mark: usize) -> Option<Interval<'_>> {
     Some(Interval {
         rows: [run.readings.get(mark)?, run.readings.get(mark + 1)?],
         counters: [counters(run, 2 * mark + 1)?, counters(run, 2 * mark + 2)?],
     })
 }
 
-fn counters(run: &Played, nth: usize) -> Option<&Counters> {
+fn counters(run: &ScriptRun, nth: usize) -> Option<&Counters> {
     if let Report::Counters(counters) = run.reports.get(nth)? { Some(counters) } else { None }
 }
 
 /// Whether a job has used a database between this request and the next.
-fn has_late_work(run: &Played, id: u32) -> bool {
+fn has_late_work(run: &ScriptRun, id: u32) -> bool {
     let accesses = Footprint::of(run, Part::Before, id).accesses;
     accesses.iter().any(|it| it.unseen.is_sql && it.kind != AccessKind::Control && it.late_us > Some(PROMPT_US))
 }

@@ -1,7 +1,7 @@
 //! Completes footprints where traffic does not show what a request uses.
 //!
 //! 1. A statement is *understood* if the catalogue says that it names only plain tables, and runs no code of the database.
-//! 2. If a request has any other, or an encrypted connection, one more calm run measures it (`measuring`). It wrote the tables
+//! 2. If a request has any other, or an encrypted connection, one more baseline measures it (`measuring`). It wrote the tables
 //!    whose rows differ, and read those whose counters have grown (`tally`). All requests are measured if a database is in use
 //!    and no traffic to it is seen, as behind a Unix socket.
 //! 3. What was measured goes to each access that may have done it. So statements only say where to hold. Of encrypted messages,
@@ -27,7 +27,7 @@ use dacapo_harness::plan::{Trial, TrialRequest};
 
 use self::tally::Tally;
 use crate::script::{
-    Access, AccessKind, Moment, Part, Played, Resource,
+    Access, AccessKind, Moment, Part, Resource, ScriptRun,
     databases::{Catalogue, Clarity, Report},
     without_ids,
 };
@@ -62,7 +62,7 @@ enum Reach {
 
 impl Stores {
     /// What a traced replay shows that has asked for the catalogue.
-    pub(crate) fn of(replay: &Played) -> Self {
+    pub(crate) fn of(replay: &ScriptRun) -> Self {
         let mut stores = Self::default();
         if let Some(Report::Catalogue(catalogue)) = replay.reports.last() {
             stores.catalogue = catalogue.clone();
@@ -86,18 +86,19 @@ impl Stores {
     }
 
     /// Completes the accesses of a traced run of these requests.
-    pub(crate) fn complete(&self, run: &mut Played, trial: &Trial) {
+    pub(crate) fn complete(&self, run: &mut ScriptRun, trial: &Trial) {
         let mut all = std::mem::take(&mut run.accesses);
-        for heard in run.heard.iter().filter(|_| self.is_unobserved) {
-            all.push(self.unobserved_access((heard.part, heard.id)));
+        for response in run.responses.iter().filter(|_| self.is_unobserved) {
+            all.push(self.unobserved_access((response.part, response.id)));
         }
         let mut by_request: BTreeMap<(Part, u32), Vec<&mut Access>> = BTreeMap::new();
         for access in &mut all {
             by_request.entry(access.request).or_default().push(access);
         }
         for ((part, id), mut accesses) in by_request {
-            let (request, heard) = (trial.request(id), run.of(part).find(|heard| heard.id == id));
-            let tally = request.zip(heard).and_then(|(request, heard)| self.tally(request, heard.answer.status));
+            let (request, response) = (trial.request(id), run.of(part).find(|response| response.id == id));
+            let tally =
+                request.zip(response).and_then(|(request, response)| self.tally(request, response.answer.status));
             let moments = if matches!(part, Part::Tried(_)) { &run.moments[..] } else { &[] };
             self.complete_request(&mut accesses, tally, request.is_some_and(|it| it.is_read), moments);
         }

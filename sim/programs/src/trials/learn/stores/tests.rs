@@ -25,7 +25,7 @@ fn stores() -> Stores {
         references: [("log".to_owned(), "seats".to_owned())].into(),
         ..Catalogue::default()
     };
-    Stores::of(&Played { reports: vec![Report::Catalogue(catalogue)], ..Played::default() })
+    Stores::of(&ScriptRun { reports: vec![Report::Catalogue(catalogue)], ..ScriptRun::default() })
 }
 
 fn statement(verb: &str, reads: &str, writes: &str, calls: &str) -> Access {
@@ -100,7 +100,8 @@ fn a_script_may_use_the_keys_of_its_own_server_only() {
         access.unseen.store = Some(ServiceName::of(store));
         access
     };
-    let replay = Played { accesses: vec![command("cache", "stock"), command("broker", "jobs")], ..Played::default() };
+    let replay =
+        ScriptRun { accesses: vec![command("cache", "stock"), command("broker", "jobs")], ..ScriptRun::default() };
     let mut script = command("cache", "lock");
     script.unseen.clarity = Clarity::Unknown;
     Stores::of(&replay).complete_request(&mut [&mut script], None, false, &[]);

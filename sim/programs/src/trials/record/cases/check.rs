@@ -16,10 +16,11 @@ use super::{
 };
 use crate::{
     script::{
-        Answer, Footprint, Move, Part, Played, REST_US, Resource, Unloaded, calm, databases::Question, output::Printed,
+        Answer, Footprint, LoadFailure, Move, Part, REST_US, Resource, ScriptRun, baseline, databases::Question,
+        output::OutputLine,
     },
     trials::{
-        learn::{Learned, replay::in_order, stores::Stores},
+        learn::{TestModel, replay::in_order, stores::Stores},
         record::{Exchange, InProcess, contrast, recording},
     },
 };
@@ -41,36 +42,36 @@ pub(super) struct Miss {
 }
 
 /// What the service has done with a request.
-pub(super) struct Served<'a> {
+pub(super) struct Handling<'a> {
     pub(super) answer: &'a Answer,
     pub(super) writes: BTreeSet<&'a Resource>,
     /// Whether it may have written tables that its statements do not name.
     pub(super) writes_unnamed: bool,
     pub(super) reads: BTreeSet<&'a Resource>,
-    pub(super) printed: &'a [Printed],
+    pub(super) printed: &'a [OutputLine],
     /// Of the fixture of its scene.
-    pub(super) unloaded: Option<&'a Unloaded>,
+    pub(super) unloaded: Option<&'a LoadFailure>,
 }
 
 impl Checker<'_> {
-    /// Sends these requests in one calm run. Returns an entry for each.
+    /// Sends these requests in one baseline. Returns an entry for each.
     pub(super) fn check(&self, exchanges: &[Exchange]) -> Result<Vec<Option<Miss>>, String> {
-        let (learned, run) = self.send(exchanges)?;
+        let (model, run) = self.send(exchanges)?;
         let (mut all, stores) = (Vec::new(), Stores::of(&run));
-        let footprints: Vec<_> = learned.ids().map(|id| Footprint::of(&run, Part::Before, id)).collect();
-        for (id, footprint) in learned.ids().zip(&footprints) {
-            let heard = run.of(Part::Before).find(|heard| heard.id == id);
-            let heard = heard.ok_or_else(|| failed(&format!("it has ended before request {id}")))?;
-            all.push(Served {
-                answer: &heard.answer,
+        let footprints: Vec<_> = model.ids().map(|id| Footprint::of(&run, Part::Before, id)).collect();
+        for (id, footprint) in model.ids().zip(&footprints) {
+            let response = run.of(Part::Before).find(|response| response.id == id);
+            let response = response.ok_or_else(|| failed(&format!("it has ended before request {id}")))?;
+            all.push(Handling {
+                answer: &response.answer,
                 reads: footprint.reads(),
                 writes_unnamed: footprint.accesses.iter().any(|access| stores.may_write_unnamed(access)),
-                printed: run.output.of(heard.operation),
+                printed: run.output.of(response.operation),
                 writes: footprint.writes(),
-                unloaded: run.unloaded.get(learned.scene(id).start()),
+                unloaded: run.unloaded.get(model.scene(id).start()),
             });
         }
-        Ok(misses(exchanges, &all, &self.variables(exchanges), &self.runs.secrets(self.blank, &learned.whole)))
+        Ok(misses(exchanges, &all, &self.variables(exchanges), &self.runs.secrets(self.blank, &model.whole)))
     }
 
     /// Nothing is known of the variables with which a saved recording was made.
@@ -90,18 +91,18 @@ impl Checker<'_> {
         if exchanges.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let (learned, run) = self.send(exchanges)?;
-        let accesses = learned.ids().flat_map(|id| Footprint::of(&run, Part::Before, id).accesses);
+        let (model, run) = self.send(exchanges)?;
+        let accesses = model.ids().flat_map(|id| Footprint::of(&run, Part::Before, id).accesses);
         Ok(accesses.filter(|access| access.late_us.is_none()).flat_map(|access| access.reads).collect())
     }
 
-    fn send(&self, exchanges: &[Exchange]) -> Result<(Learned, Played), String> {
+    fn send(&self, exchanges: &[Exchange]) -> Result<(TestModel, ScriptRun), String> {
         self.runs.progress.set_stage(format!("checking {} against the service", requests(exchanges.len())));
-        let learned = Learned::as_recorded(exchanges, &[])?;
-        let mut script = in_order(learned.ids()).traced();
+        let model = TestModel::as_recorded(exchanges, &[])?;
+        let mut script = in_order(model.ids()).traced();
         script.0.extend([Move::Rest(REST_US), Move::Ask(Question::Catalogue)]);
-        let run = self.runs.play(&calm(self.blank, &learned.whole), script).map_err(|why| failed(&why))?;
-        Ok((learned, run))
+        let run = self.runs.play(&baseline(self.blank, &model.whole), script).map_err(|why| failed(&why))?;
+        Ok((model, run))
     }
 }
 
@@ -111,27 +112,27 @@ fn failed(why: &str) -> String {
 
 pub(super) fn misses(
     exchanges: &[Exchange],
-    served: &[Served<'_>],
+    handling: &[Handling<'_>],
     variables: &Variables,
     secrets: &BTreeSet<String>,
 ) -> Vec<Option<Miss>> {
-    let (others, from_outside) = (&Others::of(exchanges, served), InProcess::default());
-    let miss = |exchange: &Exchange, served: &Served<'_>| {
-        let how = served.difference(exchange)?;
+    let (others, from_outside) = (&Others::of(exchanges, handling), InProcess::default());
+    let miss = |exchange: &Exchange, handling: &Handling<'_>| {
+        let how = handling.difference(exchange)?;
         let client = exchange.context.client.as_ref().unwrap_or(&from_outside);
-        let Blame { reason, evidence } = Facts { exchange, client, served, others, variables }.blame();
+        let Blame { reason, evidence } = Facts { exchange, client, handling, others, variables }.blame();
         Some(Miss {
             reason,
-            status: served.answer.status,
+            status: handling.answer.status,
             how: if evidence.is_empty() { how } else { format!("{how} ({})", clipped(&evidence, DETAIL_CHARS_MAX)) },
             case: exchange.context.case.clone(),
-            contrast: contrast::lines(&Answer::of(&exchange.answer), served.answer, served.printed, secrets),
+            contrast: contrast::lines(&Answer::of(&exchange.answer), handling.answer, handling.printed, secrets),
         })
     };
-    exchanges.iter().zip(served).map(|(exchange, served)| miss(exchange, served)).collect()
+    exchanges.iter().zip(handling).map(|(exchange, handling)| miss(exchange, handling)).collect()
 }
 
-impl Served<'_> {
+impl Handling<'_> {
     pub(super) fn difference(&self, exchange: &Exchange) -> Option<String> {
         let recorded = Answer::of(&exchange.answer);
         if !self.answer.repeats(&recorded) {

@@ -7,7 +7,7 @@ use dacapo_core::ServiceName;
 use super::Checker;
 use crate::{
     script::request,
-    trials::record::{Cause, Exchange, Omitted, advice},
+    trials::record::{Cause, Exchange, OmittedRequests, advice},
 };
 
 /// So many requests are sent to each port.
@@ -26,7 +26,11 @@ struct Front {
 
 impl Checker<'_> {
     /// Completes a new recording with a service for the requests of a test client.
-    pub(in crate::trials) fn complete(&self, all: &mut Vec<Exchange>, omitted: &mut Omitted) -> Result<(), String> {
+    pub(in crate::trials) fn complete(
+        &self,
+        all: &mut Vec<Exchange>,
+        omitted: &mut OmittedRequests,
+    ) -> Result<(), String> {
         // The requests from outside can be tried without a port.
         if self.fronts().is_empty() && all.iter().any(|it| it.context.client.is_none()) {
             for Exchange { request, .. } in all.extract_if(.., |it| it.context.client.is_some()) {

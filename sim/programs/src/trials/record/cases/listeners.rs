@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checker, check::Miss, requests};
-use crate::trials::record::{Cause, Exchange, Omitted, Unproven, omitted::without_values};
+use crate::trials::record::{Cause, Exchange, OmittedRequests, UnprovenServer, omitted::without_values};
 
 /// So many routes are asked for. Those with most requests come first.
 const ROUTES_MAX: usize = 200;
@@ -17,15 +17,15 @@ const CONTROL_PATH: &str = "/dacapo-no-such-route";
 /// What the service has made of a route.
 #[derive(Clone, Copy)]
 struct Reaction {
-    tells_apart: bool,
+    distinguishes: bool,
     repeats: bool,
 }
 
 impl Checker<'_> {
     /// Leaves out the requests of the servers that the service does not know. All requests have their service.
-    pub(super) fn leave_out_strangers(&self, all: &mut Vec<Exchange>, omitted: &mut Omitted) {
+    pub(super) fn leave_out_strangers(&self, all: &mut Vec<Exchange>, omitted: &mut OmittedRequests) {
         let reactions = self.reactions(&samples(all)).unwrap_or_else(|why| {
-            (self.tell)("note", &format!("the service was not compared with the servers of the test, since {why}"));
+            (self.print)("note", &format!("the service was not compared with the servers of the test, since {why}"));
             BTreeMap::new()
         });
         let mut known = BTreeSet::new();
@@ -47,7 +47,7 @@ impl Checker<'_> {
             let requests = requests(strangers.len());
             let note =
                 format!("left out: {requests} to servers of the test that are not the service, such as {example}");
-            (self.tell)("note", &note);
+            (self.print)("note", &note);
         }
     }
 
@@ -60,16 +60,16 @@ impl Checker<'_> {
         for (sample, [own, control]) in samples.iter().zip(misses.as_chunks().0) {
             let status = |miss: Option<&Miss>| miss.map_or(sample.answer.status, |miss| miss.status);
             let [own_status, control_status] = [own, control].map(|miss| status(miss.as_ref()));
-            let tells_apart = own_status != control_status && !matches!(own_status, 404 | 405);
-            reactions.insert(route(sample), Reaction { tells_apart, repeats: own.is_none() && own_status < 400 });
+            let distinguishes = own_status != control_status && !matches!(own_status, 404 | 405);
+            reactions.insert(route(sample), Reaction { distinguishes, repeats: own.is_none() && own_status < 400 });
         }
         Ok(reactions)
     }
 }
 
 impl Reaction {
-    const fn proves(self, server: Unproven) -> bool {
-        if server.is_called { self.tells_apart && self.repeats } else { self.tells_apart || self.repeats }
+    const fn proves(self, server: UnprovenServer) -> bool {
+        if server.is_called { self.distinguishes && self.repeats } else { self.distinguishes || self.repeats }
     }
 }
 

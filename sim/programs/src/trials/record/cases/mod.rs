@@ -47,29 +47,29 @@ pub(crate) struct Checker<'a> {
     pub(crate) runs: &'a Runs,
     pub(crate) blank: &'a Plan,
     /// It gets labels and lines for people.
-    pub(crate) tell: &'a dyn Fn(&str, &str),
+    pub(crate) print: &'a dyn Fn(&str, &str),
 }
 
 /// What is left of a recording.
 #[derive(Default)]
-pub(crate) struct Kept {
+pub(crate) struct KeptRequests {
     pub(crate) exchanges: Vec<Exchange>,
     /// The routes of which no change repeats, each with the reason.
     pub(crate) lost_routes: BTreeMap<String, String>,
     /// What the reads use that are not kept. Those tables are no bookkeeping.
     pub(crate) read_elsewhere: BTreeSet<Resource>,
     /// All other requests, by their numbers.
-    pub(crate) unkept: BTreeMap<usize, Unkept>,
+    pub(crate) unkept: BTreeMap<usize, Disposal>,
 }
 
 /// What has become of a request that is not kept.
-pub(crate) enum Unkept {
+pub(crate) enum Disposal {
     /// The request with this number is kept in its place.
     Like(usize),
     Is(State),
 }
 
-impl Unkept {
+impl Disposal {
     fn left_out(weight: Weight, why: impl Into<String>) -> Self {
         Self::Is(State::LeftOut(ledger::Reason::new(weight, why)))
     }
@@ -84,7 +84,7 @@ impl Unkept {
 
 impl Checker<'_> {
     /// Selects and checks. The error says why nothing can be tried.
-    pub(crate) fn keep(&self, mut all: Vec<Exchange>) -> Result<Kept, String> {
+    pub(crate) fn keep(&self, mut all: Vec<Exchange>) -> Result<KeptRequests, String> {
         let has_tables = all.iter().flat_map(|it| &it.context.fixture).any(|rows| !rows.is_empty());
         for exchange in all.iter_mut().filter(|_| !has_tables) {
             exchange.context.fixture = None;
@@ -92,10 +92,10 @@ impl Checker<'_> {
         let (inside, mut outside): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.context.client.is_some());
         self.decide_on_borrowing(&mut outside)?;
         if inside.is_empty() {
-            return Ok(Kept { exchanges: outside, ..Kept::default() });
+            return Ok(KeptRequests { exchanges: outside, ..KeptRequests::default() });
         }
         let failed = inside.iter().filter(|it| it.context.case_has_failed);
-        let failed: Vec<_> = failed.map(|it| (it.context.number, Unkept::of_failed_case(it))).collect();
+        let failed: Vec<_> = failed.map(|it| (it.context.number, Disposal::of_failed_case(it))).collect();
         let mut selection =
             Selection::of(self.without_failed_cases(inside), REQUESTS_MAX.saturating_sub(outside.len()));
         for _ in 0..ROUNDS_MAX {
@@ -106,12 +106,12 @@ impl Checker<'_> {
             let exchanges: Vec<Exchange> = attempts.iter().flat_map(|it| selection.exchanges_of(it)).collect();
             selection.take(attempts, self.check(&exchanges)?);
         }
-        selection.summary().iter().for_each(|(label, line)| (self.tell)(label, line));
+        selection.summary().iter().for_each(|(label, line)| (self.print)(label, line));
         let read_elsewhere = self.read_by(&selection.other_reads()).unwrap_or_else(|why| {
-            (self.tell)("note", &format!("a table that only other cases read counts as bookkeeping, since {why}"));
+            (self.print)("note", &format!("a table that only other cases read counts as bookkeeping, since {why}"));
             BTreeSet::new()
         });
-        let mut kept = Kept { read_elsewhere, ..selection.finish() };
+        let mut kept = KeptRequests { read_elsewhere, ..selection.finish() };
         kept.unkept.extend(failed);
         kept.exchanges.splice(..0, outside);
         if kept.exchanges.is_empty() && !kept.lost_routes.is_empty() {
@@ -141,14 +141,14 @@ impl Checker<'_> {
     }
 
     fn without_failed_cases(&self, mut all: Vec<Exchange>) -> Vec<Exchange> {
-        (self.tell)("suite", &line_on_suite(&all));
+        (self.print)("suite", &line_on_suite(&all));
         if self.runs.test.may_fail() && all.iter().any(|it| it.context.case.is_empty()) {
-            (self.tell)("note", "cases that have failed are not left out where no hook tells names and outcomes");
+            (self.print)("note", "cases that have failed are not left out where no hook tells names and outcomes");
         }
         let failed = || all.iter().filter(|it| it.context.case_has_failed);
         if failed().next().is_some() {
             let names = listed(failed().map(|it| it.context.case.clone()).collect());
-            (self.tell)(
+            (self.print)(
                 "note",
                 &format!("left out: {} of cases that have failed: {names}", requests(failed().count())),
             );

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{check::Served, keys::Variables, stores};
+use super::{check::Handling, keys::Variables, stores};
 use crate::{
     observe::protocols::secrets::{self, is_secret},
     script::{Answer, split_url},
@@ -67,7 +67,7 @@ pub(super) struct Blame {
 pub(super) struct Facts<'a> {
     pub(super) exchange: &'a Exchange,
     pub(super) client: &'a InProcess,
-    pub(super) served: &'a Served<'a>,
+    pub(super) handling: &'a Handling<'a>,
     pub(super) others: &'a Others<'a>,
     pub(super) variables: &'a Variables,
 }
@@ -85,16 +85,17 @@ pub(super) struct Others<'a> {
 }
 
 impl<'a> Others<'a> {
-    pub(super) fn of(exchanges: &'a [Exchange], served: &[Served<'_>]) -> Self {
-        let successes = || exchanges.iter().zip(served).filter(|(it, _)| it.answer.status < 400);
+    pub(super) fn of(exchanges: &'a [Exchange], handling: &[Handling<'_>]) -> Self {
+        let successes = || exchanges.iter().zip(handling).filter(|(it, _)| it.answer.status < 400);
         let with_credentials = || successes().filter(|(it, _)| has_credentials(it));
-        let refused = with_credentials().filter(|(it, served)| turns_away(served) && served.difference(it).is_some());
-        let not_found = successes().filter(|(_, served)| finds_nothing(served));
-        let repeated = || successes().filter(|(it, served)| served.difference(it).is_none());
+        let refused =
+            with_credentials().filter(|(it, handling)| turns_away(handling) && handling.difference(it).is_some());
+        let not_found = successes().filter(|(_, handling)| finds_nothing(handling));
+        let repeated = || successes().filter(|(it, handling)| handling.difference(it).is_none());
         Self {
             most_are_refused: 2 * refused.count() > with_credentials().count(),
             most_are_not_found: 2 * not_found.count() > successes().count(),
-            logs_csrf_anyway: repeated().flat_map(|(_, served)| served.printed).any(|line| names_csrf(&line.text)),
+            logs_csrf_anyway: repeated().flat_map(|(_, handling)| handling.printed).any(|line| names_csrf(&line.text)),
             harmless_stores: repeated().flat_map(|(it, _)| &it.context.stores).map(|it| &it.store).collect(),
             harmless_mocks: repeated().flat_map(|(it, _)| &it.context.client).flat_map(|it| &it.mocks).collect(),
         }
@@ -108,13 +109,13 @@ impl Facts<'_> {
 
     /// Whether the service has turned away credentials that were good in the test.
     pub(super) fn is_refused(&self) -> bool {
-        self.exchange.answer.status < 400 && turns_away(self.served) && has_credentials(self.exchange)
+        self.exchange.answer.status < 400 && turns_away(self.handling) && has_credentials(self.exchange)
     }
 
     /// The service's response and output.
     fn said(&self) -> impl Iterator<Item = String> {
-        let printed = self.served.printed.iter().map(|line| line.text.clone());
-        std::iter::once(visible_text(self.served.answer)).chain(printed)
+        let printed = self.handling.printed.iter().map(|line| line.text.clone());
+        std::iter::once(visible_text(self.handling.answer)).chain(printed)
     }
 
     fn overrides(&self) -> String {
@@ -124,24 +125,24 @@ impl Facts<'_> {
 }
 
 fn other_database(facts: &Facts<'_>) -> Option<Blame> {
-    facts.served.unloaded.filter(|it| it.is_of_other_kind).map(|it| Reason::OtherDatabase.since(&it.why))
+    facts.handling.unloaded.filter(|it| it.is_of_other_kind).map(|it| Reason::OtherDatabase.since(&it.why))
 }
 
 fn forced_authentication(facts: &Facts<'_>) -> Option<Blame> {
-    let is_forced = facts.client.forced_authentication && turns_away(facts.served);
+    let is_forced = facts.client.forced_authentication && turns_away(facts.handling);
     is_forced.then(|| Reason::ForcedAuthentication.since("its case has bypassed the login"))
 }
 
 fn unloaded_rows(facts: &Facts<'_>) -> Option<Blame> {
-    facts.served.unloaded.map(|it| Reason::Unloaded.since(&it.why))
+    facts.handling.unloaded.map(|it| Reason::Unloaded.since(&it.why))
 }
 
 fn rate_limit(facts: &Facts<'_>) -> Option<Blame> {
-    (facts.served.answer.status == 429).then(|| Reason::RateLimit.since(""))
+    (facts.handling.answer.status == 429).then(|| Reason::RateLimit.since(""))
 }
 
 fn redirect_to_https(facts: &Facts<'_>) -> Option<Blame> {
-    let (_, url) = facts.served.answer.headers.iter().find(|(name, _)| name == "location")?;
+    let (_, url) = facts.handling.answer.headers.iter().find(|(name, _)| name == "location")?;
     let request = &facts.exchange.request;
     let is_secure = request.header("x-forwarded-proto") == Some("https");
     let evidence = if is_secure { "it has X-Forwarded-Proto: https" } else { "the test has not marked it as secure" };
@@ -153,13 +154,14 @@ fn redirect_to_https(facts: &Facts<'_>) -> Option<Blame> {
 fn refused_csrf_token(facts: &Facts<'_>) -> Option<Blame> {
     let is_said = facts.said().any(|text| names_csrf(&text));
     let is_usual = names_csrf(&visible_text(&Answer::of(&facts.exchange.answer)))
-        || facts.others.logs_csrf_anyway && !names_csrf(&visible_text(facts.served.answer));
-    (is_said && !is_usual && !facts.served.answer.has_failed()).then(|| Reason::CsrfToken.since("the service says so"))
+        || facts.others.logs_csrf_anyway && !names_csrf(&visible_text(facts.handling.answer));
+    (is_said && !is_usual && !facts.handling.answer.has_failed())
+        .then(|| Reason::CsrfToken.since("the service says so"))
 }
 
 /// Only errors and logs count, since a page for debugging lists all settings.
 fn named_setting(facts: &Facts<'_>) -> Option<Blame> {
-    let is_page = facts.served.answer.body.trim_start().starts_with('<');
+    let is_page = facts.handling.answer.body.trim_start().starts_with('<');
     let said: Vec<String> = facts.said().skip(usize::from(is_page)).collect();
     let name = facts.client.settings.iter().find(|name| {
         let own = name.rsplit('.').next().unwrap_or_default();
@@ -175,7 +177,8 @@ fn differing_key(facts: &Facts<'_>) -> Option<Blame> {
 
 /// A service that has read a store knows the path, and misses an object.
 fn unknown_path(facts: &Facts<'_>) -> Option<Blame> {
-    let is_unknown = finds_nothing(facts.served) && facts.others.most_are_not_found && facts.served.reads.is_empty();
+    let is_unknown =
+        finds_nothing(facts.handling) && facts.others.most_are_not_found && facts.handling.reads.is_empty();
     is_unknown.then(|| Reason::UnknownPath.since("most requests get that, and it reads no store for this one"))
 }
 
@@ -191,13 +194,14 @@ fn called_mock(facts: &Facts<'_>) -> Option<Blame> {
 
 fn missing_credentials(facts: &Facts<'_>) -> Option<Blame> {
     let has_none = !has_credentials(facts.exchange) && !has_password(facts.exchange);
-    (facts.served.answer.status == 401 && has_none).then(|| Reason::ForcedAuthentication.since("it has no credentials"))
+    (facts.handling.answer.status == 401 && has_none)
+        .then(|| Reason::ForcedAuthentication.since("it has no credentials"))
 }
 
 /// Only a 401 says that. A 403 or a redirect has many other causes.
 fn refused_credentials(facts: &Facts<'_>) -> Option<Blame> {
     let evidence = || facts.variables.remark_on_token(&facts.exchange.request).unwrap_or_else(|| facts.overrides());
-    (facts.served.answer.status == 401).then(|| Reason::Credentials.since(evidence()))
+    (facts.handling.answer.status == 401).then(|| Reason::Credentials.since(evidence()))
 }
 
 impl Reason {
@@ -271,13 +275,13 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && !"_-/".contains(letter))
 }
 
-const fn finds_nothing(served: &Served<'_>) -> bool {
-    matches!(served.answer.status, 404 | 405)
+const fn finds_nothing(handling: &Handling<'_>) -> bool {
+    matches!(handling.answer.status, 404 | 405)
 }
 
 /// A page sends an unknown user to its login.
-const fn turns_away(served: &Served<'_>) -> bool {
-    matches!(served.answer.status, 302 | 303 | 401 | 403)
+const fn turns_away(handling: &Handling<'_>) -> bool {
+    matches!(handling.answer.status, 302 | 303 | 401 | 403)
 }
 
 fn has_password(exchange: &Exchange) -> bool {

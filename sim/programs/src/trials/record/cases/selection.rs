@@ -17,7 +17,7 @@ use std::{
 
 use dacapo_harness::tested::ledger::{State, Weight};
 
-use super::{Kept, Unkept, check::Miss, lines_on_misses, requests};
+use super::{Disposal, KeptRequests, check::Miss, lines_on_misses, requests};
 use crate::{
     observe::protocols::{http::Message, secrets::is_secret},
     script::{
@@ -27,7 +27,7 @@ use crate::{
     trials::{
         choose::{slice::AFTER_MAX, targets::TARGETS_OF_ROUTE_MAX},
         learn::{listed, routes, scenes::has_value},
-        record::{Exchange, InProcess, Resized},
+        record::{Exchange, InProcess, Resizes},
     },
 };
 
@@ -71,7 +71,7 @@ struct Kind<'a> {
     route: &'a str,
     status: u16,
     written: &'a BTreeSet<String>,
-    resized: &'a Resized,
+    resized: &'a Resizes,
     follows: Option<&'a str>,
     /// Those of its path that a guessed route hides.
     words: Vec<String>,
@@ -237,7 +237,7 @@ impl Selection {
         lines
     }
 
-    pub(super) fn finish(mut self) -> Kept {
+    pub(super) fn finish(mut self) -> KeptRequests {
         self.kept.sort();
         let mut lost_routes = BTreeMap::new();
         for at in self.open_kinds().flatten().filter(|at| self.all[**at].answer.status < 400) {
@@ -247,11 +247,11 @@ impl Selection {
             }
         }
         let exchanges = self.kept.iter().flat_map(|it| self.exchanges_of(it)).collect();
-        Kept { exchanges, lost_routes, unkept: self.unkept(), ..Kept::default() }
+        KeptRequests { exchanges, lost_routes, unkept: self.unkept(), ..KeptRequests::default() }
     }
 
     /// A kept request stands for those with its route, status and fields that have changed the same tables in the same way.
-    fn unkept(&self) -> BTreeMap<usize, Unkept> {
+    fn unkept(&self) -> BTreeMap<usize, Disposal> {
         let kind = |at: usize| Kind::of(&self.all[at], &self.routes[at]);
         let kept: BTreeSet<usize> =
             self.kept.iter().flat_map(|it| it.lender.iter().chain(&it.requests)).copied().collect();
@@ -263,17 +263,17 @@ impl Selection {
                 (&self.routes[at], exchange.answer.status, !client(exchange).written.is_empty());
             let is_refused = status >= 400 || Answer::is_detour(status) || writing.contains(route);
             let fate = if !writes && routes::is_read(exchange, route) {
-                Unkept::Is(State::OnlyReads)
+                Disposal::Is(State::OnlyReads)
             } else if let Some(number) = stand_ins.get(&kind(at)) {
-                Unkept::Like(*number)
+                Disposal::Like(*number)
             } else if similar.contains(&kind(at).without_fields()) {
-                Unkept::left_out(Weight::Named, "some requests that set other fields; run their cases by themselves")
+                Disposal::left_out(Weight::Named, "some requests that set other fields; run their cases by themselves")
             } else if !writes && is_refused {
-                Unkept::left_out(Weight::Harmless, "it changes no row in the test")
+                Disposal::left_out(Weight::Harmless, "it changes no row in the test")
             } else if let Some((_, miss)) = self.misses.iter().find(|(other, _)| kind(**other) == kind(at)) {
-                Unkept::left_out(Weight::Gap, format!("the service does not repeat it: {}", miss.reason.words()[0]))
+                Disposal::left_out(Weight::Gap, format!("the service does not repeat it: {}", miss.reason.words()[0]))
             } else {
-                Unkept::left_out(Weight::Gap, "the suite has too many kinds of requests; run it in parts")
+                Disposal::left_out(Weight::Gap, "the suite has too many kinds of requests; run it in parts")
             };
             unkept.insert(exchange.context.number, fate);
         }

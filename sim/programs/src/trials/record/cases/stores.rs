@@ -22,7 +22,8 @@ pub(super) fn session_not_in_redis(facts: &Facts<'_>) -> Option<Blame> {
     let tables = facts.client.rows.iter().filter(|table| table.kind == REDIS);
     let loaded: Vec<&str> = tables.filter_map(|table| table.rows.first()?.first()?.as_str()).collect();
     let has_credential = |name: &str| credentials.iter().any(|token| name.contains(token));
-    let keys = facts.served.reads.iter().filter_map(|it| if let Resource::Key(name) = it { Some(name) } else { None });
+    let keys =
+        facts.handling.reads.iter().filter_map(|it| if let Resource::Key(name) = it { Some(name) } else { None });
     let sought: Vec<&String> = keys.filter(|name| has_credential(name)).collect();
     let is_missed = !sought.is_empty() && sought.iter().all(|name| !loaded.contains(&name.as_str()));
     if !is_missed || has_signed_token || !facts.is_refused() {
@@ -34,7 +35,7 @@ pub(super) fn session_not_in_redis(facts: &Facts<'_>) -> Option<Blame> {
 
 pub(super) fn data_in_store(facts: &Facts<'_>) -> Option<Blame> {
     let is_asked =
-        |name: &str| facts.served.reads.iter().any(|it| matches!(it, Resource::Opaque(own) if own.as_str() == name));
+        |name: &str| facts.handling.reads.iter().any(|it| matches!(it, Resource::Opaque(own) if own.as_str() == name));
     let mut stores = facts.exchange.context.stores.iter().map(|it| &it.store);
     let store = stores.find(|store| match store {
         _ if facts.others.harmless_stores.contains(store) && !matches!(store, Store::Server { .. }) => false,
@@ -47,7 +48,7 @@ pub(super) fn data_in_store(facts: &Facts<'_>) -> Option<Blame> {
 pub(super) fn unseen_database(facts: &Facts<'_>) -> Option<Blame> {
     let has_no_rows = facts.exchange.context.client.is_some() && facts.client.rows.iter().all(|it| it.kind == REDIS);
     let table =
-        facts.served.reads.iter().find_map(|it| if let Resource::Table(name) = it { Some(name) } else { None })?;
+        facts.handling.reads.iter().find_map(|it| if let Resource::Table(name) = it { Some(name) } else { None })?;
     has_no_rows.then(|| {
         Reason::UnseenDatabase.since(format!("the service reads `{table}`, and no table of the suite was seen"))
     })

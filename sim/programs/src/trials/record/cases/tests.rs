@@ -6,15 +6,15 @@ use dacapo_harness::plan::{Piece, TableRows};
 use serde_json::json;
 
 use super::{
-    check::{self, Miss, Served},
+    check::{self, Handling, Miss},
     keys::Variables,
     reasons::Reason,
     selection::{Attempt, Selection},
 };
 use crate::{
-    script::{Answer, Move, REST_US, Resource, Script, Unloaded, Way},
+    script::{Answer, LoadFailure, Move, REST_US, Resource, Script, Way},
     trials::{
-        learn::{Learned, routes},
+        learn::{TestModel, routes},
         record::{Exchange, InProcess, REQUESTS_MAX, Resize, har},
         tests::{exchange, hosts},
     },
@@ -47,9 +47,9 @@ fn with_token() -> Vec<Exchange> {
 }
 
 fn targets(all: &[Exchange]) -> Vec<u32> {
-    let mut learned = Learned::as_recorded(all, &[]).expect("no read is named");
-    learned.choose_targets(&[]);
-    learned.targets
+    let mut model = TestModel::as_recorded(all, &[]).expect("no read is named");
+    model.choose_targets(&[]);
+    model.targets
 }
 
 fn miss() -> Miss {
@@ -109,8 +109,8 @@ fn a_table_that_only_other_cases_read_is_no_bookkeeping() {
     let reads = selection.other_reads();
     assert!(matches!(&reads[..], [it] if it.answer.body == b"[1,2]" && it.context.fixture.is_some()));
 
-    let learned = Learned { read_elsewhere: [Resource::Table("lids".to_owned())].into(), ..Learned::default() };
-    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["lids"]);
+    let model = TestModel { read_elsewhere: [Resource::Table("lids".to_owned())].into(), ..TestModel::default() };
+    assert_eq!(Vec::from_iter(model.state_tables(&model.whole)), ["lids"]);
 }
 
 #[test]
@@ -131,8 +131,8 @@ fn kinds_beyond_the_limit_are_counted() {
 #[test]
 fn a_token_flows_into_another_scene_only_after_the_recorded_one_was_refused() {
     let sources = |all: &[Exchange]| {
-        let learned = Learned::as_recorded(all, &[]).expect("no read is named");
-        (learned.request(2).pieces().find_map(Piece::source), learned.slices(2).remove(0).before)
+        let model = TestModel::as_recorded(all, &[]).expect("no read is named");
+        (model.request(2).pieces().find_map(Piece::source), model.slices(2).remove(0).before)
     };
     assert_eq!(sources(&with_token()), (None, vec![]));
     let mut selection = Selection::of(with_token(), REQUESTS_MAX);
@@ -143,12 +143,12 @@ fn a_token_flows_into_another_scene_only_after_the_recorded_one_was_refused() {
 #[test]
 fn a_trial_stays_in_its_scene_and_loads_it_after_the_branch_point() {
     let all = [case(&["POST /a", "GET /a"]), case(&["POST /b", "POST /c", "GET /b"]), case(&["POST /d"])].concat();
-    let mut learned = Learned::as_recorded(&all, &[]).expect("no read is named");
-    learned.choose_targets(&[]);
-    let pairs = learned.pairs(&learned.all_targets().0).chosen;
+    let mut model = TestModel::as_recorded(&all, &[]).expect("no read is named");
+    model.choose_targets(&[]);
+    let pairs = model.pairs(&model.all_targets().0).chosen;
     assert_eq!(pairs.iter().map(|pair| pair.ids).collect::<Vec<_>>(), [[3, 4]]);
     for id in [3, 4] {
-        let trial = learned.slices(id).remove(0);
+        let trial = model.slices(id).remove(0);
         assert_eq!((trial.requests.len(), &trial.look[..], trial.tables.len()), (3, &[5][..], 1));
         let mut moves = Script::of(&trial, Way::AsTried, REST_US).0;
         moves.retain(|step| !matches!(step, Move::Rest(_) | Move::Reach(_)));
@@ -159,12 +159,12 @@ fn a_trial_stays_in_its_scene_and_loads_it_after_the_branch_point() {
     }
 }
 
-fn served(answer: &Answer) -> Served<'_> {
-    Served { answer, writes: [].into(), writes_unnamed: false, reads: [].into(), printed: &[], unloaded: None }
+fn handling(answer: &Answer) -> Handling<'_> {
+    Handling { answer, writes: [].into(), writes_unnamed: false, reads: [].into(), printed: &[], unloaded: None }
 }
 
-fn first_reason(exchanges: &[Exchange], served: &[Served<'_>]) -> Option<Reason> {
-    check::misses(exchanges, served, &Variables::default(), &[].into()).remove(0).map(|miss| miss.reason)
+fn first_reason(exchanges: &[Exchange], handling: &[Handling<'_>]) -> Option<Reason> {
+    check::misses(exchanges, handling, &Variables::default(), &[].into()).remove(0).map(|miss| miss.reason)
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a_reason_is_named_only_with_its_evidence() {
     let reason = |status, body: &str, change: fn(&mut InProcess)| {
         let mut exchange = with_token().remove(1);
         change(client(&mut exchange));
-        first_reason(&[exchange], &[served(&Answer { status, body: body.into(), ..Answer::default() })])
+        first_reason(&[exchange], &[handling(&Answer { status, body: body.into(), ..Answer::default() })])
     };
     assert_eq!(reason(200, "", |it| it.written.clear()), None);
     assert_eq!(reason(200, "", |_| {}), Some(Reason::Unknown));
@@ -204,9 +204,9 @@ fn requests_without_the_name_of_a_case_are_not_counted_into_the_cases_of_others(
 #[test]
 fn a_request_without_credentials_had_its_authentication_forced_unless_its_rows_are_missing() {
     let (answer, exchanges) = (Answer { status: 401, ..Answer::default() }, case(&["POST /a"]));
-    assert_eq!(first_reason(&exchanges, &[served(&answer)]), Some(Reason::ForcedAuthentication));
-    let other = Unloaded { is_of_other_kind: true, why: String::new() };
-    let without_rows = Served { unloaded: Some(&other), ..served(&answer) };
+    assert_eq!(first_reason(&exchanges, &[handling(&answer)]), Some(Reason::ForcedAuthentication));
+    let other = LoadFailure { is_of_other_kind: true, why: String::new() };
+    let without_rows = Handling { unloaded: Some(&other), ..handling(&answer) };
     assert_eq!(first_reason(&exchanges, &[without_rows]), Some(Reason::OtherDatabase));
 }
 
@@ -218,7 +218,7 @@ fn the_other_requests_tell_an_unknown_path_and_a_harmless_mock() {
             client(exchange).mocks.push("mail".into());
         }
         let answers = statuses.map(|status| Answer { status, ..Answer::default() });
-        first_reason(&exchanges, &answers.each_ref().map(served))
+        first_reason(&exchanges, &answers.each_ref().map(handling))
     };
     assert_eq!(reason([404, 405, 200], 1), Some(Reason::UnknownPath));
     assert_eq!(reason([404, 200, 200], 1), Some(Reason::Mock));

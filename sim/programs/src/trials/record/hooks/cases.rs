@@ -23,8 +23,8 @@ use crate::{
     observe::protocols::http::Message,
     tables::copying::{SQLITE, activity::Actor},
     trials::record::{
-        BODY_BYTES_MAX, Cause, Context, Exchange, InProcess, Omitted, Rows,
-        databases::{Around, Databases, Origin, Tick},
+        BODY_BYTES_MAX, Cause, Context, Exchange, InProcess, OmittedRequests, Rows,
+        databases::{Databases, Origin, RowsAround, Tick},
         static_files,
     },
 };
@@ -53,7 +53,7 @@ pub(crate) struct Cases {
     /// How many requests may have the rows of another case.
     in_doubt: u64,
     notes: BTreeSet<String>,
-    omitted: Omitted,
+    omitted: OmittedRequests,
     ended: usize,
     requests: usize,
     body_bytes: usize,
@@ -74,11 +74,11 @@ struct Worker {
     /// The place of the case that it runs.
     case: Option<usize>,
     tables: Tables,
-    unanswered: BTreeMap<u64, Unanswered>,
+    unanswered: BTreeMap<u64, OpenExchange>,
 }
 
 #[derive(Debug)]
-struct Unanswered {
+struct OpenExchange {
     request: Request,
     sent_us: u64,
     origin: Origin,
@@ -90,9 +90,9 @@ struct Unanswered {
 }
 
 /// An exchange that does not have its rows yet.
-pub(in crate::trials::record) struct Answered {
+pub(in crate::trials::record) struct ClosedExchange {
     pub(crate) exchange: Exchange,
-    pub(crate) rows: Around,
+    pub(crate) rows: RowsAround,
     pub(crate) ticks: Range<Tick>,
 }
 
@@ -147,7 +147,7 @@ impl Cases {
                 let (before, mocks) = (worker.tables.of(&request.databases), BTreeSet::new());
                 worker
                     .unanswered
-                    .insert(request.id, Unanswered { request, sent_us: at_us, origin, before, case, mocks });
+                    .insert(request.id, OpenExchange { request, sent_us: at_us, origin, before, case, mocks });
                 self.requests += 1;
             }
             Event::Opened { database } => {
@@ -190,7 +190,7 @@ impl Cases {
     }
 
     /// Adds an exchange to the case at this place, or counts it as left out.
-    pub(in crate::trials::record) fn add(&mut self, case: usize, answered: Answered) {
+    pub(in crate::trials::record) fn add(&mut self, case: usize, answered: ClosedExchange) {
         let Exchange { request, answer, .. } = &answered.exchange;
         if static_files::is_left_out(request, answer, &self.all[case].exchanges) {
             self.omitted.add(&request.method, &request.target, Cause::StaticFile);
@@ -249,8 +249,8 @@ impl Cases {
     }
 
     /// The requests that have become no exchanges, once the test has ended.
-    pub(crate) fn take_omitted(&mut self) -> Omitted {
-        for Unanswered { request, .. } in self.workers.values().flat_map(|worker| worker.unanswered.values()) {
+    pub(crate) fn take_omitted(&mut self) -> OmittedRequests {
+        for OpenExchange { request, .. } in self.workers.values().flat_map(|worker| worker.unanswered.values()) {
             self.omitted.add(&request.method, &request.target, Cause::NoResponse);
         }
         std::mem::take(&mut self.omitted)
@@ -290,9 +290,9 @@ impl Cases {
     }
 }
 
-impl Unanswered {
+impl OpenExchange {
     /// `after` is what its hook has told.
-    fn answered(self, response: Response, answered_us: u64, after: Rows, dumped: &mut Databases) -> Answered {
+    fn answered(self, response: Response, answered_us: u64, after: Rows, dumped: &mut Databases) -> ClosedExchange {
         let Request { method, target, headers, time_ms, databases, .. } = self.request;
         let request = Message { method, target, ..message(headers, response.request_body) };
         let mut answer = Message { status: response.status, ..message(response.headers, response.body) };
@@ -313,14 +313,14 @@ impl Unanswered {
         };
         let mut exchange = Exchange::in_process([request, answer], [self.sent_us, answered_us], client);
         exchange.context.time_us = time_ms.map(|ms| ms.saturating_mul(1_000));
-        Answered { exchange, rows: around, ticks: self.origin.since..dumped.tick() }
+        ClosedExchange { exchange, rows: around, ticks: self.origin.since..dumped.tick() }
     }
 }
 
 impl Case {
-    fn add(&mut self, answered: Answered) {
+    fn add(&mut self, answered: ClosedExchange) {
         let is_sequel = self.goes_on_with(&answered);
-        let Answered { mut exchange, rows: Around { before, after, .. }, ticks } = answered;
+        let ClosedExchange { mut exchange, rows: RowsAround { before, after, .. }, ticks } = answered;
         let client = exchange.context.client.get_or_insert_default();
         (client.written, client.resized) = rows::written(&before, &after);
         client.rows.clone_from(&before);
@@ -330,7 +330,7 @@ impl Case {
     }
 
     /// Whether a request finds what the previous one has left, or has overlapped with it.
-    fn goes_on_with(&self, Answered { exchange, rows, ticks }: &Answered) -> bool {
+    fn goes_on_with(&self, ClosedExchange { exchange, rows, ticks }: &ClosedExchange) -> bool {
         let Some(last) = self.exchanges.last() else { return false };
         let passed_us = exchange.sent_us.saturating_sub(last.sent_us);
         let drift_us = match (last.context.time_us, exchange.context.time_us) {

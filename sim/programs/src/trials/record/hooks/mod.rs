@@ -12,7 +12,7 @@ mod tests;
 use std::path::Path;
 
 pub(super) use self::{
-    cases::{Answered, BYTES_MAX, Cases, REQUESTS_MAX},
+    cases::{BYTES_MAX, Cases, ClosedExchange, REQUESTS_MAX},
     rows::Versions,
 };
 use crate::{assertions::ASSERTIONS, program::ProgramSpec, system::CodeSpec};

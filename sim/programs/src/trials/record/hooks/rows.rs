@@ -8,7 +8,7 @@ use std::{
 use dacapo_core::digest::digest_of;
 use dacapo_harness::plan::TableRows;
 
-use crate::trials::record::{Resize, Resized, Rows};
+use crate::trials::record::{Resize, Resizes, Rows};
 
 /// About what a value takes in memory besides its text.
 const VALUE_BYTES: usize = 48;
@@ -67,8 +67,8 @@ pub(super) fn joined(mut own: Rows, mut others: Rows) -> Rows {
 }
 
 /// The names of the tables whose rows differ, and those with more or fewer rows.
-pub(super) fn written(before: &Rows, after: &Rows) -> (BTreeSet<String>, Resized) {
-    let (mut names, mut resized) = (BTreeSet::new(), Resized::new());
+pub(super) fn written(before: &Rows, after: &Rows) -> (BTreeSet<String>, Resizes) {
+    let (mut names, mut resized) = (BTreeSet::new(), Resizes::new());
     for table in after.iter().filter(|table| !before.iter().any(|it| Arc::ptr_eq(it, table))) {
         let earlier = before.iter().find(|it| it.table == table.table && key(it) == key(table));
         if earlier.map_or(!table.rows.is_empty(), |it| it.rows != table.rows) {

@@ -17,11 +17,11 @@ use dacapo_harness::tested::ledger::{Reason, Weight};
 
 use self::roles::Role;
 use super::{
-    BODY_BYTES_MAX, Cause, Exchange, InProcess, Omitted,
-    databases::{Around, Origin, Tick},
-    hooks::{Answered, BYTES_MAX, Cases, REQUESTS_MAX},
+    BODY_BYTES_MAX, Cause, Exchange, InProcess, OmittedRequests,
+    databases::{Origin, RowsAround, Tick},
+    hooks::{BYTES_MAX, Cases, ClosedExchange, REQUESTS_MAX},
     omitted::without_values,
-    speech::Speech,
+    protocol::Protocol,
 };
 use crate::{
     observe::protocols::http::{Message, Parser},
@@ -39,7 +39,7 @@ pub(super) struct OwnServers {
     /// The place of the latest listener at each port.
     ports: BTreeMap<u16, usize>,
     connections: BTreeMap<u64, Connection>,
-    requests: BTreeMap<Tick, Asked>,
+    requests: BTreeMap<Tick, ServerRequest>,
     /// The requests whose responses have not begun.
     waiting: BTreeSet<Tick>,
     /// How many requests are recorded here so far, and the bytes of their bodies.
@@ -62,13 +62,13 @@ struct Connection {
     sending: Option<Tick>,
     open: VecDeque<Tick>,
     /// What it is unless it is HTTP/1, and whether the caller has asked for anything in that.
-    speech: Speech,
+    protocol: Protocol,
     has_unread: bool,
     is_nested: bool,
 }
 
 #[derive(Debug)]
-struct Asked {
+struct ServerRequest {
     listener: usize,
     origin: Origin,
     request: Message,
@@ -86,7 +86,7 @@ struct Response {
     message: Message,
     at_us: u64,
     tick: Tick,
-    rows: Around,
+    rows: RowsAround,
     /// Whether one of its callers still waited.
     is_awaited: bool,
 }
@@ -108,7 +108,7 @@ impl OwnServers {
         }
         if packet.bytes.is_empty() || connection.parser.is_foreign() {
             self.waiting.retain(|id| !connection.open.contains(id));
-            connection.has_unread |= connection.speech.asks(packet);
+            connection.has_unread |= connection.protocol.asks(packet);
         }
         self.connections.insert(packet.connection, connection);
     }
@@ -153,8 +153,8 @@ impl OwnServers {
     }
 
     /// Gives `cases` the requests of the application, and returns the rest.
-    pub(super) fn finish(self, cases: &mut Cases) -> Omitted {
-        let (roles, mut omitted) = (roles::of(&self.listeners, &self.requests), Omitted::default());
+    pub(super) fn finish(self, cases: &mut Cases) -> OmittedRequests {
+        let (roles, mut omitted) = (roles::of(&self.listeners, &self.requests), OmittedRequests::default());
         for connection in self.connections.values().filter(|it| it.has_unread) {
             let reason = connection.reason(roles[connection.listener]);
             if reason.weight == Weight::Gap {
@@ -162,7 +162,7 @@ impl OwnServers {
             }
             omitted.add_named(format!("a connection to {WHOM}"), reason, 1);
         }
-        let mut requests: Vec<Asked> = self.requests.into_values().collect();
+        let mut requests: Vec<ServerRequest> = self.requests.into_values().collect();
         requests.sort_by_key(|it| it.outcome.as_ref().ok().map(|response| response.tick));
         let mut places = BTreeMap::new();
         for asked in requests {
@@ -186,7 +186,7 @@ impl OwnServers {
             parser: Parser::new(BODY_BYTES_MAX),
             sending: None,
             open: VecDeque::new(),
-            speech: Speech::of(&first.bytes),
+            protocol: Protocol::of(&first.bytes),
             has_unread: false,
             is_nested: !self.waiting.is_empty() || cases.waiting().next().is_some(),
         }
@@ -230,7 +230,7 @@ impl OwnServers {
         request.target = split_url(&request.target).map(|(_, path)| path.to_owned()).unwrap_or(request.target);
         let (mocks, outcome) = (BTreeSet::new(), Err(Cause::NoResponse));
         self.requests
-            .insert(id, Asked { listener, origin, request, sent_us, is_whole: false, callers, mocks, outcome });
+            .insert(id, ServerRequest { listener, origin, request, sent_us, is_whole: false, callers, mocks, outcome });
         self.waiting.insert(id);
         connection.open.push_back(id);
         id
@@ -241,7 +241,7 @@ impl OwnServers {
             let Some(id) = connection.open.pop_front() else { break };
             self.waiting.remove(&id);
             if response.status == 101 {
-                connection.speech = Speech::Upgraded;
+                connection.protocol = Protocol::Upgraded;
             } else {
                 self.respond(id, at_us, response, cases);
             }
@@ -287,22 +287,22 @@ impl OwnServers {
 impl Connection {
     /// Why what it carries is left out.
     fn reason(&self, role: Role) -> Reason {
-        match self.speech {
+        match self.protocol {
             _ if self.is_nested && role != Role::Application => {
                 Reason::new(Weight::Harmless, "it is made to serve another request, as to a mock")
             }
-            Speech::Unknown => Reason::new(Weight::Named, "it carries no HTTP"),
-            speech => Reason::new(Weight::Gap, speech.note(WHOM)),
+            Protocol::Unknown => Reason::new(Weight::Named, "it carries no HTTP"),
+            protocol => Reason::new(Weight::Gap, protocol.note(WHOM)),
         }
     }
 }
 
-impl Asked {
+impl ServerRequest {
     fn route(&self) -> String {
         format!("{} {}", self.request.method, without_values(&self.request.target))
     }
 
-    fn into_answered(self, role: Role) -> Result<Answered, Cause<'static>> {
+    fn into_answered(self, role: Role) -> Result<ClosedExchange, Cause<'static>> {
         let unproven = match role {
             Role::Browser => return Err(Cause::Browser),
             Role::Mock => return Err(Cause::Mock),
@@ -317,6 +317,6 @@ impl Asked {
         let client = InProcess { mocks: self.mocks.into_iter().collect(), ..InProcess::default() };
         let mut exchange = Exchange::in_process([self.request, message], [self.sent_us, at_us], client);
         exchange.context.unproven = unproven;
-        Ok(Answered { exchange, rows, ticks: self.origin.since..tick })
+        Ok(ClosedExchange { exchange, rows, ticks: self.origin.since..tick })
     }
 }

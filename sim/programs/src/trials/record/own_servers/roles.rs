@@ -10,15 +10,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Asked, Listener};
-use crate::trials::record::{Unproven, databases::Tick};
+use super::{Listener, ServerRequest};
+use crate::trials::record::{UnprovenServer, databases::Tick};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Application,
     Mock,
     Browser,
-    Unproven(Unproven),
+    Unproven(UnprovenServer),
 }
 
 /// What the requests of one listener show.
@@ -35,7 +35,7 @@ struct Signs {
 }
 
 /// Returns the role of each listener.
-pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, Asked>) -> Vec<Role> {
+pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, ServerRequest>) -> Vec<Role> {
     let mut all: Vec<Signs> = listeners.iter().map(|_| Signs::default()).collect();
     for asked in requests.values() {
         all[asked.listener].add(asked);
@@ -54,14 +54,14 @@ pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, Asked>) -> Ve
             Role::Application
         } else {
             let is_called = is_like_mock || signs.nested > 0;
-            Role::Unproven(Unproven { listener, is_called: is_called && !signs.changes_rows })
+            Role::Unproven(UnprovenServer { listener, is_called: is_called && !signs.changes_rows })
         }
     };
     all.iter().enumerate().map(role).collect()
 }
 
 impl Signs {
-    fn add(&mut self, asked: &Asked) {
+    fn add(&mut self, asked: &ServerRequest) {
         let (is_nested, response) = (asked.origin.is_nested, asked.outcome.as_ref().ok());
         let uses_database = response.is_some_and(|it| it.rows.is_used);
         self.routes.insert(asked.route());

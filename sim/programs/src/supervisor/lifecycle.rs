@@ -70,7 +70,7 @@ impl Run<'_> {
                     self.now_ns,
                     self.faults.clocks(&self.names[n], now_us),
                 );
-                self.set_trouble(n)?;
+                self.set_impairment(n)?;
             }
         }
         Ok(())
@@ -89,7 +89,7 @@ impl Run<'_> {
     }
 
     /// What the faults do to the disk of a host, and to the names that it looks up.
-    pub(super) fn set_trouble(&mut self, n: usize) -> io::Result<()> {
+    pub(super) fn set_impairment(&mut self, n: usize) -> io::Result<()> {
         if let Some(process) = &self.hosts[n].process {
             let (extra_us, fails) = self.faults.lookup(&self.names[n]);
             process.page.lookup_ns.store(extra_us * US_NS, Relaxed);
@@ -102,20 +102,20 @@ impl Run<'_> {
         let is_left_out =
             |it: &Fault| !is_planned(it) && neighbours.clone().any(|host| host.without.contains(&it.family));
         let mut faults = DiskFaults::default();
-        // The disk of containers has the trouble of each of them.
+        // The disk of containers has the impairments of each of them.
         let hosts = neighbours.clone().filter(|host| host.name == spec.name || host.root.is_some());
         for host in hosts.filter(|host| !host.is_spared && !host.is_client) {
             for (fault, _) in self.faults.active().filter(|(fault, _)| !is_left_out(fault)) {
                 faults.add(fault, &host.name);
             }
         }
-        let trouble = machines::trouble(&faults, sync_us);
-        self.machines.disk(machine)?.set_trouble(&trouble)
+        let impairment = machines::impairment(&faults, sync_us);
+        self.machines.disk(machine)?.set_impairment(&impairment)
     }
 
     pub(super) fn kill(&mut self, n: usize, silent: bool, why: &str) -> io::Result<()> {
         self.read(n)?;
-        self.hear(n)?;
+        self.receive(n)?;
         let Some(process) = self.hosts[n].process.take() else { return Ok(()) };
         process.kill();
         self.hosts[n].wakes_ns = u64::MAX;
@@ -167,32 +167,32 @@ impl Run<'_> {
 
     pub(super) fn start(&mut self, n: usize) -> io::Result<()> {
         let mut spec = self.specs[n].program.clone();
-        let mut told = self.instruct(n);
-        told.extend(
+        let mut variables = self.instruct(n);
+        variables.extend(
             assertions::VARIABLES.iter().filter(|_| self.behaviour.assertions).map(|it| (it.0.into(), it.1.into())),
         );
-        spec.variables.retain(|(name, _)| told.iter().all(|(ours, _)| ours != name));
-        spec.variables.extend(told);
+        spec.variables.retain(|(name, _)| variables.iter().all(|(ours, _)| ours != name));
+        spec.variables.extend(variables);
         if self.request.prepares() && spec.first_start.is_prepared || self.compiles(n) {
             // What is compiled now need not be compiled in each run.
             spec.variables.retain(|(name, _)| name != "PYTHONDONTWRITEBYTECODE");
         }
-        self.tell_of_bus(&mut spec);
+        self.add_bus_settings(&mut spec);
         self.name_terminal(&mut spec);
         self.choose_release(n, &mut spec)?;
         let mut code = host::code(&spec.code, &spec.variables, self.behaviour);
         if spec.is_bus {
-            code = self.restores.apply_to(code, self.hosts[n].life + 1);
+            code = self.restores.apply_to(code, self.hosts[n].incarnation + 1);
         }
-        self.begin_life(n, code)?;
+        self.launch(n, code)?;
         self.set_first_process(n);
         self.plan_health_check(n, &spec);
         self.starts[n].begins(self.now_ns);
         self.network.exchanges.begins(n);
-        self.set_trouble(n)?;
+        self.set_impairment(n)?;
         self.has_power_again(n);
-        let (name, life) = (self.names[n].clone(), self.hosts[n].life);
-        self.record(&name, What::Started { incarnation: life })
+        let (name, incarnation) = (self.names[n].clone(), self.hosts[n].incarnation);
+        self.record(&name, What::Started { incarnation })
     }
 
     fn has_power_again(&mut self, n: usize) {
@@ -202,17 +202,17 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn begin_life(&mut self, n: usize, code: Code) -> io::Result<()> {
+    pub(super) fn launch(&mut self, n: usize, code: Code) -> io::Result<()> {
         let (now_us, epoch_us) = (self.now_ns / US_NS, self.epoch_us());
-        let (name, life) = (&self.names[n], self.hosts[n].life + 1);
-        let seed = self.chance.number("life", &(name.as_str(), life));
+        let (name, incarnation) = (&self.names[n], self.hosts[n].incarnation + 1);
+        let seed = self.chance.number("life", &(name.as_str(), incarnation));
         let (mut clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.specs.get(n));
         if self.request.prepares() && self.second_start.is_none() {
             clocks.wall_us -= preparation::earlier_us(self.specs);
         }
         let names = host::known_names(self.specs, &self.names, n, self.behaviour);
         let machine = spec.map_or("customers", |host| &host.machine);
-        self.machines.renew(machine, name, life)?;
+        self.machines.renew(machine, name, incarnation)?;
         let (machines, rules, system) = (&self.machines, self.rules(n), &self.request.system);
         let only = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
         self.hosts[n].start(code, self.now_ns, |page| {

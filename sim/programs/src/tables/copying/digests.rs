@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use dacapo_core::digest::digest_of;
 use dacapo_harness::plan::TableRows;
 
-use super::{DatabaseName, Dumped, TableName, name_of};
+use super::{DatabaseDump, DatabaseName, TableName, name_of};
 
 #[derive(Debug, Default)]
-pub(crate) struct Told(BTreeMap<DatabaseName, BTreeMap<TableName, Digests>>);
+pub(crate) struct TableDigests(BTreeMap<DatabaseName, BTreeMap<TableName, Digests>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Digests {
@@ -25,23 +25,23 @@ pub(crate) enum Change {
     OfRows,
 }
 
-impl Told {
+impl TableDigests {
     pub(crate) fn has(&self, database: &DatabaseName) -> bool {
         self.0.contains_key(database)
     }
 
     /// Returns the tables that have changed. One that was dropped is empty.
-    pub(crate) fn news(&mut self, database: &DatabaseName, dumped: Dumped, change: Change) -> Vec<TableRows> {
-        let mut tables: BTreeMap<_, _> = dumped.tables.into_iter().map(|table| (name_of(&table), table)).collect();
-        let told = self.0.entry(database.clone()).or_default();
-        for name in told.keys().filter(|name| !dumped.too_large.contains(name)) {
+    pub(crate) fn news(&mut self, database: &DatabaseName, dump: DatabaseDump, change: Change) -> Vec<TableRows> {
+        let mut tables: BTreeMap<_, _> = dump.tables.into_iter().map(|table| (name_of(&table), table)).collect();
+        let digests = self.0.entry(database.clone()).or_default();
+        for name in digests.keys().filter(|name| !dump.too_large.contains(name)) {
             tables.entry(name.clone()).or_default();
         }
         let mut news = Vec::new();
         for (name, mut table) in tables {
             let now = Digests::of(&table);
-            if told.get(&name).is_none_or(|old| old.rows != now.rows || (change == Change::Any && *old != now)) {
-                told.insert(name.clone(), now);
+            if digests.get(&name).is_none_or(|old| old.rows != now.rows || (change == Change::Any && *old != now)) {
+                digests.insert(name.clone(), now);
                 (table.schema, table.table) = name;
                 DatabaseName { kind: table.kind, service: table.service, name: table.database } = database.clone();
                 news.push(table);
@@ -51,7 +51,7 @@ impl Told {
     }
 }
 
-impl Dumped {
+impl DatabaseDump {
     pub(crate) fn digest(&self) -> u64 {
         digest_of(0, &self.tables.iter().map(|table| (name_of(table), Digests::of(table))).collect::<Vec<_>>())
     }
@@ -71,15 +71,15 @@ mod tests {
 
     #[test]
     fn only_changed_tables_are_told() {
-        let mut told = Told::default();
+        let mut digests = TableDigests::default();
         let mut news = |name: &str, tables: &[(&str, &[u8])]| {
-            let mut dumped = Dumped::default();
+            let mut dump = DatabaseDump::default();
             for (table, rows) in tables {
                 let rows = rows.iter().map(|n| vec![(*n).into()]).collect();
-                dumped.add((String::new(), (*table).to_owned()), vec!["n".to_owned()], rows);
+                dump.add((String::new(), (*table).to_owned()), vec!["n".to_owned()], rows);
             }
             let database = DatabaseName { kind: "sqlite".to_owned(), service: String::new(), name: name.to_owned() };
-            let all = told.news(&database, dumped, Change::Any);
+            let all = digests.news(&database, dump, Change::Any);
             all.iter().map(|it| format!("{}.{} {}", it.database, it.table, it.rows.len())).collect::<Vec<_>>()
         };
         assert_eq!(news("one", &[("a", &[1, 2]), ("b", &[]), ("large", &[0; ROWS_MAX + 1])]), ["one.a 2", "one.b 0"]);

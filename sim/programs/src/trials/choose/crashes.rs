@@ -1,4 +1,4 @@
-//! The faults that strike a request, the likeliest first.
+//! The crashes of a request, the likeliest first.
 //!
 //! A host is killed at each moment that leaves a state of its own, and the one that received the request also right after the
 //! response. Each message of the other hosts is lost in a reset. Hosts that wrote lose their power. A provider is never taken down,
@@ -21,24 +21,24 @@ pub(crate) const KINDS: [Family; 3] = [Family::CrashInstance, Family::Reset, Fam
 
 const DOWN_US: u64 = 200_000;
 
-/// After the response and the last access, most moments are those of timers. So many of each host are struck.
+/// After the response and the last access, most moments are those of timers. So many of each host get a crash.
 const LATE_MOMENTS_MAX: usize = 6;
 
 /// Which faults a campaign has, and for which hosts.
-pub(crate) struct Allowed {
+pub(crate) struct AllowedFaults {
     pub(crate) kinds: Vec<Family>,
     pub(crate) hosts: Vec<HostSpec>,
     pub(crate) providers: BTreeSet<NodeName>,
 }
 
-/// The strikes of one request.
+/// The crashes of one request.
 #[derive(Debug, Default)]
-pub(crate) struct Strikes {
+pub(crate) struct Crashes {
     pub(crate) likely: Vec<Fault>,
     pub(crate) later: Vec<Fault>,
 }
 
-/// The kinds of strikes, the likeliest first.
+/// The kinds of crashes, the likeliest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     /// Right after a response before which nothing was saved.
@@ -52,15 +52,15 @@ enum Rank {
     OtherPowerCut,
 }
 
-impl Allowed {
+impl AllowedFaults {
     /// Whether the connections between two hosts may fail.
     pub(super) fn can_reset(&self, host: &NodeName, peer: &NodeName) -> bool {
         self.admits(&mut reset(host, peer, at(host, ANSWER, 1)))
     }
 
-    pub(crate) fn admits(&self, strike: &mut Fault) -> bool {
-        let is_spared = self.hosts.iter().any(|host| host.is_spared && strike.what.hosts().contains(&&host.name));
-        self.kinds.contains(&strike.family) && !is_spared && left_out::narrow(strike, &self.hosts)
+    pub(crate) fn admits(&self, crash: &mut Fault) -> bool {
+        let is_spared = self.hosts.iter().any(|host| host.is_spared && crash.what.hosts().contains(&&host.name));
+        self.kinds.contains(&crash.family) && !is_spared && left_out::narrow(crash, &self.hosts)
     }
 }
 
@@ -71,20 +71,20 @@ impl Moment {
     }
 }
 
-/// The strikes of a request that is sent to `front`.
-pub(crate) fn of(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &Allowed) -> Strikes {
+/// The crashes of a request that is sent to `front`.
+pub(crate) fn of(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &AllowedFaults) -> Crashes {
     let mut ranked = ranked(front, moments, footprint, allowed);
     ranked.sort_by_key(|(rank, _)| *rank);
-    let mut strikes = Strikes::default();
-    for (rank, mut strike) in ranked {
-        if allowed.admits(&mut strike) && !strikes.likely.contains(&strike) && !strikes.later.contains(&strike) {
-            if rank < Rank::OtherKill { &mut strikes.likely } else { &mut strikes.later }.push(strike);
+    let mut crashes = Crashes::default();
+    for (rank, mut crash) in ranked {
+        if allowed.admits(&mut crash) && !crashes.likely.contains(&crash) && !crashes.later.contains(&crash) {
+            if rank < Rank::OtherKill { &mut crashes.likely } else { &mut crashes.later }.push(crash);
         }
     }
-    strikes
+    crashes
 }
 
-fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &Allowed) -> Vec<(Rank, Fault)> {
+fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &AllowedFaults) -> Vec<(Rank, Fault)> {
     let can_reset = |moment: &Moment| moment.receiver().is_some_and(|peer| allowed.can_reset(&moment.host, &peer));
     let kills = Timeline::of(moments, footprint).kills(&can_reset);
     let effects =
@@ -132,9 +132,9 @@ fn of_work<'a>(moments: &'a [Moment], footprint: &Footprint) -> Vec<(usize, &'a 
     kept
 }
 
-/// A kill of the host that a strike takes down, but when it has nothing to do.
-pub(crate) fn idle_restart(strike: &Fault) -> Option<Fault> {
-    let (Harm::Crash { host, .. } | Harm::PowerCut { host, .. }) = &strike.what else { return None };
+/// A kill of the host that a crash takes down, but when it has nothing to do.
+pub(crate) fn idle_restart(crash: &Fault) -> Option<Fault> {
+    let (Harm::Crash { host, .. } | Harm::PowerCut { host, .. }) = &crash.what else { return None };
     Some(when_idle(host))
 }
 
@@ -143,9 +143,9 @@ pub(crate) fn when_idle(host: &NodeName) -> Fault {
 }
 
 /// `app was killed after its second message to db`
-pub(crate) fn describe(strike: &Fault) -> String {
+pub(crate) fn describe(crash: &Fault) -> String {
     let name = |host: &str| host.strip_suffix("-0").unwrap_or(host).to_owned();
-    let Trigger::On { host, point, nth, .. } = &strike.trigger else { return strike.describe() };
+    let Trigger::On { host, point, nth, .. } = &crash.trigger else { return crash.describe() };
     let call = match point.as_str() {
         "write" => "write to a file".to_owned(),
         "rename" => "rename or deletion of a file".to_owned(),
@@ -157,11 +157,11 @@ pub(crate) fn describe(strike: &Fault) -> String {
         format!("after its {} {call}", ordinal(*nth))
     };
     let host = name(host.as_str());
-    match strike.what {
+    match crash.what {
         Harm::Crash { .. } => format!("{host} was killed {moment}"),
         Harm::PowerCut { .. } => format!("{host} lost its power {moment}"),
         Harm::Reset { .. } => format!("a reset of the connection made {host} lose its {} {call}", ordinal(*nth)),
-        _ => strike.describe(),
+        _ => crash.describe(),
     }
 }
 

@@ -1,19 +1,19 @@
-//! Judges one request that was struck or delayed.
+//! Judges one request that was interrupted or delayed.
 //!
 //! If it was confirmed, it has its whole effect. Otherwise it has all of it or none, and a retry works as usual.
 
 use super::{
-    Conditions, Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, TrialKind, Verdict,
+    Anomaly, Conditions, Judge, Judgement, Mismatch, ONLY_FIRST, TrialKind, Verdict,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
-    script::{Heard, Part, Played, Way, shape},
-    trials::choose::strikes,
+    script::{Part, RunResponse, ScriptRun, Way, shape},
+    trials::choose::crashes,
 };
 
 impl Judge<'_> {
-    pub(super) fn strike(&self, run: &Played) -> Judgement {
-        let is_hit = run.struck.is_some() || run.hit.is_some();
+    pub(super) fn crash(&self, run: &ScriptRun) -> Judgement {
+        let is_hit = run.fault_step.is_some() || run.hit.is_some();
         let Some(tried) = run.of(Part::Tried(0)).next().filter(|_| is_hit) else { return Ok(None) };
         let ways = self.baselines_of(run, tried)?;
         let mut mismatches = match self.best_fit(run, ways)? {
@@ -21,54 +21,54 @@ impl Judge<'_> {
             Fit::Fails(mismatches) => mismatches,
         };
         let mut all = mismatches.clone();
-        let restarts = self.plan.faults.first().and_then(strikes::idle_restart).is_some();
+        let restarts = self.plan.faults.first().and_then(crashes::idle_restart).is_some();
         for &way in ways.iter().filter(|_| restarts) {
             let restarted = (self.play)(Conditions::Restarted, way, self.rest_us)?;
             let Fit::Fails(mismatch) = self.fit(run, &restarted, way) else {
                 mismatches.retain(|mismatch| mismatch.way == way);
-                return Ok(Some(Ruling { verdict: Verdict::ForgetsAtRestart, mismatches }));
+                return Ok(Some(Anomaly { verdict: Verdict::ForgetsAtRestart, mismatches }));
             };
             all.push(mismatch);
         }
         let is_confirmed = ways == [ONLY_FIRST];
         if is_confirmed && self.trial.kind() == TrialKind::Delay {
-            return Ok(Some(Ruling { verdict: Verdict::AsIfInTurn, mismatches }));
+            return Ok(Some(Anomaly { verdict: Verdict::AsIfInTurn, mismatches }));
         }
         let shown = shown_by_later_responses(run, is_confirmed, &mismatches, &all);
         Ok(Some(shown.unwrap_or_else(|| name_the_damage(run, is_confirmed, mismatches, &all))))
     }
 
-    fn baselines_of(&self, run: &Played, tried: &Heard) -> Result<&'static [Way], String> {
+    fn baselines_of(&self, run: &ScriptRun, tried: &RunResponse) -> Result<&'static [Way], String> {
         if run.of(Part::Retry).next().is_some() {
             return Ok(&[Way::Lost, Way::Unanswered]);
         }
-        let calm = self.calm(ONLY_FIRST)?;
-        let is_as_usual = calm.of(Part::Tried(0)).all(|usual| shape(&usual.answer) == shape(&tried.answer));
+        let baseline = self.baseline(ONLY_FIRST)?;
+        let is_as_usual = baseline.of(Part::Tried(0)).all(|usual| shape(&usual.answer) == shape(&tried.answer));
         Ok(if is_as_usual { &[ONLY_FIRST] } else { &[Way::Omitted, ONLY_FIRST] })
     }
 }
 
 /// What violates `works_again` by its responses keeps that name, although rows show it sooner. Acceptances go by the name.
 fn shown_by_later_responses(
-    run: &Played,
+    run: &ScriptRun,
     is_confirmed: bool,
     mismatches: &[Mismatch],
     all: &[Mismatch],
-) -> Option<Ruling> {
+) -> Option<Anomaly> {
     let of_all = all.iter().map(Mismatch::in_responses).collect::<Option<Vec<_>>>()?;
-    let of_calm = mismatches.iter().filter_map(Mismatch::in_responses).collect();
-    let mut ruling = name_the_damage(run, is_confirmed, of_calm, &of_all);
-    for told in &mut ruling.mismatches {
-        let whole = mismatches.iter().find(|whole| whole.way == told.way)?;
-        told.differences.extend(whole.differences.iter().filter(|it| !is_of_response(it)).cloned());
+    let of_baseline = mismatches.iter().filter_map(Mismatch::in_responses).collect();
+    let mut anomaly = name_the_damage(run, is_confirmed, of_baseline, &of_all);
+    for mismatch in &mut anomaly.mismatches {
+        let whole = mismatches.iter().find(|whole| whole.way == mismatch.way)?;
+        mismatch.differences.extend(whole.differences.iter().filter(|it| !is_of_response(it)).cloned());
     }
-    (ruling.verdict == Verdict::WorksAgain).then_some(ruling)
+    (anomaly.verdict == Verdict::WorksAgain).then_some(anomaly)
 }
 
 /// Chooses the verdict by the part from which a run is wrong. `all` also has the baselines with a restart.
-fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatch>, all: &[Mismatch]) -> Ruling {
+fn name_the_damage(run: &ScriptRun, is_confirmed: bool, mut mismatches: Vec<Mismatch>, all: &[Mismatch]) -> Anomaly {
     let is_explained = |parts: &[Part]| all.iter().any(|mismatch| mismatch.agrees_in(parts));
-    let can_read = run.of(Part::Look).all(|heard| !heard.answer.has_failed());
+    let can_read = run.of(Part::Look).all(|response| !response.answer.has_failed());
     let is_retried = run.of(Part::Retry).any(|retry| retry.answer.is_success() || is_explained(&[Part::Retry]));
     let fits_look = |it: &Mismatch| it.agrees_in(&[Part::Look]);
     // Calls are counted at the end, but are an effect of the request itself.
@@ -83,7 +83,7 @@ fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatc
         Verdict::AllOrNothing
     };
     if verdict == Verdict::WorksAgain {
-        // The calm runs that fit the look say what should have followed.
+        // The baselines that fit the look say what should have followed.
         if mismatches.iter().any(fits_look) {
             mismatches.retain(fits_look);
         }
@@ -92,7 +92,7 @@ fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatc
             mismatch.differences.sort_by_key(|difference| difference.part == Part::Retry);
         }
     }
-    Ruling { verdict, mismatches }
+    Anomaly { verdict, mismatches }
 }
 
 impl Mismatch {

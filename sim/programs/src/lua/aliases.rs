@@ -10,9 +10,9 @@ use crate::program::Program;
 
 /// For each service with two names: the written one, and the one in plans.
 #[derive(Debug, Clone)]
-pub(super) struct Renamed(Vec<(ServiceName, ServiceName)>);
+pub(super) struct ServiceAliases(Vec<(ServiceName, ServiceName)>);
 
-impl Renamed {
+impl ServiceAliases {
     pub(super) fn of(programs: &[Program]) -> Self {
         Self(programs.iter().filter_map(|it| Some((it.spec.written_name.clone()?, it.spec.service.clone()))).collect())
     }
@@ -36,12 +36,12 @@ impl Renamed {
 
     /// Lets a property see requests with the written names.
     pub(super) fn around(&self, property: Box<dyn Property>) -> Box<dyn Property> {
-        if self.0.is_empty() { property } else { Box::new(WithWrittenNames { renamed: self.clone(), property }) }
+        if self.0.is_empty() { property } else { Box::new(WithWrittenNames { aliases: self.clone(), property }) }
     }
 }
 
 struct WithWrittenNames {
-    renamed: Renamed,
+    aliases: ServiceAliases,
     property: Box<dyn Property>,
 }
 
@@ -61,7 +61,7 @@ impl Property for WithWrittenNames {
     fn observe(&mut self, record: &Record) -> Verdict {
         let mut record = record.clone();
         if let What::OperationSent { service, .. } = &mut record.what {
-            *service = self.renamed.written(service).clone();
+            *service = self.aliases.written(service).clone();
         }
         self.property.observe(&record)
     }

@@ -20,12 +20,12 @@ const OF_THE_INSTALLATION: [&str; 16] = [
 const OF_THE_WEB: [&str; 7] = ["BASE_PATH", "ENDPOINT", "PREFIX", "ROUTE", "SCRIPT_NAME", "URI", "URL"];
 
 #[derive(Default)]
-pub(super) struct Built {
+pub(super) struct ImageSettings {
     pub(super) directory: Option<PathBuf>,
     pub(super) variables: BTreeMap<String, String>,
 }
 
-impl Built {
+impl ImageSettings {
     /// `words` are those of all its commands. It is empty for a service that is not built from a folder.
     pub(super) fn of(service: &Service, words: &[String], project: &mut Project) -> Result<Self, ComposeError> {
         let Some(context) = service.context.as_deref().filter(|it| it.is_dir()) else { return Ok(Self::default()) };

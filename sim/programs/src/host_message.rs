@@ -10,13 +10,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     run_request::Ending,
-    script::{Heard, Part, Stage, databases::Question},
+    script::{Part, RunResponse, Stage, databases::Question},
 };
 
 /// One such message. The supervisor gives each record its step and its time.
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(clippy::unsafe_derive_deserialize, reason = "sending one assumes nothing about its value")]
-pub(crate) enum Hosted {
+pub(crate) enum HostMessage {
     /// A record of a customer.
     Record(#[serde(serialize_with = "write_record", deserialize_with = "read_record")] Record),
     Note(Note),
@@ -52,7 +52,7 @@ pub(crate) enum Note {
     Sending(Part, u32),
     Answered(Part, u32),
     /// A request of a trial has its answer.
-    Heard(Heard),
+    Response(RunResponse),
     Stage(Stage),
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum OfBus {
 }
 
 #[cfg(all(target_os = "linux", not(elsewhere)))]
-impl Hosted {
+impl HostMessage {
     /// Sends it with one system call, so that no kill and no other thread comes in its middle.
     pub(crate) fn send(&self) {
         // The other end is memory.

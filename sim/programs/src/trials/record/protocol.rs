@@ -2,18 +2,18 @@
 
 use dacapo_harness::tested::ledger::{Reason, Weight};
 
-use super::Omitted;
+use super::OmittedRequests;
 use crate::run_request::Packet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Speech {
+pub(super) enum Protocol {
     Tls,
     Http2,
     Upgraded,
     Unknown,
 }
 
-impl Speech {
+impl Protocol {
     pub(super) const fn of(first_bytes: &[u8]) -> Self {
         match first_bytes {
             [0x16, 3, ..] => Self::Tls,
@@ -29,7 +29,7 @@ impl Speech {
     }
 
     /// Counts a connection as one request. It is a gap unless it may be one to a store.
-    pub(super) fn omit(self, whom: &str, may_be_to_store: bool, omitted: &mut Omitted) {
+    pub(super) fn omit(self, whom: &str, may_be_to_store: bool, omitted: &mut OmittedRequests) {
         let weight = if may_be_to_store || self == Self::Unknown { Weight::Named } else { Weight::Gap };
         omitted.add_named(format!("a connection to {whom}"), Reason::new(weight, self.note(whom)), 1);
     }

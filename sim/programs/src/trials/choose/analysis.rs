@@ -1,4 +1,4 @@
-//! The calm runs that show what one request does: which earlier requests it needs, its footprint, and whether its effect shows.
+//! The baselines that show what one request does: which earlier requests it needs, its footprint, and whether its effect shows.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use dacapo_harness::{
 
 use super::targets::Target;
 use crate::{
-    script::{Footprint, LONG_REST_US, Moment, Move, Part, Played, REST_US, Script, Stage, Way, calm, wait_us},
+    script::{Footprint, LONG_REST_US, Moment, Move, Part, REST_US, Script, ScriptRun, Stage, Way, baseline, wait_us},
     trials::{
         compare::{Difference, Origin, Rules},
-        learn::{Learned, flows},
+        learn::{TestModel, flows},
         runs::Runs,
     },
 };
@@ -20,27 +20,27 @@ use crate::{
 /// Why a request is untested.
 const NO_EFFECT: &str = "no read shows its effect";
 
-/// The calm run in which the one tried request is carried out.
+/// The baseline in which the one tried request is carried out.
 const DONE: Way = Way::InTurn(&[0]);
 
-/// Makes calm runs of parts of a test.
-pub(super) struct Surveyor {
+/// Makes baselines of parts of a test.
+pub(super) struct Analyser {
     pub(super) runs: Arc<Runs>,
     pub(super) blank: Plan,
-    pub(super) learned: Learned,
+    pub(super) model: TestModel,
 }
 
-/// What calm runs show of one request.
-pub(in crate::trials) struct Survey {
+/// What baselines show of one request.
+pub(in crate::trials) struct Analysis {
     /// It tries that request alone.
     pub(in crate::trials) trial: Trial,
     pub(in crate::trials) footprint: Footprint,
     pub(in crate::trials) moments: Vec<Moment>,
 }
 
-impl Surveyor {
-    /// The survey of the first request of a target whose effect shows, or else of its first.
-    pub(super) fn of_target(&self, target: &Target) -> Result<Survey, String> {
+impl Analyser {
+    /// The analysis of the first request of a target whose effect shows, or else of its first.
+    pub(super) fn of_target(&self, target: &Target) -> Result<Analysis, String> {
         let first = self.of_request(target.requests[0])?;
         if first.trial.untested.is_none() {
             return Ok(first);
@@ -51,32 +51,32 @@ impl Surveyor {
 
     /// The shortest trial of a request in which all fares as in the whole test.
     pub(super) fn shortest_trial(&self, id: u32) -> Result<Trial, String> {
-        let mut slices = self.learned.slices(id);
+        let mut slices = self.model.slices(id);
         let longest = slices.pop().expect("one slice has all earlier requests");
         slices.into_iter().find(|slice| self.is_as_usual(slice)).map_or(Ok(longest), |it| self.with_fallbacks(it))
     }
 
     /// A traced run up to the end of the first tried request's work.
-    pub(super) fn trace(&self, trial: &Trial) -> Result<Arc<Played>, String> {
+    pub(super) fn trace(&self, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
         self.trace_for(trial, Way::AsTried, REST_US)
     }
 
-    fn of_request(&self, id: u32) -> Result<Survey, String> {
-        let mut slices = self.learned.slices(id);
+    fn of_request(&self, id: u32) -> Result<Analysis, String> {
+        let mut slices = self.model.slices(id);
         let longest = slices.pop().expect("one slice has all earlier requests");
         for slice in slices.into_iter().filter(|slice| self.is_as_usual(slice)) {
-            let first = *self.learned.scene(id).start();
+            let first = *self.model.scene(id).start();
             let has_whole_scene = (first..id).all(|earlier| slice.before.contains(&earlier));
-            let survey = self.of_slice(slice)?;
+            let analysis = self.of_slice(slice)?;
             // A read may show nothing only because the slice lacks something.
-            if survey.trial.untested.is_none() || has_whole_scene {
-                return Ok(survey);
+            if analysis.trial.untested.is_none() || has_whole_scene {
+                return Ok(analysis);
             }
         }
         self.of_slice(longest)
     }
 
-    pub(super) fn of_slice(&self, slice: Trial) -> Result<Survey, String> {
+    pub(super) fn of_slice(&self, slice: Trial) -> Result<Analysis, String> {
         let mut trial = self.with_fallbacks(slice)?;
         let id = trial.tried[0];
         let mut run = self.long_trace(&trial)?;
@@ -88,13 +88,13 @@ impl Surveyor {
             }
         }
         trial.untested = (!self.shows_effect(&trial)?).then(|| NO_EFFECT.to_owned());
-        Ok(Survey { trial, footprint: Footprint::of(&run, Part::Tried(0), id), moments: run.moments.clone() })
+        Ok(Analysis { trial, footprint: Footprint::of(&run, Part::Tried(0), id), moments: run.moments.clone() })
     }
 
     /// The trial that waits for the jobs of earlier requests before its own request, and for that one's jobs after it. None if the
     /// test cannot wait so long, as when the late work is the expiry of a reservation.
     fn waiting_for_jobs(&self, mut trial: Trial) -> Result<Option<Trial>, String> {
-        if self.learned.step(trial.tried[0]).must_not_wait {
+        if self.model.step(trial.tried[0]).must_not_wait {
             return Ok(None);
         }
         if let Some(&last) = trial.before.last() {
@@ -107,7 +107,7 @@ impl Surveyor {
         Ok((self.is_as_usual(&trial) && self.shows_effect(&trial)?).then_some(trial))
     }
 
-    fn long_trace(&self, trial: &Trial) -> Result<Arc<Played>, String> {
+    fn long_trace(&self, trial: &Trial) -> Result<Arc<ScriptRun>, String> {
         let mut trial = trial.clone();
         tried(&mut trial).work_us = 0;
         self.trace_for(&trial, Way::AsTried, LONG_REST_US)
@@ -126,7 +126,7 @@ impl Surveyor {
 
     /// Keeps the differences in reads, rows, events and calls. Bookkeeping does not count, since it only warns.
     pub(super) fn of_state(&self, trial: &Trial, mut differences: Vec<Difference>) -> Vec<Difference> {
-        let state_tables = self.learned.state_tables(trial);
+        let state_tables = self.model.state_tables(trial);
         differences.retain(|difference| match &difference.origin {
             Origin::Response { is_read, .. } => *is_read,
             Origin::Table { name, .. } => state_tables.contains(name) || difference.event_type().is_some(),
@@ -138,7 +138,7 @@ impl Surveyor {
     fn is_as_usual(&self, trial: &Trial) -> bool {
         let Ok(run) = self.play(trial, DONE) else { return false };
         let mut ids = trial.before.iter().chain(&trial.tried).chain(&trial.after);
-        ids.all(|id| run.answer_to(*id).is_some_and(|answer| self.learned.step(*id).is_like(answer)))
+        ids.all(|id| run.answer_to(*id).is_some_and(|answer| self.model.step(*id).is_like(answer)))
     }
 
     fn with_fallbacks(&self, mut trial: Trial) -> Result<Trial, String> {
@@ -147,20 +147,20 @@ impl Surveyor {
         Ok(trial)
     }
 
-    /// The verdicts of strikes use the same runs.
-    pub(super) fn play(&self, trial: &Trial, way: Way) -> Result<Arc<Played>, String> {
-        self.runs.play_once(&calm(&self.blank, trial), Script::of(trial, way, REST_US))
+    /// The verdicts of crashes use the same runs.
+    pub(super) fn play(&self, trial: &Trial, way: Way) -> Result<Arc<ScriptRun>, String> {
+        self.runs.play_once(&baseline(&self.blank, trial), Script::of(trial, way, REST_US))
     }
 
     /// All trials with the same beginning share this run.
-    fn trace_for(&self, trial: &Trial, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
+    fn trace_for(&self, trial: &Trial, way: Way, rest_us: u64) -> Result<Arc<ScriptRun>, String> {
         let mut beginning = without_rival(trial);
         beginning.look.clear();
         beginning.after.clear();
         beginning.tidy();
         let moves = Script::of(&beginning, way, rest_us).traced().0.into_iter();
         let script = Script(moves.take_while(|it| !matches!(it, Move::Reach(Stage::Idle))).collect());
-        self.runs.play_once(&calm(&self.blank, &beginning), script)
+        self.runs.play_once(&baseline(&self.blank, &beginning), script)
     }
 }
 
@@ -177,7 +177,7 @@ pub(super) fn without_rival(trial: &Trial) -> Trial {
     single
 }
 
-/// Work that the usual pause covers changes nothing, so that no calm run is made again.
+/// Work that the usual pause covers changes nothing, so that no baseline is made again.
 fn wait_for(request: &mut TrialRequest, work_us: u64) {
     if work_us > wait_us(request) {
         request.work_us = work_us.min(LONG_REST_US);

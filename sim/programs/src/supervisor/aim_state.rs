@@ -15,8 +15,8 @@ use dacapo_harness::{
 
 use super::{Run, SECOND_NS, US_NS};
 use crate::{
-    observe::footprint::{EventId, Held, Sieve, Stopped, call_of},
-    run_request::{Line, Packet, Seen},
+    observe::footprint::{EventId, HeldStep, HoldTarget, Sieve, call_of},
+    run_request::{Line, Observation, Packet},
     script::{Hit, Move, Part, SETTLE_US, Script},
 };
 
@@ -31,13 +31,13 @@ const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: app
 const MAIL_UNAVAILABLE: &str = "451 4.3.0 Try again later\r\n";
 
 /// The aim of a run, and how far it is.
-pub(super) struct Aimed {
+pub(super) struct AimState {
     aim: Aim,
     step: Step,
     /// The script has a rival, which was not sent during the hold yet.
     lacks_rival: bool,
     state: State,
-    held: Option<Held>,
+    held: Option<HeldStep>,
     /// That of the message at the step.
     connection: Option<u64>,
     /// When that message was sent.
@@ -60,7 +60,7 @@ enum State {
     Over,
 }
 
-impl Aimed {
+impl AimState {
     pub(super) fn of(script: &Script) -> Option<Self> {
         let aim = script.0.iter().find_map(|step| if let Move::Aim(aim) = step { Some(aim.clone()) } else { None })?;
         let step = match &aim {
@@ -90,25 +90,25 @@ impl Aimed {
 impl Run<'_> {
     /// When the hold ends, if one lasts.
     pub(super) fn release_ns(&self) -> Option<u64> {
-        if let State::Holding { until_ns } = self.aimed.as_ref()?.state { Some(until_ns) } else { None }
+        if let State::Holding { until_ns } = self.aim_state.as_ref()?.state { Some(until_ns) } else { None }
     }
 
     /// A request is sent.
     pub(super) fn aim_at_request(&mut self, part: Part) {
-        let Some(aimed) = &mut self.aimed else { return };
-        match (aimed.state, part) {
+        let Some(aim_state) = &mut self.aim_state else { return };
+        match (aim_state.state, part) {
             (State::Early, Part::Tried(_)) => {
-                aimed.state = State::Awaiting;
+                aim_state.state = State::Awaiting;
                 let process =
-                    self.hosts.iter().find(|host| host.name == aimed.step.host).and_then(|it| it.process.as_ref());
+                    self.hosts.iter().find(|host| host.name == aim_state.step.host).and_then(|it| it.process.as_ref());
                 if let (Aim::Hold(_), Some(process), Some((kind, extension))) =
-                    (&aimed.aim, process, call_of(&aimed.step))
+                    (&aim_state.aim, process, call_of(&aim_state.step))
                 {
-                    process.page.life().hold_at(kind, extension.as_bytes(), aimed.step.nth);
+                    process.page.life().hold_at(kind, extension.as_bytes(), aim_state.step.nth);
                 }
             }
             (State::Holding { .. }, Part::Tried(1)) => {
-                (aimed.lacks_rival, aimed.state) = (false, State::Holding { until_ns: self.now_ns + RIVAL_NS });
+                (aim_state.lacks_rival, aim_state.state) = (false, State::Holding { until_ns: self.now_ns + RIVAL_NS });
             }
             (State::Awaiting, _) => self.end_aim(),
             _ => {}
@@ -116,7 +116,7 @@ impl Run<'_> {
     }
 
     pub(super) fn rival_is_answered(&mut self, id: u32) {
-        if let Some(Aimed { state: State::Holding { until_ns }, .. }) = &mut self.aimed {
+        if let Some(AimState { state: State::Holding { until_ns }, .. }) = &mut self.aim_state {
             let rival = self.details.trial.as_ref().and_then(|trial| trial.request(id));
             let work_us = SETTLE_US + rival.map_or(0, |rival| rival.work_us);
             *until_ns = (*until_ns).min(self.now_ns + work_us * US_NS);
@@ -125,25 +125,27 @@ impl Run<'_> {
 
     /// Takes a packet that has just set out, and the event that it belongs to.
     pub(super) fn aim_at_packet(&mut self, packet: &Packet, event: Option<EventId>) -> io::Result<()> {
-        let (Some(aimed), Some(probe), 0) = (&mut self.aimed, &mut self.probe, packet.way) else { return Ok(()) };
-        if aimed.connection == Some(packet.connection) {
+        let (Some(aim_state), Some(probe), 0) = (&mut self.aim_state, &mut self.probe, packet.way) else {
+            return Ok(());
+        };
+        if aim_state.connection == Some(packet.connection) {
             let has_waited =
-                matches!(aimed.state, State::Holding { .. }) && self.now_ns >= aimed.sent_ns + TIMEOUT_MIN_NS;
-            aimed.is_given_up |= has_waited && packet.bytes.is_empty();
+                matches!(aim_state.state, State::Holding { .. }) && self.now_ns >= aim_state.sent_ns + TIMEOUT_MIN_NS;
+            aim_state.is_given_up |= has_waited && packet.bytes.is_empty();
             return self.answer_for_provider(packet);
         }
-        let Some(event) = event.filter(|_| aimed.state == State::Awaiting) else { return Ok(()) };
-        let Some(name) = probe.journal.name_at(event, &aimed.step) else { return Ok(()) };
-        let what = format!("the {name} from {}", aimed.step.host);
+        let Some(event) = event.filter(|_| aim_state.state == State::Awaiting) else { return Ok(()) };
+        let Some(name) = probe.journal.name_at(event, &aim_state.step) else { return Ok(()) };
+        let what = format!("the {name} from {}", aim_state.step.host);
         let start = probe.sent_bytes(packet.connection) - packet.bytes.len();
-        (aimed.held, aimed.connection) = (Some(Held::Message(event)), Some(packet.connection));
-        aimed.sent_ns = self.now_ns;
-        if !matches!(&aimed.aim, Aim::Hold(hold) if hold.lead_us == 0) {
+        (aim_state.held, aim_state.connection) = (Some(HeldStep::Message(event)), Some(packet.connection));
+        aim_state.sent_ns = self.now_ns;
+        if !matches!(&aim_state.aim, Aim::Hold(hold) if hold.lead_us == 0) {
             probe.calls.doubt(packet.connection);
         }
-        match aimed.aim {
+        match aim_state.aim {
             Aim::Unavailable(_) => {
-                aimed.state = State::Refusing;
+                aim_state.state = State::Refusing;
                 probe.calls.cut_off = Some(packet.connection);
                 let (network, world) = self.network();
                 network.cut_off(packet.connection, start, &world);
@@ -151,17 +153,17 @@ impl Run<'_> {
                 self.answer_for_provider(packet)
             }
             Aim::Silence(_) => {
-                aimed.state = State::Silent;
+                aim_state.state = State::Silent;
                 self.network.silence(packet.connection);
                 self.fail_call(format!("delivers {what}, and withholds the response"))
             }
             Aim::Hold(ref hold) if hold.is_of_reply => {
                 self.network.hold_reply(packet.connection);
-                self.begin_hold(packet.hosts[0], Stopped::Reply, format!("holds the reply to {what}"))
+                self.begin_hold(packet.hosts[0], HoldTarget::Reply, format!("holds the reply to {what}"))
             }
             _ => {
                 self.network.hold(packet.connection, start);
-                let stopped = Stopped::Message { connection: packet.connection, peer: packet.hosts[1] };
+                let stopped = HoldTarget::Message { connection: packet.connection, peer: packet.hosts[1] };
                 self.begin_hold(packet.hosts[0], stopped, format!("holds {what}"))
             }
         }
@@ -169,20 +171,22 @@ impl Run<'_> {
 
     /// The library has stopped a thread at the step.
     pub(super) fn thread_is_held(&mut self, host: usize, thread: u32) -> io::Result<()> {
-        let (Some(aimed @ Aimed { state: State::Awaiting, .. }), Some(probe)) = (&mut self.aimed, &self.probe) else {
+        let (Some(aim_state @ AimState { state: State::Awaiting, .. }), Some(probe)) =
+            (&mut self.aim_state, &self.probe)
+        else {
             self.end_aim();
             return Ok(());
         };
-        aimed.held = Some(Held::Thread { host, thread, events: probe.journal.next_event() });
+        aim_state.held = Some(HeldStep::Thread { host, thread, events: probe.journal.next_event() });
         let text = format!("holds thread {thread} of {} before its next use of a file", self.names[host]);
-        self.begin_hold(host, Stopped::Thread(thread), text)
+        self.begin_hold(host, HoldTarget::Thread(thread), text)
     }
 
     pub(super) fn release_if_due(&mut self) -> io::Result<()> {
         if self.release_ns().is_none_or(|until_ns| until_ns > self.now_ns) {
             return Ok(());
         }
-        let connection = self.aimed.as_ref().and_then(|aimed| aimed.connection);
+        let connection = self.aim_state.as_ref().and_then(|aim_state| aim_state.connection);
         let caller = connection.and_then(|connection| self.network.release(connection, self.now_ns));
         if let Some(race) = self.race() {
             race.release();
@@ -191,22 +195,22 @@ impl Run<'_> {
         }
         self.end_aim();
         self.record(&simulator(), What::Said { text: "releases what it has held".to_owned() })?;
-        caller.map_or(Ok(()), |socket| self.tell_seen(Seen::Released(socket)))
+        caller.map_or(Ok(()), |socket| self.report_observation(Observation::Released(socket)))
     }
 
     /// Says whether a rival that waits for a lock of the held host gets it as soon as it is free.
     pub(super) fn hand_over_locks(&self, is_on: bool) {
-        let held = self.aimed.as_ref().and_then(|aimed| self.index(&aimed.step.host));
+        let held = self.aim_state.as_ref().and_then(|aim_state| self.index(&aim_state.step.host));
         if let Some(process) = held.and_then(|host| self.hosts[host].process.as_ref()) {
             process.page.life().hand_over_locks(is_on);
         }
     }
 
-    fn begin_hold(&mut self, host: usize, stopped: Stopped, text: String) -> io::Result<()> {
+    fn begin_hold(&mut self, host: usize, stopped: HoldTarget, text: String) -> io::Result<()> {
         if let Some(race) = self.race() {
             race.hold(host, stopped);
         }
-        if let Some(Aimed { aim: Aim::Hold(hold), state, .. }) = &mut self.aimed {
+        if let Some(AimState { aim: Aim::Hold(hold), state, .. }) = &mut self.aim_state {
             // A slow provider excuses a 5xx, as a fault does.
             self.has_had_fault |= hold.lead_us > 0;
             *state =
@@ -220,8 +224,8 @@ impl Run<'_> {
 
     /// Nothing is held or awaited any longer.
     fn end_aim(&mut self) {
-        if let Some(aimed) = &mut self.aimed {
-            aimed.state = State::Over;
+        if let Some(aim_state) = &mut self.aim_state {
+            aim_state.state = State::Over;
         }
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
             process.page.life().set_holding(false);
@@ -231,14 +235,14 @@ impl Run<'_> {
     fn fail_call(&mut self, text: String) -> io::Result<()> {
         self.has_had_fault = true;
         self.record(&simulator(), What::Said { text })?;
-        self.tell(&Line::Struck)
+        self.report(&Line::FaultBegun)
     }
 
     /// Takes a packet of the caller whose call fails.
     fn answer_for_provider(&mut self, packet: &Packet) -> io::Result<()> {
-        let (Some(aimed), Some(probe)) = (&mut self.aimed, &self.probe) else { return Ok(()) };
+        let (Some(aim_state), Some(probe)) = (&mut self.aim_state, &self.probe) else { return Ok(()) };
         let is_command = |word: &[u8]| packet.bytes.trim_ascii().eq_ignore_ascii_case(word);
-        let (state, reply) = match (aimed.state, probe.call_reader(packet.connection)) {
+        let (state, reply) = match (aim_state.state, probe.call_reader(packet.connection)) {
             (State::Silent, None) if probe.journal.ended_ns.is_none() => (State::Over, ""),
             (State::Refusing, Some(reader)) if reader.is_sending() => return Ok(()),
             (State::Refusing, Some(reader)) if reader.is_of_mail() => (State::Refused, MAIL_UNAVAILABLE),
@@ -248,13 +252,13 @@ impl Run<'_> {
             (State::Refusing | State::Refused, _) => (State::Over, ""),
             _ => return Ok(()),
         };
-        aimed.state = state;
+        aim_state.state = state;
         let (network, world) = self.network();
         let caller = network.reply(packet.connection, reply.as_bytes(), &world);
         if reply == UNAVAILABLE {
             // It says `Connection: close`, so a caller may read until the end.
             network.reply(packet.connection, &[], &world);
         }
-        caller.map_or(Ok(()), |socket| self.tell_seen(Seen::Reply(socket, reply.to_owned())))
+        caller.map_or(Ok(()), |socket| self.report_observation(Observation::Reply(socket, reply.to_owned())))
     }
 }
