@@ -596,11 +596,11 @@ mod tests {
     fn an_address_to_listen_at_is_an_ip_address_with_a_port() {
         assert_eq!(address("[::1]:7171").map(|at| at.port()), Ok(7171));
         for text in ["localhost:7171", "7171", "127.0.0.1", ""] {
-            assert!(address(text).is_err_and(|told| told.contains("an IP address and a port")), "{text}");
+            assert!(address(text).is_err_and(|message| message.contains("an IP address and a port")), "{text}");
         }
         let refused = Arguments::command().try_get_matches_from(["dacapo", "serve", "--listen", "localhost:7171"]);
-        let told = refused.expect_err("is refused").to_string();
-        assert!(told.contains("such as 127.0.0.1:7171"), "{told}");
+        let message = refused.expect_err("is refused").to_string();
+        assert!(message.contains("such as 127.0.0.1:7171"), "{message}");
     }
 
     #[test]

@@ -80,10 +80,10 @@ pub(crate) async fn join(
 /// Lets the buses of a halted log go on.
 pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) -> anyhow::Result<Exit> {
     #[derive(Serialize)]
-    struct Accepted {
+    struct LossLine {
         loss: Option<Loss>,
     }
-    let address = Address::parse(&arguments.store).map_err(store::told)?;
+    let address = Address::parse(&arguments.store).map_err(store::cli_error)?;
     let holder = production::world("operator").entropy.next_u64();
     let accepting = in_time(async {
         let database = Postgres::open_existing(&address).await?;
@@ -93,8 +93,8 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
         }
         cluster::accept_loss(&database, holder).await
     });
-    let loss = production::runtime()?.block_on(accepting).map_err(store::told)?;
-    terminal.object("accepted", &Accepted { loss });
+    let loss = production::runtime()?.block_on(accepting).map_err(store::cli_error)?;
+    terminal.object("accepted", &LossLine { loss });
     match loss {
         None => terminal.line(format_args!("{address} has no loss on record; nothing was changed")),
         Some(loss) => terminal.line(format_args!(
@@ -113,15 +113,15 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
 
 /// Repeats a call for as long as the database is away.
 async fn once_reachable<T, F: Future<Output = Result<T, StoreError>>>(call: impl Fn() -> F) -> anyhow::Result<T> {
-    let mut told = String::new();
+    let mut last_reason = String::new();
     loop {
         let reason = match in_time(Box::pin(call())).await {
             Err(StoreError::Io(reason)) => reason,
-            answer => return answer.map_err(store::told),
+            answer => return answer.map_err(store::cli_error),
         };
-        if reason != told {
+        if reason != last_reason {
             tracing::warn!(reason, "the bus waits for its database");
-            told = reason;
+            last_reason = reason;
         }
         sleep(RETRY).await;
     }

@@ -35,7 +35,7 @@ pub(crate) struct CopyArguments {
 
 /// For a program.
 #[derive(Serialize)]
-struct Copied {
+struct CopyLine {
     from: String,
     to: String,
     head: String,
@@ -62,7 +62,7 @@ pub(crate) fn run(terminal: &Terminal, CopyArguments { from, to }: &CopyArgument
         terminal.note("interrupted: there is no copy that a bus could use; the same command begins anew");
         return Ok(Exit::Interrupted);
     }
-    let copy::Copied { head, completions, standing, events_since, .. } = outcome.map_err(store::told)?;
+    let copy::Copied { head, completions, standing, events_since, .. } = outcome.map_err(store::cli_error)?;
     let (from, to) = (location::shown(from), location::shown(to));
     let (position, services, lanes) = (head.position.0, standing.services.len() as u64, standing.lanes.len() as u64);
     terminal.line(format_args!(
@@ -79,6 +79,6 @@ pub(crate) fn run(terminal: &Terminal, CopyArguments { from, to }: &CopyArgument
         terminal.note(format_args!("a bus is writing to {from}: {later} not in the copy"));
     }
     let head = head.to_string();
-    terminal.object("copied", &Copied { from, to, head, position, completions, services, lanes, events_since });
+    terminal.object("copied", &CopyLine { from, to, head, position, completions, services, lanes, events_since });
     Ok(Exit::Passed)
 }

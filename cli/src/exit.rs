@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_of_the_caller_is_told_from_one_of_ours() {
+    fn a_mistake_of_the_caller_is_distinguished_from_one_of_ours() {
         assert_eq!(Exit::of(&Usage::error("give a seed")), Exit::Usage);
         assert_eq!(Exit::of(&Usage::error("give a seed").context("reading the plan")), Exit::Usage);
         assert_eq!(Exit::of(&anyhow::anyhow!("the port is taken")), Exit::Failed);

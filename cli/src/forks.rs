@@ -15,7 +15,7 @@ use crate::{
     exit::Exit,
     interrupt::Interrupt,
     old_calls::OldCalls,
-    store::told,
+    store::cli_error,
     terminal::{Terminal, count, good},
     wrong_store,
 };
@@ -67,7 +67,7 @@ pub(crate) fn fork(terminal: &Terminal, arguments: ForkArguments) -> anyhow::Res
     };
     // Otherwise nothing runs again that has led to the original's later calls.
     let original = (redeliver || timers).then_some((store.as_path(), Position(made.events)));
-    tell(terminal, "forked", &to, &made, &OldCalls::of_store(&to, original)?);
+    print_summary(terminal, "forked", &to, &made, &OldCalls::of_store(&to, original)?);
     if personal {
         terminal.note("the original and its backups still hold the values in clear");
         if !(redeliver && keep_tokens) {
@@ -86,7 +86,7 @@ pub(crate) fn join(terminal: &Terminal, arguments: &JoinArguments) -> anyhow::Re
         match making(output, |target| forks::join(&mut [Source::open(first)?, Source::open(second)?], target))? {
             None => return Ok(Exit::Interrupted),
             Some(Ok(made)) => {
-                tell(terminal, "joined", output, &made, &OldCalls::of_store(output, None)?);
+                print_summary(terminal, "joined", output, &made, &OldCalls::of_store(output, None)?);
                 return Ok(Exit::Passed);
             }
             Some(Err(conflicts)) => conflicts,
@@ -112,11 +112,11 @@ fn making<T>(path: &Path, make: impl FnOnce(&Target<'_>) -> Result<T, StoreError
     let (interrupt, now) = (Interrupt::listen()?, SystemClock::new().now().wall);
     match make(&Target { path, options: Options::default(), now, go_on: &|| !interrupt.asked() }) {
         Err(_) if interrupt.asked() => Ok(None),
-        made => made.map(Some).map_err(told),
+        made => made.map(Some).map_err(cli_error),
     }
 }
 
-fn tell(terminal: &Terminal, done: &str, path: &Path, made: &Made, old_calls: &OldCalls) {
+fn print_summary(terminal: &Terminal, done: &str, path: &Path, made: &Made, old_calls: &OldCalls) {
     let (Made { events, head, origin, completions, open, voided, .. }, path) = (made, path.display().to_string());
     let object = json!({
         "path": path, "events": events, "completions": completions, "open": open, "voided": voided,

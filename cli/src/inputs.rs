@@ -25,7 +25,7 @@ pub(crate) fn of(subject: &Subject) -> Inputs {
         let of_link = |path: &Path| Some(format!("{:08x}", digest_of(0, &fs::read_link(path).ok()) >> 32));
         inputs.files = programs.links_and_empty_folders().iter().map(|path| (name(path), of_link(path))).collect();
         // `PWD` only says where the project is.
-        let variables = programs.composed().variables.into_iter().filter(|name| name != "PWD");
+        let variables = programs.compose_settings().variables.into_iter().filter(|name| name != "PWD");
         inputs.variables = variables.map(|name| (name.clone(), of_variable(&name))).collect();
     }
     inputs.files.extend(files.iter().map(|file| (name(file), of_file(file))));

@@ -36,7 +36,7 @@ impl Item {
 }
 
 #[derive(Serialize)]
-struct Listed<'a> {
+struct ItemLine<'a> {
     subject: &'static str,
     #[serde(flatten)]
     item: &'a Item,
@@ -64,7 +64,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ListArguments) -> Exit {
                 _ => String::new(),
             };
             terminal.line(format_args!("  {:<width$}  {applies}{}", item.name, item.sentence));
-            terminal.object("item", &Listed { subject: title, item });
+            terminal.object("item", &ItemLine { subject: title, item });
         }
     }
     Exit::Passed

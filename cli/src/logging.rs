@@ -41,7 +41,7 @@ pub(crate) fn warn_of_stores() {
     plain.finish().with(Targets::new().with_target("dacapo_backends", LevelFilter::WARN)).init();
 }
 
-/// The same as [`start`], or from this level on.
+/// Starts logging like [`start`], or from this level on.
 pub(crate) fn start_at(level: Option<&str>) {
     let asked = level.map(EnvFilter::new).or_else(|| EnvFilter::try_from_default_env().ok());
     let asked = asked.unwrap_or_else(|| EnvFilter::new("info"));

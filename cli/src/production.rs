@@ -148,7 +148,7 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     let port: Arc<dyn StorePort> = match store {
         Store::File(store) => Arc::new(store),
         Store::Postgres { db, settings, no_create } => {
-            let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::told)?;
+            let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::cli_error)?;
             let joining = async {
                 let demands_tokens = config.tokens == Tokens::Demanded;
                 let member =

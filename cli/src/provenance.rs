@@ -31,7 +31,7 @@ impl Provenance {
         }
     }
 
-    /// The same with as much of the commit's hash as people use.
+    /// This provenance with as much of the commit's hash as people use.
     pub(crate) fn short(&self) -> Self {
         Self { commit: self.commit.chars().take(12).collect(), clean: self.clean }
     }

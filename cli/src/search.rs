@@ -134,9 +134,9 @@ fn describe(scope: &Scope) -> String {
         (u64::from(retries), "retry or skip", "retries or skips"),
         (u64::from(rebuilds), "rebuild", "rebuilds"),
     ];
-    let told = bounds.iter().filter(|(number, ..)| *number > 0).map(|(number, one, many)| count(*number, one, many));
-    let told = told.collect::<Vec<_>>().join(", ");
-    scope.planted.get().map_or(told.clone(), |bug| format!("{told}; planted: {bug}"))
+    let limits = bounds.iter().filter(|(number, ..)| *number > 0).map(|(number, one, many)| count(*number, one, many));
+    let limits = limits.collect::<Vec<_>>().join(", ");
+    scope.planted.get().map_or(limits.clone(), |bug| format!("{limits}; planted: {bug}"))
 }
 
 fn so_far(standing: &Standing, seconds: f64) -> String {
@@ -156,9 +156,9 @@ fn print_finding(terminal: &Terminal, finding: &Finding) {
     let shortest = if finding.shortest { "there is no shorter path" } else { "there may be a shorter path" };
     let steps = count(finding.path.len() as u64, "step", "steps");
     terminal.status("path", format_args!("{steps}; {shortest}"));
-    for (number, told) in finding.told.iter().enumerate() {
-        terminal.line(format_args!("{:>4}. {}", number + 1, told.sentence));
-        for line in &told.then {
+    for (number, step) in finding.told.iter().enumerate() {
+        terminal.line(format_args!("{:>4}. {}", number + 1, step.sentence));
+        for line in &step.then {
             terminal.line(faint(format_args!("        {line}")));
         }
     }
@@ -183,7 +183,7 @@ fn object(ended: &SearchEnd, standing: &Standing, seconds: f64, exit: Exit) -> s
         "violation": finding.map(|finding| &finding.violation),
         "shortest": finding.map(|finding| finding.shortest),
         "path": finding.map(|finding| {
-            let step = |told: &dacapo_sim::search::PathStep| json!({ "step": told.sentence, "then": told.then });
+            let step = |it: &dacapo_sim::search::PathStep| json!({ "step": it.sentence, "then": it.then });
             finding.told.iter().map(step).collect::<Vec<_>>()
         }),
         "steps": finding.map(|finding| finding.path.len()),

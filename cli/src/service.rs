@@ -35,7 +35,7 @@ use crate::{
 const CHECK_SCRIPT_EVERY: Duration = Duration::from_millis(500);
 
 /// How many times in a row the script cannot be read until the log says so: while it is saved there may be no file.
-const UNREADABLE_UNTIL_TOLD: u32 = 4;
+const UNREADABLE_UNTIL_LOGGED: u32 = 4;
 
 /// The longest that one call of a handler may take: a third of the bus's default deadline of a delivery.
 const CALL_MAX: Duration = Duration::from_secs(5);
@@ -260,7 +260,7 @@ async fn changed(file: &ScriptFile, code: u32, is_old: bool, outsides: &outsides
             Ok(script) => script,
             Err(error) => {
                 unreadable += 1;
-                if unreadable == UNREADABLE_UNTIL_TOLD {
+                if unreadable == UNREADABLE_UNTIL_LOGGED {
                     tracing::error!(%error, "the script cannot be read any more; the old version continues");
                 }
                 continue;

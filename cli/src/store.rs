@@ -8,8 +8,8 @@ use dacapo_core::store::StoreError;
 
 use crate::exit::Usage;
 
-/// An error of a store as a verb tells it: the user can correct a wrong store, and no bus is here to recover.
-pub(crate) fn told(error: StoreError) -> anyhow::Error {
+/// An error of a store as a verb reports it: the user can correct a wrong store, and no bus is here to recover.
+pub(crate) fn cli_error(error: StoreError) -> anyhow::Error {
     match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
         StoreError::Io(why) => anyhow::anyhow!("the store failed: {why}"),

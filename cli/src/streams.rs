@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::{
     administer::{
-        timers::{Concerned, TimerArguments, Types},
-        told,
+        cli_error,
+        timers::{AffectedTimers, TimerArguments, Types},
     },
     client::ClientArguments,
     exit::{Exit, Usage},
@@ -124,10 +124,11 @@ pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow
     let on = on.ok_or_else(|| Usage::error("--on is missing"))?;
     let asked = json!({ "on": rfc3339_micros(on), "migration": migration, "force": force });
     let (runtime, bus) = (production::runtime()?, stream.client.bus(&stream.bus)?);
-    let concerned = runtime.block_on(Concerned::find(terminal, &bus, Types::Matching(&stream.types), None, timers))?;
+    let affected =
+        runtime.block_on(AffectedTimers::find(terminal, &bus, Types::Matching(&stream.types), None, timers))?;
     terminal.object("retired", &stream.call(Method::Put, "retirements", &asked)?);
     readers(terminal, stream)?;
-    let exit = runtime.block_on(concerned.settle(terminal))?;
+    let exit = runtime.block_on(affected.settle(terminal))?;
     terminal.note("events of these types are still accepted; stop their emitters when nobody needs them");
     Ok(exit)
 }
@@ -135,7 +136,9 @@ pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow
 impl ReadersArguments {
     fn call(&self, method: Method, route: &str, body: &Value) -> anyhow::Result<Value> {
         let bus = self.client.bus(&self.bus)?;
-        production::runtime()?.block_on(bus.call(method, &["v1", route, &self.types.to_string()], body)).map_err(told)
+        production::runtime()?
+            .block_on(bus.call(method, &["v1", route, &self.types.to_string()], body))
+            .map_err(cli_error)
     }
 }
 

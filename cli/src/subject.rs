@@ -19,7 +19,7 @@ use crate::{
     exit::Usage,
     moving_consumer,
     past::recorded,
-    programs::{self, Composed, ImageChoice, Pins, ProgramArguments, Programs},
+    programs::{self, ComposeSettings, ImageChoice, Pins, ProgramArguments, Programs},
     renewals, rolling_update,
     sim_command::word,
     subscriptions,
@@ -77,7 +77,7 @@ impl Subject {
         Ok(Self::Scripts { services: services.to_owned(), workload: workload.map(Path::to_owned) })
     }
 
-    /// The same with flags for programs that a project or a saved plan names.
+    /// This subject with flags for programs that a project or a saved plan names.
     pub(crate) fn with(self, added: &ProgramArguments) -> anyhow::Result<Self> {
         match self {
             _ if !added.are_additions() => Ok(self),
@@ -89,12 +89,12 @@ impl Subject {
         }
     }
 
-    /// The same under a name that fits any checkout.
+    /// This subject under a name that fits any checkout.
     pub(crate) fn portable(&self) -> Self {
         if let Self::Programs(programs) = self { programs.portable().into() } else { self.clone() }
     }
 
-    /// The same with other images.
+    /// This subject with other images.
     pub(crate) fn with_images(self, choice: ImageChoice) -> Self {
         if let Self::Programs(programs) = self { programs.with_images(choice).into() } else { self }
     }
@@ -119,8 +119,8 @@ impl Subject {
 
     /// Says which values of its compose files are not passed on as they are written. An earlier version may have saved a plan
     /// with the written ones.
-    pub(crate) fn tell_values(&self, terminal: &Terminal) {
-        for note in self.composed().values {
+    pub(crate) fn print_value_notes(&self, terminal: &Terminal) {
+        for note in self.compose_settings().values {
             terminal.aside(format_args!("note: {}", readable(&note)));
         }
     }
@@ -167,8 +167,8 @@ impl Subject {
     }
 
     /// What its compose files say besides their programs.
-    pub(crate) fn composed(&self) -> Composed {
-        if let Self::Programs(programs) = self { programs.composed() } else { Composed::default() }
+    pub(crate) fn compose_settings(&self) -> ComposeSettings {
+        if let Self::Programs(programs) = self { programs.compose_settings() } else { ComposeSettings::default() }
     }
 
     /// The file of its workload.

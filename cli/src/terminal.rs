@@ -134,7 +134,7 @@ impl Terminal {
         self.line(width::wrapped(&text.to_string(), 0, width::columns()));
     }
 
-    /// The same as an item of a list, or a record: where it goes on in another line, it is set in further.
+    /// Prints an item of a list, or a record: where it goes on in another line, it is set in further.
     pub(crate) fn item(&self, text: impl Display) {
         let text = text.to_string();
         let own_indent = text.len() - text.trim_start_matches(' ').len();
@@ -146,7 +146,7 @@ impl Terminal {
         ));
     }
 
-    /// The same, after a label in a column of its own. An empty label continues the line above.
+    /// Prints a sentence after a label in a column of its own. An empty label continues the line above.
     pub(crate) fn status(&self, name: &str, text: impl Display) {
         let text = width::wrapped(&text.to_string(), STATUS_WIDTH + 1, width::columns());
         self.line(format_args!("{} {text}", label(name, STATUS_WIDTH)));
@@ -208,7 +208,7 @@ impl Terminal {
         let _ = writeln!(anstream::stderr().lock(), "{}", self.defused(text));
     }
 
-    /// The same, in lines that fit the terminal.
+    /// Prints a note on stderr, in lines that fit the terminal.
     pub(crate) fn aside(&self, text: impl Display) {
         self.note(width::wrapped(&text.to_string(), 0, width::columns()));
     }
@@ -302,7 +302,7 @@ mod tests {
     fn a_cause_is_said_once() {
         let full = || anyhow::anyhow!("the disk is full");
         assert_eq!(sentence(&full().context("cannot write a.json")), "cannot write a.json: the disk is full");
-        let told = full().context("cannot write a.json: the disk is full; free some space");
-        assert_eq!(sentence(&told), "cannot write a.json: the disk is full; free some space");
+        let error = full().context("cannot write a.json: the disk is full; free some space");
+        assert_eq!(sentence(&error), "cannot write a.json: the disk is full; free some space");
     }
 }

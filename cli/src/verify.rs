@@ -33,7 +33,7 @@ pub(crate) struct VerifyArguments {
 }
 
 #[derive(Serialize)]
-struct Verified {
+struct VerifyLine {
     head: String,
     position: u64,
     covered_as_a_whole: u64,
@@ -44,13 +44,13 @@ struct Verified {
 /// Checks the hash chain, then the rest of the store.
 pub(crate) fn run(terminal: &Terminal, arguments: &VerifyArguments) -> anyhow::Result<Exit> {
     let lacks_log = sqlite::lacks_log(&arguments.db);
-    let mut reader = StoreReader::open(&arguments.db).map_err(store::told)?;
-    let report = reader.verify_chain(arguments.expect).map_err(store::told)?;
+    let mut reader = StoreReader::open(&arguments.db).map_err(store::cli_error)?;
+    let report = reader.verify_chain(arguments.expect).map_err(store::cli_error)?;
     // What the chain does not cover: indices, heads, completions, lanes.
     let whole = reader.check();
     let (altered_at, why) = match (&report.altered, &whole) {
         (Some(altered), _) => (Some(altered.position.0), Some(altered.why.clone())),
-        (None, Err(error @ StoreError::Io(_))) => return Err(store::told(error.clone())),
+        (None, Err(error @ StoreError::Io(_))) => return Err(store::cli_error(error.clone())),
         (None, Err(error)) => (None, Some(error.to_string())),
         (None, Ok(())) => (None, None),
     };
@@ -80,7 +80,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &VerifyArguments) -> anyhow::R
         ));
     }
     let covered_as_a_whole = report.covered_as_a_whole.0;
-    terminal
-        .object("verified", &Verified { head, position: report.head.position.0, covered_as_a_whole, altered_at, why });
+    terminal.object(
+        "verified",
+        &VerifyLine { head, position: report.head.position.0, covered_as_a_whole, altered_at, why },
+    );
     Ok(if is_whole { Exit::Passed } else { Exit::Violated })
 }

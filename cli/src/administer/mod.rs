@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use self::timers::{Concerned, TimerArguments, Types};
+use self::timers::{AffectedTimers, TimerArguments, Types};
 use crate::{
     client::ClientArguments,
     exit::{Exit, Usage},
@@ -109,11 +109,11 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
         }
         return Ok(Exit::Passed);
     }
-    let finding = Concerned::find(terminal, &bus.client, Types::Named(&edit.give_up), Some(service), &timers);
-    let concerned = if edit.give_up.is_empty() { None } else { Some(bus.runtime.block_on(finding)?) };
+    let finding = AffectedTimers::find(terminal, &bus.client, Types::Named(&edit.give_up), Some(service), &timers);
+    let affected = if edit.give_up.is_empty() { None } else { Some(bus.runtime.block_on(finding)?) };
     let passed_over: BTreeMap<&EventType, Backlog> =
         edit.give_up.iter().filter_map(|event_type| Some((event_type, bus.backlog_of(event_type)?))).collect();
-    let Done { position } = bus.call(Method::Post, &["types"], &json!(edit))?;
+    let PositionReply { position } = bus.call(Method::Post, &["types"], &json!(edit))?;
     terminal.object("types_changed", &json!({ "service": service, "position": position, "passed_over": passed_over }));
     for event_type in &edit.give_up {
         terminal.line(format_args!("{service} has given up {event_type}"));
@@ -128,14 +128,14 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
         terminal
             .line(format_args!("{service} gets every {event_type} of the log that it has not completed or skipped"));
     }
-    concerned.map_or(Ok(Exit::Passed), |timers| bus.runtime.block_on(timers.settle(terminal)))
+    affected.map_or(Ok(Exit::Passed), |timers| bus.runtime.block_on(timers.settle(terminal)))
 }
 
 /// Delivers parked keys again.
 pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::Result<Exit> {
     let bus = Target::of(&arguments.target)?;
     let keys = if arguments.all {
-        bus.runtime.block_on(bus.client.parked(bus.service)).map_err(told)?
+        bus.runtime.block_on(bus.client.parked(bus.service)).map_err(cli_error)?
     } else {
         arguments.keys
     };
@@ -163,7 +163,7 @@ pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Re
     let ([key], service) = (&arguments.keys[..], bus.service) else {
         return Err(Usage::error("--unreadable names one event; name its key, and no other"));
     };
-    let Done { position } =
+    let PositionReply { position } =
         bus.call(Method::Post, &["lanes", key.as_str(), "skip", &unreadable.to_string()], &Value::Null)?;
     terminal.object("skip", &json!({ "service": service, "key": key, "position": position }));
     terminal.line(format_args!("{service} does without the event at {unreadable} for as long as it cannot read it"));
@@ -208,7 +208,7 @@ fn list_timers(terminal: &Terminal, status: &TypesStatus, overview: &Overview) {
 }
 
 #[derive(Deserialize)]
-struct Done {
+struct PositionReply {
     position: Position,
 }
 
@@ -250,7 +250,7 @@ impl<'a> Target<'a> {
 
     fn call<T: DeserializeOwned>(&self, method: Method, below: &[&str], body: &Value) -> anyhow::Result<T> {
         let path = [&["v1", "services", self.service.as_str()], below].concat();
-        self.runtime.block_on(self.client.call(method, &path, body)).map_err(told)
+        self.runtime.block_on(self.client.call(method, &path, body)).map_err(cli_error)
     }
 
     /// None if the bus does not tell, as one of 0.6.0. That must not keep a type from being given up.
@@ -280,19 +280,19 @@ impl<'a> Target<'a> {
             let GivenUp { position, no_response_because } = match answer {
                 // An interrupted command has given up the calls of its first keys, and its repeat must reach the others.
                 Err(error @ ClientError::Answered { status: 409, .. }) if keys.len() > 1 => {
-                    terminal.error(&told(error));
+                    terminal.error(&cli_error(error));
                     if exit == Exit::Passed {
                         exit = Exit::Usage;
                     }
                     continue;
                 }
-                answer => answer.map_err(told)?,
+                answer => answer.map_err(cli_error)?,
             };
             let call = self.skipped_by(position);
-            let told = json!({
+            let object = json!({
                 "service": service, "key": key, "position": position, "call": call, "no_response_because": no_response_because,
             });
-            terminal.object("skip", &told);
+            terminal.object("skip", &object);
             let which = call.map(|call| format!(", at position {call}")).unwrap_or_default();
             terminal.line(format_args!("the key {key} of {service} goes on; its first call is given up{which}"));
             if let Some(reason) = no_response_because {
@@ -313,15 +313,16 @@ impl<'a> Target<'a> {
     fn unpark(&self, terminal: &Terminal, keys: &[Key], verb: &str, outcome: &str) -> anyhow::Result<Exit> {
         for key in keys {
             let path = ["v1", "services", self.service.as_str(), "lanes", key.as_str(), verb];
-            let Done { position } = match self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null)) {
-                // The bus's own advice names a route.
-                Err(ClientError::Answered { status: 404, detail, .. }) => {
-                    return Err(Usage::error(format!(
-                        "{detail}; `dacapo why` lists the services and their parked keys"
-                    )));
-                }
-                answer => answer.map_err(told)?,
-            };
+            let PositionReply { position } =
+                match self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null)) {
+                    // The bus's own advice names a route.
+                    Err(ClientError::Answered { status: 404, detail, .. }) => {
+                        return Err(Usage::error(format!(
+                            "{detail}; `dacapo why` lists the services and their parked keys"
+                        )));
+                    }
+                    answer => answer.map_err(cli_error)?,
+                };
             terminal.object(verb, &json!({ "service": self.service, "key": key, "position": position }));
             terminal.line(format_args!("the key {key} of {} {outcome}", self.service));
         }
@@ -329,7 +330,7 @@ impl<'a> Target<'a> {
     }
 }
 
-pub(crate) fn told(error: ClientError) -> anyhow::Error {
+pub(crate) fn cli_error(error: ClientError) -> anyhow::Error {
     match error {
         ClientError::Answered { status: 400..=409, .. } => Usage::error(error.to_string()),
         error => error.into(),

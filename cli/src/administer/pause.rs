@@ -11,7 +11,7 @@ use dacapo_service::{ClientError, Method};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Done, Target, TargetArguments, told};
+use super::{PositionReply, Target, TargetArguments, cli_error};
 use crate::{
     exit::{Exit, Usage},
     terminal::{Terminal, count},
@@ -41,14 +41,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
     let bus = Target::of(&arguments.target)?;
     let (service, verb) = (bus.service, if arguments.resume { "resume" } else { "pause" });
     let path = ["v1", "services", service.as_str(), verb];
-    let Done { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
+    let PositionReply { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
         Err(ClientError::Answered { status: 404, .. }) if open_deliveries(&bus)?.is_some() => {
             return Err(Usage::error("this bus cannot pause a service; upgrade it to 0.7.0 or later"));
         }
         Err(ClientError::Answered { status: 404, .. }) => {
             return Err(Usage::error(format!("there is no service {service}; `dacapo why` lists the services")));
         }
-        answer => answer.map_err(told)?,
+        answer => answer.map_err(cli_error)?,
     };
     terminal.object(verb, &json!({ "service": service, "position": position }));
     if arguments.resume {
@@ -58,7 +58,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
     terminal.line(format_args!("{service} is paused until `dacapo pause --resume {service}`"));
     let exit = await_open_deliveries(terminal, &bus)?;
     if !bus.is_courier()? {
-        tell_what_goes_on(terminal, service, &bus.runtime.block_on(overview_of_bus(&bus.client))?);
+        print_what_goes_on(terminal, service, &bus.runtime.block_on(overview_of_bus(&bus.client))?);
     }
     Ok(exit)
 }
@@ -66,7 +66,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
 /// None if there is no such service.
 fn open_deliveries(bus: &Target<'_>) -> anyhow::Result<Option<u64>> {
     #[derive(Deserialize)]
-    struct Listed {
+    struct ServiceList {
         services: Vec<Service>,
     }
     #[derive(Deserialize)]
@@ -75,7 +75,7 @@ fn open_deliveries(bus: &Target<'_>) -> anyhow::Result<Option<u64>> {
         open: u64,
     }
     let listing = bus.client.call(Method::Get, &["v1", "services"], &Value::Null);
-    let Listed { services } = bus.runtime.block_on(listing).map_err(told)?;
+    let ServiceList { services } = bus.runtime.block_on(listing).map_err(cli_error)?;
     Ok(services.iter().find(|service| service.name == *bus.service).map(|service| service.open))
 }
 
@@ -99,7 +99,7 @@ fn await_open_deliveries(terminal: &Terminal, bus: &Target<'_>) -> anyhow::Resul
     Ok(Exit::Passed)
 }
 
-fn tell_what_goes_on(terminal: &Terminal, service: &ServiceName, overview: &Overview) {
+fn print_what_goes_on(terminal: &Terminal, service: &ServiceName, overview: &Overview) {
     terminal.line("its routes and timers go on, and their events wait");
     let prefix = format!("{service}.");
     let runs = |other: &&ServiceOverview| other.name.as_str().starts_with(&prefix) && other.paused.is_none();

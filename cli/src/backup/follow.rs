@@ -1,6 +1,6 @@
 //! `dacapo backup --follow`: gives a follower its network and its clock.
 //!
-//! A bus that is away is waited for, also at the start. What only a person can mend ends the command.
+//! A bus that is away is waited for, also at the start. What only a person can repair ends the command.
 
 use std::{path::Path, time::Duration};
 
@@ -35,7 +35,7 @@ const SCRUB_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Follows until it is interrupted, or must stop.
 pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen()?;
-    let follower = Follower::open(to, &Options::default()).map_err(|error| told(to, error))?;
+    let follower = Follower::open(to, &Options::default()).map_err(|error| cli_error(to, error))?;
     let clock = SystemClock::new();
     let quiet_since = clock.now().monotonic;
     let mut driver = Driver {
@@ -61,7 +61,7 @@ pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64
         terminal.error(&anyhow::anyhow!(refusal?));
         return Ok(Exit::Refused);
     }
-    driver.follower.level_twins().map_err(|error| told(to, error))?;
+    driver.follower.level_twins().map_err(|error| cli_error(to, error))?;
     driver.follower.note_clean_stop();
     Ok(Exit::Passed)
 }
@@ -97,7 +97,7 @@ impl Driver<'_> {
     /// Returns why the bus cannot be followed.
     async fn follow(&mut self) -> anyhow::Result<String> {
         let name = std::path::absolute(self.to)?.display().to_string();
-        if !self.follower.take_clean_stop().map_err(|error| told(self.to, error))? {
+        if !self.follower.take_clean_stop().map_err(|error| cli_error(self.to, error))? {
             if self.to.exists() {
                 self.terminal.line(format_args!("{} {}: checking its files", strong("backup"), self.to.display()));
             }
@@ -114,7 +114,7 @@ impl Driver<'_> {
                     continue;
                 }
                 Err(error) => {
-                    self.mend(error)?;
+                    self.repair(error)?;
                     continue;
                 }
             };
@@ -139,7 +139,7 @@ impl Driver<'_> {
                     due = due.max(paced);
                 }
                 Ok(Step::Behind { position, end }) => {
-                    self.tell_of_kept_file();
+                    self.report_kept_file();
                     self.progress(&format!("catching up, at position {position} of {end}"));
                     due = paced;
                 }
@@ -149,7 +149,7 @@ impl Driver<'_> {
                         return Ok(why);
                     }
                 }
-                Err(error) => self.mend(error)?,
+                Err(error) => self.repair(error)?,
             }
         }
     }
@@ -167,16 +167,16 @@ impl Driver<'_> {
     }
 
     /// Fails with the error, unless a damaged file explains it.
-    fn mend(&mut self, error: StoreError) -> anyhow::Result<()> {
+    fn repair(&mut self, error: StoreError) -> anyhow::Result<()> {
         if !matches!(error, StoreError::Full(_)) && self.check()? {
             return Ok(());
         }
-        Err(told(self.to, error))
+        Err(cli_error(self.to, error))
     }
 
-    /// Checks and mends all files. Returns whether one was damaged.
+    /// Checks and repairs all files. Returns whether one was damaged.
     fn check(&mut self) -> anyhow::Result<bool> {
-        let found = self.follower.check().map_err(|error| told(self.to, error))?;
+        let found = self.follower.check().map_err(|error| cli_error(self.to, error))?;
         if !found.is_empty() {
             self.current_at = None;
             self.print(State::Damaged, &format!("{}; check this disk", found.join("; ")));
@@ -184,7 +184,7 @@ impl Driver<'_> {
         Ok(!found.is_empty())
     }
 
-    fn tell_of_kept_file(&mut self) {
+    fn report_kept_file(&mut self) {
         let Some(aside) = self.follower.take_kept_aside() else { return };
         let message = format!(
             "goes on from its twin; the former file may have commits that the bus lacks, and is kept as {}, without \
@@ -231,7 +231,7 @@ impl Driver<'_> {
 }
 
 /// The store's own sentences would speak of a bus.
-fn told(to: &Path, error: StoreError) -> anyhow::Error {
+fn cli_error(to: &Path, error: StoreError) -> anyhow::Error {
     let why = match error {
         StoreError::NotAStore(sentence) => return Usage::error(sentence),
         StoreError::Io(why) => why,

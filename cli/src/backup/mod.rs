@@ -32,8 +32,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
         (Some(url), _) if arguments.follow => return follow::run(terminal, &arguments.client.bus(url)?, to, rate),
         (Some(url), _) => of_bus(&arguments.client.bus(url)?, to, rate)?,
         (None, Some(db)) => {
-            let mut reader = SqliteReader::open_read_only(db).map_err(store::told)?;
-            reader.back_up(Some(to), rate).map_err(store::told)?
+            let mut reader = SqliteReader::open_read_only(db).map_err(store::cli_error)?;
+            reader.back_up(Some(to), rate).map_err(store::cli_error)?
         }
         (None, None) => bail!("clap demands --db or --bus"),
     };
@@ -61,7 +61,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
 
 /// Lets the bus make it, downloads and checks it.
 fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp> {
-    check_backup_name(to).map_err(store::told)?;
+    check_backup_name(to).map_err(store::cli_error)?;
     let partial = Partial::of(to);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     // Who may read the store is not known here.
@@ -70,7 +70,7 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
     let sent = runtime.block_on(bus.back_up(rate, &mut file))?;
     file.sync_all()?;
     let bytes = file.metadata()?.len();
-    let mut reader = SqliteReader::open_read_only(&partial.0).map_err(store::told)?;
+    let mut reader = SqliteReader::open_read_only(&partial.0).map_err(store::cli_error)?;
     reader.check().context("the backup was damaged on its way; try again")?;
     let standing = reader.standing()?;
     let lanes = standing.lanes.len() as u64;
@@ -79,7 +79,7 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
     }
     reader.current_term()?;
     drop(reader);
-    move_values_out(&partial.0, to, &Options::default()).map_err(store::told)?;
+    move_values_out(&partial.0, to, &Options::default()).map_err(store::cli_error)?;
     // Unlike a rename, a link never overwrites an existing file.
     fs::hard_link(&partial.0, to).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => taken(to),

@@ -69,13 +69,13 @@ impl Instance {
                 }
             };
             for frame in frames {
-                self.hear(frame);
+                self.receive(frame);
             }
             self.connection.send().await?;
         }
     }
 
-    fn hear(&mut self, frame: FromBus) {
+    fn receive(&mut self, frame: FromBus) {
         match frame {
             FromBus::Deliver(deliver) => {
                 if deliver.token.attempt > 1 || self.open.contains_key(&deliver.event.position) {

@@ -19,7 +19,7 @@ use super::{
 use crate::stopwatch::Stopwatch;
 
 /// How many violated promises are listed one by one.
-const FAULTS_TOLD: usize = 10;
+const LISTED_MAX: usize = 10;
 
 /// What publishers and services were told.
 pub(super) struct Ledger {
@@ -206,19 +206,19 @@ impl Ledger {
     /// What was wrong, in sentences.
     pub(super) fn faults(&self) -> Vec<String> {
         let state = self.state.borrow();
-        let mut told = state.faults.clone();
-        let more = state.faults_count - told.len() as u64;
+        let mut lines = state.faults.clone();
+        let more = state.faults_count - lines.len() as u64;
         if more > 0 {
-            told.push(format!("and {more} more"));
+            lines.push(format!("and {more} more"));
         }
-        told
+        lines
     }
 }
 
 impl State {
     fn fault(&mut self, sentence: String) {
         self.faults_count += 1;
-        if self.faults.len() < FAULTS_TOLD {
+        if self.faults.len() < LISTED_MAX {
             self.faults.push(sentence);
         }
     }
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_passed_over_done_twice_or_missing_is_told() {
+    fn what_is_passed_over_done_twice_or_missing_is_reported() {
         let ledger = ledger();
         ledger.accepted(0, 4);
         for version in [1, 3, 3] {

@@ -29,7 +29,7 @@ use self::{
     figures::{Figures, Latency},
     ledger::Ledger,
     long_log::Restart,
-    target::{Started, Temporary},
+    target::{BusProcess, Temporary},
 };
 use crate::{
     exit::Exit,
@@ -92,14 +92,14 @@ fn measure(
 ) -> anyhow::Result<(Exit, f64)> {
     if let Some((store, events)) = store.zip(arguments.events) {
         terminal.note(format_args!("writing {} events to {}", grouped(events), store.kind()));
-        long_log::fill(&store.location(), arguments, interrupt).map_err(store::told)?;
+        long_log::fill(&store.location(), arguments, interrupt).map_err(store::cli_error)?;
     }
     if interrupt.asked() {
         return Ok((Exit::Interrupted, 0.0));
     }
-    let started = store.map(Started::on).transpose()?;
+    let own_bus = store.map(BusProcess::on).transpose()?;
     let address =
-        started.as_ref().map(|bus| &bus.address).or(arguments.bus.as_ref()).context("there is no bus")?.clone();
+        own_bus.as_ref().map(|bus| &bus.address).or(arguments.bus.as_ref()).context("there is no bus")?.clone();
     let connector = arguments.client.connector(&address)?;
     terminal.note(format_args!("{} {address}: {arguments}", strong("bench")));
     let directory = store.and_then(Temporary::directory);
@@ -113,7 +113,7 @@ fn measure(
     let figures = ledger.figures();
     let faults = ledger.faults();
     let seconds = figures.seconds();
-    drop(started);
+    drop(own_bus);
     let restart =
         store.filter(|_| arguments.events.is_some() && !interrupted).map(|store| runtime.block_on(restart(store)));
     let report = Report {
@@ -131,7 +131,7 @@ fn measure(
         figures: &figures,
         faults,
     };
-    tell(terminal, &report);
+    print_report(terminal, &report);
     if let Some(store) = store.filter(|_| arguments.keep && directory.is_some()) {
         terminal.status("kept", store.location().display());
     }
@@ -151,7 +151,7 @@ fn measure(
 /// Starts a bus in the place of one that was just killed, and rebuilds from it.
 async fn restart(store: &Temporary<'_>) -> anyhow::Result<Restart> {
     let watch = Stopwatch::start();
-    let bus = Started::on(store)?;
+    let bus = BusProcess::on(store)?;
     let recovery_seconds = watch.elapsed().as_secs_f64();
     let rebuilt = long_log::rebuild(&BusConnect::plain(&bus.address)).await?;
     Ok(Restart { recovery_seconds, rebuilt, rebuild_seconds: watch.elapsed().as_secs_f64() - recovery_seconds })
@@ -200,7 +200,7 @@ async fn load(
     Ok(interrupted)
 }
 
-fn tell(terminal: &Terminal, report: &Report<'_>) {
+fn print_report(terminal: &Terminal, report: &Report<'_>) {
     let figures = report.figures;
     let line = |name: &str, text: String| terminal.status(name, text);
     if let Some(store) = report.store.filter(|_| report.load.store.is_some()) {

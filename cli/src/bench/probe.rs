@@ -14,17 +14,17 @@ const BYTES: usize = 4_096;
 /// Appends and syncs pages for this long; returns the duration of each in microseconds.
 pub(super) fn syncs(directory: &Path, time: Duration) -> anyhow::Result<Histogram<u64>> {
     let path = directory.join("dacapo-bench-probe");
-    let told = || format!("cannot write to {}; choose another --directory", directory.display());
-    let mut file = File::create(&path).with_context(told)?;
+    let context = || format!("cannot write to {}; choose another --directory", directory.display());
+    let mut file = File::create(&path).with_context(context)?;
     let mut taken = histogram();
     let page = [0; BYTES];
     let whole = Stopwatch::start();
     while whole.elapsed() < time {
         let one = Stopwatch::start();
-        file.write_all(&page).and_then(|()| file.sync_data()).with_context(told)?;
+        file.write_all(&page).and_then(|()| file.sync_data()).with_context(context)?;
         taken.saturating_record(one.elapsed().as_micros() as u64);
     }
     drop(file);
-    std::fs::remove_file(&path).with_context(told)?;
+    std::fs::remove_file(&path).with_context(context)?;
     Ok(taken)
 }

@@ -38,8 +38,8 @@ impl<'a> Temporary<'a> {
     /// The log is made at once, so that a wrong address is told before anything is measured.
     pub(super) fn log(database: &str, terminal: &'a Terminal) -> anyhow::Result<Self> {
         let url = format!("{}{}log={}", database.trim(), if database.contains('?') { '&' } else { '?' }, name());
-        let address = Address::parse(&url).map_err(store::told)?;
-        production::runtime()?.block_on(Postgres::open(&address)).map_err(store::told)?;
+        let address = Address::parse(&url).map_err(store::cli_error)?;
+        production::runtime()?.block_on(Postgres::open(&address)).map_err(store::cli_error)?;
         Ok(Self::Log { url, address, terminal })
     }
 
@@ -73,7 +73,7 @@ impl Drop for Temporary<'_> {
             Self::File { is_kept: true, .. } => {}
             Self::File { directory, .. } => drop(std::fs::remove_dir_all(directory)),
             Self::Log { address, terminal, .. } => {
-                let remove = || production::runtime()?.block_on(Postgres::remove(address)).map_err(store::told);
+                let remove = || production::runtime()?.block_on(Postgres::remove(address)).map_err(store::cli_error);
                 if let Err(error) = remove() {
                     terminal.note(format_args!("{error}; drop the schema \"dacapo_{}\" yourself", address.log()));
                 }
@@ -83,12 +83,12 @@ impl Drop for Temporary<'_> {
 }
 
 /// A bus of our own, which is killed when this is dropped.
-pub(super) struct Started {
+pub(super) struct BusProcess {
     pub(super) address: String,
     bus: Child,
 }
 
-impl Started {
+impl BusProcess {
     /// Returns when it is ready.
     pub(super) fn on(store: &Temporary<'_>) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's own file")?;
@@ -103,8 +103,8 @@ impl Started {
             .context("cannot start a bus")?;
         let address = bus.stdout.take().map(BufReader::new).and_then(|stdout| {
             let line = stdout.lines().next()?.ok()?;
-            let told: serde_json::Value = serde_json::from_str(&line).ok()?;
-            Some(told.get("bus")?.as_str()?.trim_start_matches("http://").to_owned())
+            let object: serde_json::Value = serde_json::from_str(&line).ok()?;
+            Some(object.get("bus")?.as_str()?.trim_start_matches("http://").to_owned())
         });
         let started = Self { address: address.unwrap_or_default(), bus };
         ensure!(!started.address.is_empty(), "the bus that was started did not say where it listens");
@@ -127,7 +127,7 @@ impl Started {
     }
 }
 
-impl Drop for Started {
+impl Drop for BusProcess {
     fn drop(&mut self) {
         // It may have ended by itself.
         let _ = self.bus.kill();

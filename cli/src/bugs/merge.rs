@@ -110,7 +110,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
         if !conclusions.is_empty() {
             terminal.line("");
         }
-        tell(terminal, merged);
+        print_partitions(terminal, merged);
         conclusions.push(if merged.name == partition::NAME {
             partition::conclude(terminal, merged, &mut saver, arguments, &journals)?
         } else {
@@ -124,7 +124,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
     Ok(conclusions.into_iter().max().map_or(Exit::Passed, Exit::from))
 }
 
-fn tell(terminal: &Terminal, merged: &Merged) {
+fn print_partitions(terminal: &Terminal, merged: &Merged) {
     terminal.object("partitions", merged);
     let of = merged.of;
     let finished = of as usize - merged.missing.len() - merged.unfinished.len();

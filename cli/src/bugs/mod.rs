@@ -1,8 +1,8 @@
 //! `dacapo bugs`: the failures that were found and saved, called bugs. Each verb has a file of its own; [`save`] saves
 //! what other verbs find.
 
+pub(crate) mod fix_check;
 mod list;
-pub(crate) mod mended;
 pub(crate) mod merge;
 pub(crate) mod planted;
 mod promote;

@@ -19,12 +19,12 @@ use dacapo_sim::{
 use serde::Serialize;
 
 use super::{
-    PromoteArguments, mended, named,
-    recheck::{Rechecked, Rechecker},
+    PromoteArguments, fix_check, named,
+    recheck::{Recheck, Rechecker},
 };
 use crate::{
     exit::{Exit, Usage},
-    report::Shown,
+    report::Wording,
     subject::Subject,
     terminal::{Terminal, good},
 };
@@ -64,17 +64,22 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
     let (outcome, now) =
         Occurrence::in_run(&*runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     if let Some(now) = &now {
-        terminal.note(format_args!("{} still breaks {}: {}", bug.id, now.identity.property, Shown::of_occurrence(now)));
+        terminal.note(format_args!(
+            "{} still breaks {}: {}",
+            bug.id,
+            now.identity.property,
+            Wording::of_occurrence(now)
+        ));
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
-    let changes = mended::Changes::of(&subject, &bug, &base.path(&bug));
+    let changes = fix_check::Changes::of(&subject, &bug, &base.path(&bug));
     if changes.is_other_setting() {
         terminal.aside(changes.undecided());
         return Ok(Exit::Inconclusive);
     }
-    if let nearby @ Nearby::Fails { .. } = mended::nearby(terminal, &*runner, &bug, plan, &changes) {
-        terminal.aside(mended::verdict(&subject, &nearby, &bug, &changes)?);
+    if let nearby @ Nearby::Fails { .. } = fix_check::nearby(terminal, &*runner, &bug, plan, &changes) {
+        terminal.aside(fix_check::verdict(&subject, &nearby, &bug, &changes)?);
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
@@ -125,11 +130,11 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
 /// Whether new trials of its route still show a bug. If they cannot tell, its plan is still worth keeping.
 fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
     match Rechecker::default().check(terminal, bug, &base.occurrence(bug).identity)? {
-        Rechecked::Fails(now, _) => {
-            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, Shown::of_occurrence(&now)));
+        Recheck::Fails(now, _) => {
+            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, Wording::of_occurrence(&now)));
             Ok(true)
         }
-        Rechecked::Quiet(standing) => {
+        Recheck::Quiet(standing) => {
             terminal.aside(format_args!("{}: {}", standing.state.word(), readable(&standing.reason)));
             standing.save_in(&base.path(bug));
             Ok(standing.state == State::Accepted)

@@ -26,15 +26,15 @@ use crate::{
 
 /// Bugs of one scenario, profile and strictness share one recording, and its trials. The error says why there is none.
 #[derive(Default)]
-pub(super) struct Rechecker(BTreeMap<(String, String, bool), Result<Recorded, String>>);
+pub(super) struct Rechecker(BTreeMap<(String, String, bool), Result<TrialResults, String>>);
 
-struct Recorded {
+struct TrialResults {
     fresh: FreshTrials,
     results: BTreeMap<u64, SeedResult>,
 }
 
 /// What new trials show of a bug.
-pub(super) enum Rechecked {
+pub(super) enum Recheck {
     /// The violation of a new trial, and its plan.
     Fails(Box<Occurrence>, Box<Plan>),
     /// It is accepted, fixed or undecided.
@@ -44,7 +44,7 @@ pub(super) enum Rechecked {
 impl Rechecker {
     /// What all new trials so far have violated.
     pub(super) fn violations(&self) -> impl Iterator<Item = Occurrence> {
-        self.0.values().flatten().flat_map(|recorded| recorded.results.values()).filter_map(SeedResult::occurrence)
+        self.0.values().flatten().flat_map(|trials| trials.results.values()).filter_map(SeedResult::occurrence)
     }
 
     pub(super) fn check(
@@ -52,24 +52,24 @@ impl Rechecker {
         terminal: &Terminal,
         bug: &KnownBug,
         identity: &Identity,
-    ) -> anyhow::Result<Rechecked> {
+    ) -> anyhow::Result<Recheck> {
         let is_strict = bug.plan.trial_outline().is_some_and(|trial| trial.is_strict);
         let key = (bug.scenario.clone(), bug.plan.profile_name().to_owned(), is_strict);
-        let recorded = self.0.entry(key).or_insert_with(|| {
+        let trials = self.0.entry(key).or_insert_with(|| {
             terminal.note("recording the test, to derive its trials anew");
-            Recorded::of(terminal, bug, is_strict).map_err(|error| error.to_string())
+            TrialResults::of(terminal, bug, is_strict).map_err(|error| error.to_string())
         });
-        match recorded {
-            Ok(recorded) => recorded.check(terminal, bug, identity),
+        match trials {
+            Ok(trials) => trials.check(terminal, bug, identity),
             Err(why) => {
                 let why = why.lines().next().unwrap_or_default();
-                Ok(Rechecked::Quiet(Standing::new(State::Undecided, format!("cannot derive its trials anew: {why}"))))
+                Ok(Recheck::Quiet(Standing::new(State::Undecided, format!("cannot derive its trials anew: {why}"))))
             }
         }
     }
 }
 
-impl Recorded {
+impl TrialResults {
     fn of(terminal: &Terminal, bug: &KnownBug, is_strict: bool) -> anyhow::Result<Self> {
         let subject = Subject::named(&bug.scenario)?;
         let usual = CampaignConfig::new(&subject, bug.plan.profile_name(), None, false)?;
@@ -80,7 +80,7 @@ impl Recorded {
         Ok(Self { fresh, results: BTreeMap::new() })
     }
 
-    fn check(&mut self, terminal: &Terminal, bug: &KnownBug, identity: &Identity) -> anyhow::Result<Rechecked> {
+    fn check(&mut self, terminal: &Terminal, bug: &KnownBug, identity: &Identity) -> anyhow::Result<Recheck> {
         let retrial = self.fresh.retrial(&bug.plan, identity)?;
         let (id, all, done) = (&bug.id, retrial.seeds.len(), AtomicUsize::new(0));
         let how_far = || Some(format!("{id}: {}/{all} new trials", done.load(Ordering::Relaxed)));
@@ -88,7 +88,7 @@ impl Recorded {
     }
 
     /// Runs the trials until one shows the bug, and counts them in `done`.
-    fn run(&mut self, identity: &Identity, retrial: &Retrial, done: &AtomicUsize) -> anyhow::Result<Rechecked> {
+    fn run(&mut self, identity: &Identity, retrial: &Retrial, done: &AtomicUsize) -> anyhow::Result<Recheck> {
         let config = &self.fresh.config;
         let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
         let (tester, mut tally) = (Tester::of(runner.scenario()), Tally::default());
@@ -102,13 +102,13 @@ impl Recorded {
                 && now.identity.property == identity.property
                 && (is_anywhere || identity.is_like(&now.identity))
             {
-                return Ok(Rechecked::Fails(Box::new(now), Box::new(plan)));
+                return Ok(Recheck::Fails(Box::new(now), Box::new(plan)));
             }
             tally.add(result.clone());
             done.fetch_add(1, Ordering::Relaxed);
         }
         tally.gaps.extend(suite_of(config)?.is_in_doubt().then(|| Suite::DOUBT.to_owned()));
-        Ok(Rechecked::Quiet(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
+        Ok(Recheck::Quiet(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
             Some((_, reason)) => Standing::new(State::Accepted, reason),
             None => retrial.standing(identity, &tally),
         }))

@@ -16,14 +16,14 @@ use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
 use super::{
-    RerunArguments, mended, named,
-    recheck::{Rechecked, Rechecker},
+    RerunArguments, fix_check, named,
+    recheck::{Recheck, Rechecker},
     rerun_report::{NewFindings, RerunReport},
     save,
 };
 use crate::{
     exit::{Exit, Usage},
-    report::{Outcome, Shown},
+    report::{Outcome, Wording},
     sim_command::accepted,
     subject::Subject,
     terminal::{Terminal, bad, count, good, strong},
@@ -79,16 +79,16 @@ impl RerunResult {
     fn words(&self) -> String {
         match self {
             Self::StillFails { now, .. } => {
-                format!("{}: {}", bad("still fails"), Shown::of_occurrence(now))
+                format!("{}: {}", bad("still fails"), Wording::of_occurrence(now))
             }
             Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
             Self::FailsOtherwise { property, now, .. } if now.finding.is_some() => {
-                format!("shows another finding ({property}): {}", Shown::of_occurrence(now))
+                format!("shows another finding ({property}): {}", Wording::of_occurrence(now))
             }
             Self::FailsOtherwise { property, now, .. } => {
-                format!("{} {property}: {}", bad("now violates"), Shown::of_occurrence(now))
+                format!("{} {property}: {}", bad("now violates"), Wording::of_occurrence(now))
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
@@ -157,7 +157,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
     if !unreadable.is_empty() {
         return Err(Usage::error(unreadable.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")));
     }
-    let (exit, word, why) = verdict(&endings, report.tell_of_new(terminal, base, rechecker.violations()));
+    let (exit, word, why) = verdict(&endings, report.print_new(terminal, base, rechecker.violations()));
     report.publish(terminal, Outcome { exit, word, why });
     Ok(exit)
 }
@@ -194,7 +194,7 @@ fn one(
 ) -> anyhow::Result<Ending> {
     let subject = Subject::named(&bug.scenario)?;
     let (runner, is_trial) = (subject.runner()?, bug.plan.has_trial());
-    let changes = mended::Changes::of(&subject, bug, &base.path(bug));
+    let changes = fix_check::Changes::of(&subject, bug, &base.path(bug));
     let saved = base.occurrence(bug);
     let rerun = |plan| rerun(&*runner, bug, &saved, plan);
     let (mut found, warning) = rerun(&bug.plan)?;
@@ -222,18 +222,18 @@ fn one(
             Decision::failing(plan, None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
         }
         _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
-            Rechecked::Fails(now, plan) => {
+            Recheck::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
-                let seen = Shown::of_occurrence(&now);
+                let seen = Wording::of_occurrence(&now);
                 let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
                 Decision::failing(&plan, Some(now.message), words)
             }
-            Rechecked::Quiet(standing) if standing.state == State::Accepted => Decision::quiet(standing),
-            Rechecked::Quiet(_) if is_hidden => {
+            Recheck::Quiet(standing) if standing.state == State::Accepted => Decision::quiet(standing),
+            Recheck::Quiet(_) if is_hidden => {
                 Decision::quiet(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
             }
             // The test may no longer send the very request that has failed.
-            Rechecked::Quiet(standing) => Some(Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?)
+            Recheck::Quiet(standing) => Some(Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?)
                 .filter(|nearby| nearby.ending == Ending::Fails)
                 .unwrap_or_else(|| Decision::quiet(standing)),
         },
@@ -295,10 +295,10 @@ impl Decision {
         subject: &Subject,
         runner: &dyn Runner,
         bug: &KnownBug,
-        changes: &mended::Changes,
+        changes: &fix_check::Changes,
     ) -> anyhow::Result<Self> {
-        let nearby = mended::nearby(terminal, runner, bug, bug.smallest(), changes);
-        let words = mended::verdict(subject, &nearby, bug, changes)?;
+        let nearby = fix_check::nearby(terminal, runner, bug, bug.smallest(), changes);
+        let words = fix_check::verdict(subject, &nearby, bug, changes)?;
         let (state, ending) = match nearby {
             Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), words)),
             Nearby::Passes(_) if changes.is_other_setting() => (State::Undecided, Ending::Undecided),
@@ -339,7 +339,7 @@ fn rerun(
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
     let (outcome, now) =
         Occurrence::in_run(runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
-    let warning = mended::missed_fault(&outcome, bug.small.is_some()).filter(|_| outcome.passed());
+    let warning = fix_check::missed_fault(&outcome, bug.small.is_some()).filter(|_| outcome.passed());
     let result = match now {
         None => RerunResult::PassesNow,
         Some(now) if bug.recurs(saved, runner.scenario(), plan, &now) => {

@@ -12,7 +12,7 @@ use dacapo_harness::{
 
 use super::state::QuietFinding;
 use crate::{
-    report::{self, Entry, Outcome, Shown, build, github},
+    report::{self, Entry, Outcome, Wording, build, github},
     terminal::{Terminal, bad},
 };
 
@@ -54,7 +54,7 @@ impl RerunReport {
     }
 
     /// Prints the other findings that are no saved bugs. A fix that trades one bug for another must not pass.
-    pub(super) fn tell_of_new(
+    pub(super) fn print_new(
         &mut self,
         terminal: &Terminal,
         base: &BugBase,
@@ -67,7 +67,7 @@ impl RerunReport {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
-            let (identity, seen) = (&other.identity, readable(&Shown::of_occurrence(&other)).into_owned());
+            let (identity, seen) = (&other.identity, readable(&Wording::of_occurrence(&other)).into_owned());
             terminal.item(format_args!("{}  {identity}: {seen}", bad("new finding")));
             let line =
                 serde_json::json!({ "property": identity.property, "route": identity.route, "message": other.message });

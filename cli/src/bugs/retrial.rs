@@ -3,9 +3,9 @@
 //! That its saved plan passes shows nothing, since any edit may move the step that it aims at. So the test is recorded anew, and:
 //!
 //! 1. It still has trials of the finding's route, and still sends its rival.
-//! 2. Their calm runs show each value that was wrong, and compare it.
-//! 3. All races of the route have run, or all strikes if the finding is of a strike, or those of its circumstance. None fails,
-//!    unless with another finding that cannot hide this one, or with an accepted one that was found by comparing with calm runs.
+//! 2. Their baselines show each value that was wrong, and compare it.
+//! 3. All races of the route have run, or all crashes if the finding is of a crash, or those of its circumstance. None fails,
+//!    unless with another finding that cannot hide this one, or with an accepted one that was found by comparing with baselines.
 //! 4. One of them has reached its step, and has judged the property. If steps of a race were held, rivals got in.
 //!
 //! Otherwise the finding is undecided.
@@ -82,12 +82,12 @@ impl Group {
 }
 
 impl FreshTrials {
-    /// Derives them, which takes calm runs of all routes.
+    /// Derives them, which takes baselines of all routes.
     pub(crate) fn of(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<Self> {
         let (scenario, mut entries) = (config.subject.scenario()?, Vec::new());
         let mut sent: BTreeSet<String> = suite.routes().into_keys().map(str::to_owned).collect();
         for seed in suite.seeds_from(1) {
-            // A route whose calm run fails has no trials.
+            // A route whose baseline fails has no trials.
             let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
             let trial = plan.trial_outline().unwrap_or_default();
             sent.extend(trial.requests.iter().map(|request| request.route.clone()));

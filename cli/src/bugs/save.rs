@@ -17,7 +17,7 @@ use dacapo_harness::{
     report::{Violated, early},
 };
 
-use super::mended;
+use super::fix_check;
 use crate::{
     inputs,
     provenance::Provenance,
@@ -53,7 +53,7 @@ pub(crate) fn keep(
     } else {
         Kept { added, otherwise: None }
     };
-    kept.otherwise.iter().chain([&kept.added]).for_each(|added| tell(terminal, added));
+    kept.otherwise.iter().chain([&kept.added]).for_each(|added| print_bug(terminal, added));
     Ok(kept)
 }
 
@@ -69,7 +69,7 @@ fn progress(terminal: &Terminal) -> impl Fn(String) + Sync {
     }
 }
 
-fn tell(terminal: &Terminal, Added { bug, path, is_new }: &Added) {
+fn print_bug(terminal: &Terminal, Added { bug, path, is_new }: &Added) {
     let small = bug.small.as_ref().map(|small| {
         serde_json::json!({
             "operations": small.plan.operation_count(),
@@ -94,7 +94,7 @@ fn tell(terminal: &Terminal, Added { bug, path, is_new }: &Added) {
 /// Counts one more seed of a bug that was kept.
 pub(crate) fn count_again(terminal: &Terminal, saver: &FailureSaver, added: &mut Added) -> anyhow::Result<()> {
     let counted = saver.count_again(&added.bug)?;
-    tell(terminal, &counted);
+    print_bug(terminal, &counted);
     added.bug = counted.bug;
     Ok(())
 }
@@ -114,7 +114,7 @@ pub(crate) fn origin(provenance: &Provenance, subject: &Subject) -> Origin {
     Origin {
         commit: provenance.commit.clone(),
         clean: provenance.clean,
-        version: mended::version(subject),
+        version: fix_check::version(subject),
         command: command(),
     }
 }

@@ -3,12 +3,12 @@
 use dacapo_harness::campaign::result::explained;
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 
-use super::{ShowArguments, list::BugLine, mended, named};
+use super::{ShowArguments, fix_check, list::BugLine, named};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
-    report::Shown,
-    sim_command::{program, tell},
+    report::Wording,
+    sim_command::{print_violation, program},
     subject::Subject,
     terminal::{Terminal, bad, count, strong},
 };
@@ -74,8 +74,8 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
     let (runner, plan) = (subject.runner()?, bug.smallest());
     let result = explained(&*runner, plan, bug.engine)?;
     let Some(now) = result.occurrence() else {
-        let changes = mended::Changes::of(&subject, bug, &base.path(bug));
-        let verdict = mended::quick_verdict(terminal, &subject, &*runner, bug, plan, &changes)?;
+        let changes = fix_check::Changes::of(&subject, bug, &base.path(bug));
+        let verdict = fix_check::quick_verdict(terminal, &subject, &*runner, bug, plan, &changes)?;
         as_it_was(terminal, base, bug);
         terminal.sentence(format_args!("its plan passes now; {verdict}"));
         terminal.line("");
@@ -85,7 +85,7 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
         as_it_was(terminal, base, bug);
         terminal.line("its plan fails in another way or place now:\n");
     }
-    tell(terminal, &result, plan);
+    print_violation(terminal, &result, plan);
     Ok(())
 }
 
@@ -94,7 +94,7 @@ fn as_it_was(terminal: &Terminal, base: &BugBase, bug: &KnownBug) {
         "{} {}: {}",
         bad("VIOLATED"),
         strong(&bug.property),
-        Shown::about(&bug.property, &bug.sentence)
+        Wording::about(&bug.property, &bug.sentence)
     ));
-    terminal.sentence(format_args!("when it was found: {}", Shown::of_occurrence(&base.occurrence(bug))));
+    terminal.sentence(format_args!("when it was found: {}", Wording::of_occurrence(&base.occurrence(bug))));
 }

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_tells_the_most_frequent_property_first_and_what_was_not_found() {
+    fn a_row_shows_the_most_frequent_property_first_and_what_was_not_found() {
         let text = line(&row());
         assert!(text.contains("> 300") && text.contains("1 fault, 3 operations"), "{text}");
         assert!(text.ends_with("publishing_is_idempotent 17 · lane_order 2"), "{text}");

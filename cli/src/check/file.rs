@@ -10,7 +10,7 @@ use dacapo_check::{Checker, Error, Monitor, Rules, Source};
 use dacapo_core::{digest::digest_of, text_file};
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script};
 
-use super::told;
+use super::cli_error;
 use crate::{exit::Usage, terminal::Terminal};
 
 const CACHES: &str = ".dacapo/check";
@@ -42,7 +42,7 @@ impl Check {
     ) -> anyhow::Result<Self> {
         let mut file = RulesFile { path: path.to_owned(), contents: Vec::new() };
         if is_cache(path) {
-            return Ok(Self { checker: Checker::of_monitor(path, source()?).map_err(told)?, file });
+            return Ok(Self { checker: Checker::of_monitor(path, source()?).map_err(cli_error)?, file });
         }
         let (rules, first_source) = (file.read().map_err(Usage::error)?, source()?);
         let cache = Path::new(CACHES).join(format!("{:016x}.db", digest_of(0, &(path::absolute(path)?, log))));
@@ -50,17 +50,17 @@ impl Check {
             Err(error) => error.to_string(),
             Ok(()) => match Checker::open(rules, first_source, Some(&cache)) {
                 Err(Error::Cache(why)) => why,
-                checker => return Ok(Self { checker: checker.map_err(told)?, file }),
+                checker => return Ok(Self { checker: checker.map_err(cli_error)?, file }),
             },
         };
         terminal.note(format_args!("cannot write to {CACHES}: {why}; the whole log is judged, with a temporary cache"));
-        let checker = Checker::open(file.read().map_err(Usage::error)?, source()?, None).map_err(told)?;
+        let checker = Checker::open(file.read().map_err(Usage::error)?, source()?, None).map_err(cli_error)?;
         Ok(Self { checker, file })
     }
 
     pub(crate) fn follow(self) -> anyhow::Result<Monitor> {
         let Self { checker, mut file } = self;
-        Monitor::start(checker, move || file.edited()).map_err(told)
+        Monitor::start(checker, move || file.edited()).map_err(cli_error)
     }
 }
 

@@ -6,7 +6,7 @@ use dacapo_check::{Error, Monitor, News};
 use dacapo_core::store::StoreError;
 use serde_json::json;
 
-use super::told;
+use super::cli_error;
 use crate::{
     exit::{Exit, Usage},
     interrupt::Interrupt,
@@ -51,7 +51,7 @@ async fn watch(terminal: &Terminal, monitor: &Monitor) -> anyhow::Result<Exit> {
             }
             _ => {}
         }
-        for sentence in news.update(monitor).map_err(told)? {
+        for sentence in news.update(monitor).map_err(cli_error)? {
             terminal.object("checking", &json!({ "message": sentence }));
             terminal.line(sentence);
         }

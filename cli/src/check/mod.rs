@@ -76,11 +76,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
     }
     check.catch_up(terminal)?;
     let now = match arguments.now {
-        Some(Moment::LastEvent) => Some(check.checker.snapshot().map_err(told)?.last_time()),
+        Some(Moment::LastEvent) => Some(check.checker.snapshot().map_err(cli_error)?.last_time()),
         Some(Moment::At(time)) => Some(time),
         None => None,
     };
-    let report = check.checker.report(now).map_err(told)?;
+    let report = check.checker.report(now).map_err(cli_error)?;
     terminal.object("checked", &report);
     terminal.line(&report);
     if report.rows.iter().any(|row| row.stuck > 0) && !terminal.is_json() {
@@ -134,7 +134,7 @@ impl Check {
     pub(crate) fn catch_up(&mut self, terminal: &Terminal) -> anyhow::Result<()> {
         let (mut quiet, mut end) = (Stopwatch::start(), None);
         loop {
-            let step = self.checker.step().map_err(told)?;
+            let step = self.checker.step().map_err(cli_error)?;
             if let Some(why) = step.restart {
                 terminal.note(format_args!("reading the whole log again, since {why}"));
                 // A monitor with the same cache may have seen an edit.
@@ -151,10 +151,10 @@ impl Check {
     }
 }
 
-pub(crate) fn told(error: Error) -> anyhow::Error {
+pub(crate) fn cli_error(error: Error) -> anyhow::Error {
     match error {
         _ if error.is_of_token() => Usage::error(error.to_string()),
-        Error::Store(error) => store::told(error),
+        Error::Store(error) => store::cli_error(error),
         Error::Monitor(_) => Usage::error(error.to_string()),
         error => anyhow::anyhow!("{error}"),
     }

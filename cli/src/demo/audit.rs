@@ -52,7 +52,7 @@ pub(super) struct Audit {
     balances: BTreeMap<Key, i128>,
     /// The latest requests that have moved money, with the key.
     requests: BTreeSet<(Key, String)>,
-    /// The same, oldest first.
+    /// The entries of `requests`, oldest first.
     requests_by_age: VecDeque<(Key, String)>,
     accepted: u64,
     rejected: u64,
@@ -62,13 +62,13 @@ pub(super) struct Audit {
 }
 
 #[derive(Serialize)]
-struct Concluded<'a> {
+struct AuditLine<'a> {
     sentence: &'a str,
     sound: bool,
 }
 
 #[derive(Deserialize)]
-struct Moved {
+struct Movement {
     pence: u64,
     request: Option<String>,
 }
@@ -157,7 +157,7 @@ impl Audit {
     }
 
     fn moved(&mut self, event: &Event, sign: i128) {
-        let Ok(Moved { pence, request }) = event.data.to() else { return };
+        let Ok(Movement { pence, request }) = event.data.to() else { return };
         *self.balances.entry(event.key.clone()).or_default() += sign * i128::from(pence);
         let Some(request) = request.map(|request| (event.key.clone(), request)) else { return };
         if !self.requests.insert(request.clone()) {
@@ -191,7 +191,7 @@ impl Audit {
         let sentence = self.sentence();
         let word = if is_right { good("audit") } else { bad("audit") };
         terminal.line(format_args!("{word} {sentence}"));
-        terminal.object("audit", &Concluded { sentence: &sentence, sound: is_right });
+        terminal.object("audit", &AuditLine { sentence: &sentence, sound: is_right });
         Ok(is_right)
     }
 

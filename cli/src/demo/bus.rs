@@ -47,16 +47,16 @@ impl DemoArguments {
 
     /// The file beside which states and passwords are kept. For a database it is named after the log.
     pub(super) fn files_beside(&self) -> anyhow::Result<PathBuf> {
-        let address = location::address(self.own_store()).map_err(store::told)?;
+        let address = location::address(self.own_store()).map_err(store::cli_error)?;
         Ok(address.map_or_else(|| self.own_store().to_owned(), |address| format!("demo-{}.db", address.log()).into()))
     }
 }
 
 /// Whether a store has no past. It must have no leader, or the demo's bus would stand by for ever.
 fn is_new(store: &Path, lease: Duration) -> anyhow::Result<bool> {
-    let Some(address) = location::address(store).map_err(store::told)? else { return Ok(!store.exists()) };
+    let Some(address) = location::address(store).map_err(store::cli_error)? else { return Ok(!store.exists()) };
     let log = Blocking::open(async move { Postgres::open(&address).await });
-    let (row, is_led) = log.and_then(|log| log.watch_leader(lease)).map_err(store::told)?;
+    let (row, is_led) = log.and_then(|log| log.watch_leader(lease)).map_err(store::cli_error)?;
     match row.leader.filter(|_| is_led) {
         Some(leader) => Err(Usage::error(format!("a bus leads this log already; to use it, add --bus {leader}"))),
         None => Ok(row.end.position.0 == 0),

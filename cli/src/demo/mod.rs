@@ -81,7 +81,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
             status,
         )
         .await?;
-        tell(
+        print_links(
             terminal,
             arguments,
             &Links {
@@ -155,7 +155,7 @@ fn remove_old_state(db: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn tell(terminal: &Terminal, arguments: &DemoArguments, links: &Links) {
+fn print_links(terminal: &Terminal, arguments: &DemoArguments, links: &Links) {
     terminal.line(format_args!("{} {}  (open this in a browser)", label("bank", WIDTH), strong(&links.page)));
     if let Some(viewer) = &links.viewer {
         terminal.line(format_args!("{} {viewer}", label("viewer", WIDTH)));

@@ -64,7 +64,7 @@ impl Process {
         }
     }
 
-    /// The same, with HTTP at this port.
+    /// Lets the process serve HTTP at this port.
     pub(super) fn listening(mut self, address: SocketAddr) -> anyhow::Result<Self> {
         let port = TcpListener::bind(address).with_context(|| {
             format!("cannot listen at {address}; stop what uses the port, or choose another with --service-port")
@@ -74,13 +74,13 @@ impl Process {
         Ok(self)
     }
 
-    /// The same, with at most this many states in memory.
+    /// Lets the process keep at most this many states in memory.
     pub(super) fn keeping_at_most(mut self, states_max: Option<usize>) -> Self {
         self.states_max = states_max;
         self
     }
 
-    /// The same, with a file that it keeps its state in.
+    /// Lets the process keep its state in this file.
     pub(super) fn keeping(mut self, state: PathBuf) -> Self {
         self.state = Some(state);
         self

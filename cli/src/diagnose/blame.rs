@@ -19,7 +19,7 @@ use super::{arguments::BlameArguments, is_undecided};
 use crate::{
     exit::{Exit, Usage},
     interrupt::SearchTime,
-    sim_command::{record_line, tell},
+    sim_command::{print_violation, record_line},
     stopwatch::Stopwatch,
     terminal::{Terminal, count, good, span, strong},
     view::record,
@@ -99,7 +99,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
     };
     let wall_s = watch.elapsed().as_secs_f64();
     let result = explained(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))?;
-    tell(terminal, &result, plan);
+    print_violation(terminal, &result, plan);
     report(terminal, &blame, wall_s);
     if let Some((bug, blamed)) = known.zip(in_words(&blame, plan)) {
         mark_in_page(terminal, &bug, &result, blamed)?;

@@ -21,11 +21,11 @@ fn is_undecided(terminal: &Terminal, runner: &dyn Runner, plan: &Plan, engine: E
     let outcome = runner.run(plan, &RunOptions { engine, ..RunOptions::default() });
     let violation = outcome.map_err(|error| Usage::error(error.to_string()))?.violation;
     let Some(limit) = violation.filter(|violation| violation.property == BEYOND_LIMITS) else { return Ok(false) };
-    tell_undecided(terminal, plan, &limit.message);
+    print_undecided(terminal, plan, &limit.message);
     Ok(true)
 }
 
-fn tell_undecided(terminal: &Terminal, plan: &Plan, why: &str) {
+fn print_undecided(terminal: &Terminal, plan: &Plan, why: &str) {
     terminal.sentence(format_args!("{}: {why}", bad("inconclusive")));
     terminal.object("undecided", &serde_json::json!({ "seed": plan.seed, "message": why }));
 }

@@ -55,7 +55,7 @@ impl PlanArguments {
             Err(no_seed) => self.with_subject(terminal, self.saved(terminal, &no_seed.to_string())?)?,
         };
         if self.what.parse::<Seed>().is_err() && named.plan.details().images.is_empty() {
-            subject.tell_values(terminal);
+            subject.print_value_notes(terminal);
         }
         if let Some(bug) = &self.bug {
             named.plan = named.plan.with_bug(planted(bug)?);

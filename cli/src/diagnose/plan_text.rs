@@ -11,7 +11,7 @@ use crate::terminal::count;
 /// time, come last.
 pub(crate) fn lines(plan: &Plan) -> Vec<String> {
     let client =
-        |(host, told)| (0, format!("client         {:>9}  {host} does {}", "", count(told, "operation", "operations")));
+        |(host, n)| (0, format!("client         {:>9}  {host} does {}", "", count(n, "operation", "operations")));
     let mut lines: Vec<(u64, String)> = plan.details().clients.into_iter().map(client).collect();
     lines.extend(plan.operations.iter().map(|operation| (operation.at_us, operation_line(operation))));
     lines.extend(plan.details().trial.iter().flat_map(trial_lines).map(|line| (0, line)));
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn items_are_told_in_a_line_each() {
+    fn items_are_described_in_a_line_each() {
         let operation = Operation {
             id: 7,
             customer: 2,

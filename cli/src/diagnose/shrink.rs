@@ -21,13 +21,13 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::{arguments::ShrinkArguments, plan_text, tell_undecided};
+use super::{arguments::ShrinkArguments, plan_text, print_undecided};
 use crate::{
     bugs,
-    bugs::mended::Changes,
+    bugs::fix_check::Changes,
     exit::{Exit, Usage},
     interrupt::SearchTime,
-    sim_command::{accepted, engine_flag, program, tell, word},
+    sim_command::{accepted, engine_flag, print_violation, program, word},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Terminal, count, good, span, strong},
@@ -61,7 +61,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
     let first = first_run(&*runner, whole, known, engine).map_err(|error| Usage::error(error.to_string()))?;
     if let Some(why) = first.result.undecided() {
-        tell_undecided(terminal, whole, why);
+        print_undecided(terminal, whole, why);
         return Ok(Exit::Inconclusive);
     }
     let budget = arguments.time.unwrap_or_else(|| budget_for(first.took));
@@ -100,7 +100,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let wall_s = watch.elapsed().as_secs_f64();
     let file = save(arguments, &subject, known, &shrunk)?;
     let result = explained(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))?;
-    tell(terminal, &result, &shrunk.plan);
+    print_violation(terminal, &result, &shrunk.plan);
     let advice = accepted::advice(&subject, &result, &shrunk.plan, true);
     report(terminal, whole, &shrunk, other.as_ref(), wall_s);
     let again = match (&file, known) {

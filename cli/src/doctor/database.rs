@@ -60,7 +60,7 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
 /// None if this machine's clock agrees with the primary's.
 pub(super) fn clock_skew(address: &Address, settings: &Settings) -> anyhow::Result<Option<ClockSkew>> {
     let own = SystemClock::new();
-    let reading = production::runtime()?.block_on(Postgres::read_clock(address, &own)).map_err(store::told)?;
+    let reading = production::runtime()?.block_on(Postgres::read_clock(address, &own)).map_err(store::cli_error)?;
     Ok(reading.skew(own.now(), settings.cluster.ignore_database_clock))
 }
 
@@ -73,7 +73,7 @@ fn rights(lacking: &[String]) -> Finding {
 }
 
 fn failed(check: &'static str, error: StoreError) -> Finding {
-    Finding::new(check, Health::Bad, store::told(error).to_string())
+    Finding::new(check, Health::Bad, store::cli_error(error).to_string())
 }
 
 fn server(answer: &Result<Server, StoreError>, has_primary: bool) -> Finding {

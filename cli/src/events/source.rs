@@ -45,7 +45,7 @@ impl Source {
         } else {
             Log::open(path)
         };
-        let log = log.map_err(store::told)?;
+        let log = log.map_err(store::cli_error)?;
         Ok(Self::Store(Box::new(log)))
     }
 
@@ -72,7 +72,7 @@ impl Source {
     pub(crate) async fn beyond_end(&mut self, filter: &Filter) -> anyhow::Result<Option<BeyondEnd>> {
         let (after, _) = filter.between();
         let bus = match self {
-            Self::Store(log) => return log.beyond_end(filter).map_err(store::told),
+            Self::Store(log) => return log.beyond_end(filter).map_err(store::cli_error),
             Self::Bus(_) if after == Position::ZERO => return Ok(None),
             Self::Bus(bus) => bus,
         };
@@ -104,7 +104,7 @@ impl Source {
     pub(crate) async fn ask(&mut self, query: &Query) -> anyhow::Result<EventPage> {
         match self {
             Self::Store(log) => {
-                let answer = log.ask(query).map_err(store::told)?;
+                let answer = log.ask(query).map_err(store::cli_error)?;
                 Ok(EventPage { events: answer.events, next: answer.next, read_at: answer.read_at })
             }
             Self::Bus(bus) => {

@@ -98,7 +98,7 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     }
     let found = if arguments.no_search { None } else { Some(target.search(persons)?) };
     if let Some(found) = &found {
-        tell(terminal, found);
+        print_findings(terminal, found);
     }
     let unsearched_rules = if arguments.no_search { target.declared()?.rules() } else { Vec::new() };
     if arguments.dry_run {
@@ -149,7 +149,7 @@ fn command_of(rule: &Rule) -> String {
     format!("dacapo personal {} {}{about}", word(&rule.event_type), fields.join(" "))
 }
 
-fn tell(terminal: &Terminal, found: &Findings) {
+fn print_findings(terminal: &Terminal, found: &Findings) {
     terminal.object("found", found);
     let places = found.places.len() as u64 + found.more_places;
     let (values, all) = (count(found.values, "value", "values"), count(places, "place", "places"));

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::{administer::told, client::ClientArguments, exit::Usage, store};
+use crate::{administer::cli_error, client::ClientArguments, exit::Usage, store};
 
 #[derive(Debug, Args)]
 pub(super) struct TargetArguments {
@@ -45,7 +45,7 @@ pub(super) struct TargetArguments {
 
 /// What `GET /v1/personal` answers.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Declared {
+pub(super) struct PersonalRules {
     personal: Vec<Rule>,
     /// The prefix of each rule. A bus of 0.7.0 or before does not tell them.
     #[serde(default)]
@@ -53,7 +53,7 @@ pub(super) struct Declared {
     pub(super) forgotten: u64,
 }
 
-impl Declared {
+impl PersonalRules {
     /// The rules, each with its prefix. One that rules for all keys have made needless is left out.
     pub(super) fn rules(&self) -> Vec<Rule> {
         let prefix = |place: usize| self.prefixes.get(place).map_or("", String::as_str);
@@ -101,14 +101,14 @@ impl Target {
         Ok(Self { log, list: arguments.list.as_ref().map(open).transpose()? })
     }
 
-    pub(super) fn declared(&self) -> anyhow::Result<Declared> {
+    pub(super) fn declared(&self) -> anyhow::Result<PersonalRules> {
         match &self.log {
             Log::Bus(bus, runtime) => {
-                runtime.block_on(bus.call(Method::Get, &["v1", "personal"], &Value::Null)).map_err(told)
+                runtime.block_on(bus.call(Method::Get, &["v1", "personal"], &Value::Null)).map_err(cli_error)
             }
             Log::File(path) => {
-                let book = Book::read(&mut SqliteReader::open_read_only(path).map_err(store::told)?)?;
-                Ok(Declared {
+                let book = Book::read(&mut SqliteReader::open_read_only(path).map_err(store::cli_error)?)?;
+                Ok(PersonalRules {
                     personal: book.rules().cloned().collect(),
                     prefixes: book.rules().map(|rule| rule.prefix().to_owned()).collect(),
                     forgotten: book.forgotten().count() as u64,
@@ -124,11 +124,11 @@ impl Target {
                 self.declared()?;
                 let asked = json!({"persons": persons, "dry_run": true});
                 let outcome: Outcome =
-                    runtime.block_on(bus.post_and_wait(&["v1", "forgotten"], &asked)).map_err(told)?;
+                    runtime.block_on(bus.post_and_wait(&["v1", "forgotten"], &asked)).map_err(cli_error)?;
                 outcome.found.context("the bus did not search")
             }
             Log::File(path) => {
-                let mut store = SqliteReader::open_read_only(path).map_err(store::told)?;
+                let mut store = SqliteReader::open_read_only(path).map_err(store::cli_error)?;
                 let book = Book::read(&mut store)?;
                 book.check(&Change::Forgotten(persons.to_vec())).map_err(Usage::error)?;
                 let mut search = Search::new(book, persons);
@@ -151,7 +151,7 @@ impl Target {
                     }
                     Change::Lifted(one) => (Method::Delete, vec!["v1", "forgotten", one[0].as_str()], Value::Null),
                 };
-                runtime.block_on(bus.call(method, &path, &body)).map_err(told)?
+                runtime.block_on(bus.call(method, &path, &body)).map_err(cli_error)?
             }
             Log::File(path) => commit_to_file(path, change)?,
         };
@@ -168,14 +168,15 @@ fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     change.check().map_err(Usage::error)?;
     if !matches!(change, Change::Declared(_)) {
         // Only a valid declaration makes a new store.
-        SqliteReader::open_read_only(path).map_err(store::told)?;
+        SqliteReader::open_read_only(path).map_err(store::cli_error)?;
     }
-    let mut store = SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::told)?;
+    let mut store =
+        SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::cli_error)?;
     Book::read(&mut store)?.check(&change).map_err(Usage::error)?;
     let forgets = matches!(change, Change::Forgotten(_));
     let written = personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file");
-    let position = Some(written.map_err(store::told)?);
-    let not_reached = match store.clean().map_err(store::told)? {
+    let position = Some(written.map_err(store::cli_error)?);
+    let not_reached = match store.clean().map_err(store::cli_error)? {
         _ if !forgets => Vec::new(),
         Cleaning::Done(places) => [places, vec![NEVER_REACHED.to_owned()]].concat(),
         Cleaning::Waits => {

@@ -3,7 +3,7 @@
 pub(crate) mod recorded;
 pub(crate) mod rehearse;
 pub(crate) mod state;
-pub(crate) mod viewed;
+pub(crate) mod viewer;
 
 use std::path::{Path, PathBuf};
 
@@ -69,12 +69,12 @@ fn bank() -> [Code; 3] {
 
 fn open(store: &Path) -> anyhow::Result<Log> {
     let log = if Run::is_at(store) { Log::of_run(&Run::open(store).map_err(usage)?) } else { Log::open(store) };
-    log.map_err(told)
+    log.map_err(cli_error)
 }
 
-fn told(error: impl Into<PastError>) -> anyhow::Error {
+fn cli_error(error: impl Into<PastError>) -> anyhow::Error {
     match error.into() {
-        PastError::Store(error) => crate::store::told(error),
+        PastError::Store(error) => crate::store::cli_error(error),
         error => usage(error),
     }
 }

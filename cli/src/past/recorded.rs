@@ -18,7 +18,7 @@ use dacapo_sim::{
     recorded::{Excerpt, Recorded, Wanted},
 };
 
-use super::{open, told, usage};
+use super::{cli_error, open, usage};
 use crate::{
     files,
     subject::Subject,
@@ -51,7 +51,7 @@ impl FromArguments {
     pub(crate) fn applied_to(&self, terminal: &Terminal, subject: Subject) -> anyhow::Result<Subject> {
         let Some(store) = &self.from else { return Ok(subject) };
         let wanted = Wanted { at: self.at.clone(), requests: self.requests as usize, personal: self.with_personal };
-        let excerpt = Excerpt::of(open(store)?.reader(), &*services(&subject)?, &wanted).map_err(told)?;
+        let excerpt = Excerpt::of(open(store)?.reader(), &*services(&subject)?, &wanted).map_err(cli_error)?;
         let text = serde_json::to_string(&excerpt)?;
         let file = format!("{DIRECTORY}/{:016x}.json", digest_of(0, &text));
         // Another campaign may be reading the same excerpt.
@@ -77,7 +77,7 @@ pub(crate) fn scenario(name: &str, file: &Path, subject: &Subject) -> anyhow::Re
     let excerpt = serde_json::from_str(&files::read(file, "the recorded requests")?).map_err(|error| {
         usage(format!("{} is no excerpt of a log: {error}; take it anew with `sim --from`", file.display()))
     })?;
-    Ok(Box::new(Recorded::new(intern(name), services(subject)?, excerpt).map_err(told)?))
+    Ok(Box::new(Recorded::new(intern(name), services(subject)?, excerpt).map_err(cli_error)?))
 }
 
 fn services(subject: &Subject) -> anyhow::Result<Box<dyn Scenario>> {

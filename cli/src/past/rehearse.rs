@@ -9,7 +9,7 @@ use clap::Args;
 use dacapo_core::moment::Moment;
 use dacapo_service::past::{Accepted, Rehearsed, Verdict};
 
-use super::{LANGUAGES, MOMENTS, PastArguments, open, told, usage};
+use super::{LANGUAGES, MOMENTS, PastArguments, cli_error, open, usage};
 use crate::{
     exit::Exit,
     files,
@@ -40,8 +40,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RehearseArguments) -> anyhow:
     if let Some(file) = arguments.accept.as_deref().filter(|file| file.exists()) {
         accepted.add(&files::read(file, "the wanted differences")?);
     }
-    let after = arguments.since.position(log.reader(), None).map_err(told)?;
-    let found = code.rehearse(log.reader(), after, &accepted).map_err(told)?;
+    let after = arguments.since.position(log.reader(), None).map_err(cli_error)?;
+    let found = code.rehearse(log.reader(), after, &accepted).map_err(cli_error)?;
     print(terminal, &found);
     if let Some(file) = arguments.accept.as_deref().filter(|file| !file.exists() && found.different > 0) {
         keep(&found, file)?;

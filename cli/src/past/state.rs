@@ -8,7 +8,7 @@ use dacapo_reporting::calendar;
 use dacapo_service::past::{EachStep, StateAt, changes};
 use serde_json::{Value, json};
 
-use super::{LANGUAGES, MOMENTS, PastArguments, open, told, usage};
+use super::{LANGUAGES, MOMENTS, PastArguments, cli_error, open, usage};
 use crate::{
     exit::Exit,
     terminal::{Terminal, faint, strong},
@@ -47,7 +47,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Re
             step(terminal, event, before, after);
         }
     };
-    let held = code.state(log.reader(), key, &arguments.at, arguments.changes.then_some(each)).map_err(told)?;
+    let held = code.state(log.reader(), key, &arguments.at, arguments.changes.then_some(each)).map_err(cli_error)?;
     let StateAt { service, code, version, position, time, state, .. } = &held;
     if state.is_null() && arguments.at == Moment::Now && *version == Version::ZERO {
         return Err(usage(format!("{key} has no event, and {service} holds nothing under that name; check the key")));

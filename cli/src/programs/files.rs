@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Programs, flags::file_parts, made::bound_entries, surroundings::from_here};
+use super::{Programs, flags::file_parts, setup::bound_entries, surroundings::from_here};
 use crate::scenario_files::HOW;
 
 impl Programs {
@@ -19,7 +19,7 @@ impl Programs {
             add_all(Path::new(source), &mut files);
         }
         arguments.services.iter().for_each(|folder| add_all(folder, &mut files));
-        for path in self.composed().files {
+        for path in self.compose_settings().files {
             add_all(&from_here(&path), &mut files);
         }
         let mut seen = BTreeSet::new();
@@ -36,9 +36,9 @@ impl Programs {
 
     /// The links and all folders in what compose files bind, and the links that lead there.
     pub(crate) fn links_and_folders(&self) -> BTreeSet<PathBuf> {
-        let composed = self.composed();
-        let mut open: Vec<PathBuf> = composed.files.iter().map(|path| from_here(path)).collect();
-        let mut found: BTreeSet<PathBuf> = composed.links.iter().map(|path| from_here(path)).collect();
+        let settings = self.compose_settings();
+        let mut open: Vec<PathBuf> = settings.files.iter().map(|path| from_here(path)).collect();
+        let mut found: BTreeSet<PathBuf> = settings.links.iter().map(|path| from_here(path)).collect();
         while let Some(folder) = open.pop() {
             let Ok(inside) = bound_entries(&folder) else { continue };
             found.insert(folder);

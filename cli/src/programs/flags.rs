@@ -156,7 +156,7 @@ impl ProgramArguments {
             let wrong =
                 |why: &str| format!("--prepare {flag}: {why}; use NAME:COMMAND, such as db:\"initdb -D /data\"");
             let (name, text) = flag.split_once(':').ok_or_else(|| wrong("there is no :"))?;
-            let (file, words) = super::made::command(text, self.directory_of(name)).map_err(wrong)?;
+            let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(wrong)?;
             try_change("--prepare", name, &|it| {
                 let prepared = match shlex::split(text).unwrap_or_default().split_first() {
                     Some((file, words)) if it.has_image() => it.try_prepare(file.as_ref(), words.to_vec()),
@@ -169,7 +169,7 @@ impl ProgramArguments {
             let wrong =
                 |why: &str| format!("--former {flag}: {why}; use NAME=COMMAND, such as shop=\"python3 old/shop.py\"");
             let (name, text) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
-            let (file, words) = super::made::command(text, self.directory_of(name)).map_err(wrong)?;
+            let (file, words) = super::setup::command(text, self.directory_of(name)).map_err(wrong)?;
             try_change("--former", name, &|it| {
                 let updated = match shlex::split(text).unwrap_or_default().split_first() {
                     Some((file, words)) if it.has_image() => it.try_former(turn, file.as_ref(), words.to_vec()),

@@ -11,11 +11,11 @@ impl Programs {
     /// Its compose files. The first call builds, pulls and unpacks their images.
     pub(super) fn compose(&self) -> anyhow::Result<Option<&Compose>> {
         let files = &self.arguments.compose;
-        let read = || self.made.compose.get_or_init(|| Compose::read_as(files, &[], &self.options())).as_ref();
+        let read = || self.cache.compose.get_or_init(|| Compose::read_as(files, &[], &self.options())).as_ref();
         (!files.is_empty()).then(read).transpose().map_err(|error| Usage::error(error.to_string()))
     }
 
-    /// The same without any image.
+    /// Reads its compose files without any image.
     pub(super) fn outline(&self) -> Result<Compose, ComposeError> {
         let mut options = self.options();
         options.is_outline = true;

@@ -27,8 +27,8 @@ pub(crate) fn scenario(_: &super::Programs) -> anyhow::Result<Box<dyn Scenario>>
 }
 
 /// What its compose files say besides their programs.
-pub(super) fn composed(_: &super::Programs) -> super::Composed {
-    super::Composed::default()
+pub(super) fn compose_settings(_: &super::Programs) -> super::ComposeSettings {
+    super::ComposeSettings::default()
 }
 
 /// The executables of the programs, and their working directories.
@@ -95,7 +95,7 @@ pub(crate) fn warnings() -> Vec<(&'static str, &'static str)> {
 }
 
 /// There are no programs to keep.
-pub(super) type Kept = ();
+pub(super) type Cache = ();
 
 /// The places at which the trial of a plan can find a violation.
 pub(crate) fn visible(_: &super::Programs, _: &Plan) -> anyhow::Result<BTreeSet<Place>> {

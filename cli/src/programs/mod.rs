@@ -7,17 +7,17 @@ mod flags;
 mod folds;
 #[cfg(target_os = "linux")]
 mod hosted;
-mod ignored;
+mod ignore_file;
 #[cfg(target_os = "linux")]
 mod images;
 #[cfg(target_os = "linux")]
-mod made;
-#[cfg(not(target_os = "linux"))]
-#[path = "missing.rs"]
-mod made;
-#[cfg(target_os = "linux")]
 mod mocks;
 mod name;
+#[cfg(target_os = "linux")]
+mod setup;
+#[cfg(not(target_os = "linux"))]
+#[path = "missing.rs"]
+mod setup;
 mod surroundings;
 
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ use std::{path::PathBuf, sync::OnceLock};
 use dacapo_harness::{plan::ImagePin, simulation::Acceptance};
 pub(crate) use discovery::compose_files;
 pub(crate) use flags::ProgramArguments;
-pub(crate) use made::{
+pub(crate) use setup::{
     Attended, CARRIED_IMAGES, Suite, can_meet, container_tool, draw, learning_progress, left_out_of, properties,
     runner, scenario, suite, trial_properties, try_one, verify_branches, visible, warnings,
 };
@@ -65,13 +65,13 @@ pub(crate) struct Programs {
     pub(crate) workload: Option<PathBuf>,
     choice: ImageChoice,
     #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "no program runs"))]
-    made: made::Kept,
+    cache: setup::Cache,
     has_composed_test: OnceLock<bool>,
 }
 
 /// What compose files say besides their programs.
 #[derive(Debug, Default)]
-pub(crate) struct Composed {
+pub(crate) struct ComposeSettings {
     /// The size of a run and its faults, where no flag says otherwise.
     pub(crate) shape: ShapeArguments,
     /// Why they cannot be read. All else is empty then.
@@ -99,7 +99,7 @@ impl Programs {
         self.arguments.test.is_some()
             || self.workload.is_none()
                 && self.arguments.client.is_empty()
-                && *self.has_composed_test.get_or_init(|| self.composed().has_test)
+                && *self.has_composed_test.get_or_init(|| self.compose_settings().has_test)
     }
 
     /// Whether others start the same programs, and have them asked in the same way. Variables and images may differ.
@@ -113,17 +113,18 @@ impl Programs {
 
     /// The line that tells at which date their runs begin.
     pub(crate) fn date_line(&self) -> String {
-        let date = dacapo_harness::plan::show_date(self.arguments.date_us().or_else(|| self.composed().date_us));
+        let date =
+            dacapo_harness::plan::show_date(self.arguments.date_us().or_else(|| self.compose_settings().date_us));
         format!("runs begin at {date}; --date sets another time")
     }
 
     /// What its compose files say besides their programs. What is wrong with them is told when its scenario is made.
-    pub(crate) fn composed(&self) -> Composed {
-        made::composed(self)
+    pub(crate) fn compose_settings(&self) -> ComposeSettings {
+        setup::compose_settings(self)
     }
 
-    /// The same with other images.
+    /// These programs with other images.
     pub(crate) fn with_images(self, choice: ImageChoice) -> Self {
-        Self { choice, made: made::Kept::default(), ..self }
+        Self { choice, cache: setup::Cache::default(), ..self }
     }
 }

@@ -9,7 +9,7 @@ use std::{
 use clap::{CommandFactory as _, Parser};
 use serde_json::Value;
 
-use super::{ProgramArguments, Programs, made::Kept};
+use super::{ProgramArguments, Programs, setup::Cache};
 use crate::{exit::Usage, sim_command::word};
 
 /// How every such name begins.
@@ -42,7 +42,7 @@ impl Programs {
             arguments,
             workload,
             choice: super::ImageChoice::default(),
-            made: Kept::default(),
+            cache: Cache::default(),
             has_composed_test: OnceLock::new(),
         }
     }
@@ -58,7 +58,7 @@ impl Programs {
             arguments,
             workload,
             choice: super::ImageChoice::default(),
-            made: Kept::default(),
+            cache: Cache::default(),
             has_composed_test: OnceLock::new(),
         }))
     }
@@ -71,13 +71,13 @@ impl Programs {
         }
     }
 
-    /// The same with further flags behind its own.
+    /// These programs with further flags behind their own.
     pub(crate) fn with(&self, added: &ProgramArguments) -> anyhow::Result<Self> {
         let (arguments, workload) = parse(&[self.flags(), &added.written()].concat()).map_err(Usage::error)?;
         Ok(Self::new(arguments, workload))
     }
 
-    /// The same with relative paths for the files below the current directory, so that its name fits any checkout.
+    /// These programs with relative paths for files below the current directory, so that their name fits any checkout.
     pub(crate) fn portable(&self) -> Self {
         let mut arguments = self.arguments.clone();
         for path in arguments.compose.iter_mut().chain(&mut arguments.env_file).chain(&mut arguments.images_from) {

@@ -9,8 +9,8 @@ use std::{
 use super::{
     Programs,
     files::is_output,
-    ignored::{Ignored, IgnoredByGit},
-    made,
+    ignore_file::{GitIgnoreFiles, IgnoreFile},
+    setup,
 };
 
 /// The endings of files that hold code.
@@ -43,19 +43,19 @@ pub(crate) struct Surroundings {
 impl Programs {
     /// The installed programs that are started, interpreters included.
     pub(crate) fn executables(&self) -> Vec<PathBuf> {
-        made::places(self).0.into_iter().filter(|file| from_here(file).is_absolute()).collect()
+        setup::places(self).0.into_iter().filter(|file| from_here(file).is_absolute()).collect()
     }
 
     /// Looks through build contexts, and through the folders of scripts and the working directories below the current one.
     pub(crate) fn surroundings(&self) -> Surroundings {
         let of_scripts = self.started().into_iter().filter(|file| is_code(file));
         let of_scripts = of_scripts.filter_map(|file| Some(from_here(file.canonicalize().ok()?.parent()?)));
-        let working = made::places(self).1.into_iter().map(|folder| from_here(&folder)).filter(|it| it.is_relative());
-        let contexts = self.composed().contexts.into_iter().map(|folder| (from_here(&folder), true));
+        let working = setup::places(self).1.into_iter().map(|folder| from_here(&folder)).filter(|it| it.is_relative());
+        let contexts = self.compose_settings().contexts.into_iter().map(|folder| (from_here(&folder), true));
         let (mut found, mut seen, mut bytes) = (Surroundings::default(), BTreeSet::new(), 0);
-        let mut by_git = IgnoredByGit::default();
+        let mut by_git = GitIgnoreFiles::default();
         for (root, is_context) in contexts.chain(of_scripts.chain(working).map(|folder| (folder, false))) {
-            let ignored = Ignored::of(&fs::read_to_string(root.join(".dockerignore")).unwrap_or_default());
+            let dockerignore = IgnoreFile::of(&fs::read_to_string(root.join(".dockerignore")).unwrap_or_default());
             let mut open = entries(&root);
             while let Some(path) = open.pop_front() {
                 if is_output(&path) || !seen.insert(path.clone()) {
@@ -66,7 +66,7 @@ impl Programs {
                     && bytes + size <= BYTES_MAX
                     && !is_foreign(&path)
                     && !by_git.has(&path)
-                    && !ignored.has(path.strip_prefix(&root).unwrap_or(&path));
+                    && !dockerignore.has(path.strip_prefix(&root).unwrap_or(&path));
                 if is_taken && path.is_dir() {
                     open.extend(entries(&path));
                 } else if is_taken

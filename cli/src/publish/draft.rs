@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_is_told_by_its_cause() {
+    fn a_bad_line_is_reported_by_its_cause() {
         for (line, cause) in [
             (r#"{"key":"k"}"#, "`type` is missing"),
             (r#"{"type":"T","key":{}}"#, "`key` must be a text"),

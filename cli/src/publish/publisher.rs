@@ -70,14 +70,14 @@ impl<'a> Publisher<'a> {
     /// Prints the last warnings.
     pub(crate) fn finish(&mut self) {
         if let Some(sentence) = self.personal.finish() {
-            self.warnings.tell(None, "forgettings", &sentence);
+            self.warnings.warn(None, "forgettings", &sentence);
         }
         self.receipts.warnings = self.warnings.finish();
     }
 
     fn warn_of(&mut self, line: &Line) {
         for warning in &line.warnings {
-            self.warnings.tell(line.number, warning.about, &warning.sentence);
+            self.warnings.warn(line.number, warning.about, &warning.sentence);
         }
     }
 
@@ -87,7 +87,7 @@ impl<'a> Publisher<'a> {
             Ok(None) => self.receipts.personal += 1,
             Ok(Some(warning)) => {
                 self.receipts.left_out += 1;
-                self.warnings.tell(line.number, warning.about, &warning.sentence);
+                self.warnings.warn(line.number, warning.about, &warning.sentence);
             }
             Err(error) => anyhow::bail!("{}{error}", place(line.number)),
         }
@@ -111,7 +111,7 @@ impl<'a> Publisher<'a> {
                              missing or out of order, and put a version of your own into `data`",
                             receipt.version, event.key
                         );
-                        self.warnings.tell(line.number, "versions that have changed", &sentence);
+                        self.warnings.warn(line.number, "versions that have changed", &sentence);
                     }
                 }
                 Ok(())
@@ -128,7 +128,7 @@ impl<'a> Publisher<'a> {
                     && event.causation.as_ref().is_some_and(dacapo_core::EventId::is_reserved) =>
             {
                 let sentence = "the event is published without its cause, which the other bus has written for itself";
-                self.warnings.tell(line.number, "causes that are left out", sentence);
+                self.warnings.warn(line.number, "causes that are left out", sentence);
                 self.publish(&[(line, &NewEvent { causation: None, ..event.clone() })])
             }
             Err(ClientError::Refused { message, .. }) => {

@@ -25,7 +25,7 @@ impl<'a> Warnings<'a> {
     }
 
     /// Prints it at once, so that a long import can be interrupted.
-    pub(super) fn tell(&mut self, line: Option<u64>, about: &'static str, sentence: &str) {
+    pub(super) fn warn(&mut self, line: Option<u64>, about: &'static str, sentence: &str) {
         let times = self.counts.entry(about).or_default();
         *times += 1;
         if *times <= SHOWN_MAX {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dacapo_harness::tested::{TrialKind, ledger::Ledger};
 
-use super::{Labelled, Shown, json, passage::Passage};
+use super::{LabelledLines, Wording, json, passage::Passage};
 use crate::provenance::Provenance;
 
 /// Each kind of trial, its name, and what its trials do.
@@ -37,7 +37,7 @@ pub(super) struct Campaign {
     /// The table of statuses.
     pub(super) responses: Passage,
     /// The main figures, each with its name.
-    pub(super) figures: Labelled,
+    pub(super) figures: LabelledLines,
     /// Violated ones first, then the user's own.
     pub(super) properties: Vec<Property>,
     /// How often each planned kind of fault began.
@@ -49,9 +49,9 @@ pub(super) struct Campaign {
     pub(super) table_of_routes: Passage,
     pub(super) ledger: Option<Ledger>,
     /// What trials have left aside and needs no action, such as noise, each with its heading.
-    pub(super) left_aside: Vec<(String, Shown)>,
+    pub(super) left_aside: Vec<(String, Wording)>,
     /// All else that was learned from the test, each line with its label.
-    pub(super) learned: Vec<(String, Shown)>,
+    pub(super) learned: Vec<(String, Wording)>,
     pub(super) totals: Option<json::Totals>,
 }
 
@@ -79,7 +79,7 @@ pub(super) enum Detail {
 pub(super) struct Property {
     pub(super) name: String,
     /// None if it says no more than the name.
-    pub(super) sentence: Option<Shown>,
+    pub(super) sentence: Option<Wording>,
     /// How often its situation arose, if that was counted.
     pub(super) checks: Option<u64>,
     /// In how many runs it was violated.

@@ -2,7 +2,7 @@
 
 use dacapo_core::{finding::Diagnosis, readable::readable};
 
-use super::{Entry, Labelled, some_of};
+use super::{Entry, LabelledLines, some_of};
 
 /// Puts each entry below the first one that has its level and its lines.
 pub(super) fn of(entries: Vec<Entry>) -> Vec<Entry> {
@@ -43,7 +43,7 @@ impl Entry {
     }
 
     /// Names the others of its group, each with its gist and any further remedy.
-    pub(super) fn others_of_group(&self) -> Labelled {
+    pub(super) fn others_of_group(&self) -> LabelledLines {
         let (mut lines, mut patterns) = (Vec::new(), vec![&self.diagnosis.pattern]);
         for other in &self.same_lines {
             let saved = other.saved_as().map(|saved| format!(": {saved}")).unwrap_or_default();

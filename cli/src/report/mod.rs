@@ -13,11 +13,11 @@ pub(crate) mod json;
 pub(crate) mod junit;
 pub(crate) mod page;
 mod passage;
-mod shown;
 pub(crate) mod terminal;
 #[cfg(test)]
 mod tests;
 mod text;
+mod wording;
 
 use std::path::PathBuf;
 
@@ -31,11 +31,11 @@ use dacapo_sim::{Minimality, bugbase::KnownBug};
 use serde::Serialize;
 
 use self::campaign::Campaign;
-pub(crate) use self::shown::Shown;
+pub(crate) use self::wording::Wording;
 use crate::exit::Exit;
 
 /// Texts, each behind its label. An empty label continues the line above.
-type Labelled = Vec<(&'static str, String)>;
+type LabelledLines = Vec<(&'static str, String)>;
 
 /// All that is told of a campaign.
 pub(crate) struct Report {
@@ -87,9 +87,9 @@ pub(crate) struct Entry {
     /// The id of its saved bug.
     id: Option<String>,
     diagnosis: Diagnosis,
-    summary: Shown,
+    summary: Wording,
     /// The lines below the summary, with their indentation.
-    details: Vec<Shown>,
+    details: Vec<Wording>,
     /// With this, the terminal prints it below the counts, and in full only with `--stats`.
     one_line: Option<String>,
     /// What to do, unless the summary or the story says that.
@@ -112,7 +112,7 @@ struct Violation {
     /// The violation in the plan as it was found, if that was shrunk, and how far.
     unshrunk: Option<(Violated, Minimality)>,
     /// Its first difference and its last output, which stand for it below another finding.
-    gist: Vec<Shown>,
+    gist: Vec<Wording>,
     bug: Option<KnownBug>,
     /// The seeds that have found it.
     seeds: Vec<u64>,
@@ -122,17 +122,17 @@ struct Violation {
     picture: Option<(PathBuf, PathBuf)>,
     /// The message and the id of a smaller plan that fails in another way.
     otherwise: Option<(String, String)>,
-    facts: Labelled,
+    facts: LabelledLines,
     /// Only the full text has these facts.
-    further_facts: Labelled,
+    further_facts: LabelledLines,
     /// Only the full text has these commands.
-    commands: Labelled,
+    commands: LabelledLines,
     /// The command that repeats it in a downloaded report.
     repeat_elsewhere: Option<String>,
     /// The command that shrinks it further.
     shrink: Option<String>,
     /// How to accept it.
-    acceptance: Labelled,
+    acceptance: LabelledLines,
 }
 
 impl Report {

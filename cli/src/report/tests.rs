@@ -17,7 +17,7 @@ const LEVELS: [Level; 8] = [
 
 impl Entry {
     pub(super) fn saying(level: Level, text: &str) -> Self {
-        let mut entry = Self::new(level, "paid_once", &Shown::verbatim(text));
+        let mut entry = Self::new(level, "paid_once", &Wording::verbatim(text));
         if level == Level::Settled {
             (entry.identity, entry.state) = (Some(Identity::default()), Some(State::Fixed));
         }

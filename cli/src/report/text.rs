@@ -3,7 +3,7 @@
 use dacapo_core::{finding::LineKind, readable::readable};
 use dacapo_harness::report::{FailureReport, Layout, Plain, Printer, Style};
 
-use super::{Entry, Labelled, Level, Violation};
+use super::{Entry, LabelledLines, Level, Violation};
 
 /// A timeline with more requests and faults is left to the replay, if a story tells what matters.
 const TIMELINE_MAX: usize = 6;
@@ -153,7 +153,7 @@ impl Entry {
 }
 
 /// The lines that say how to accept these findings, each once.
-pub(super) fn acceptances<'a>(entries: impl Iterator<Item = &'a Entry>) -> Labelled {
+pub(super) fn acceptances<'a>(entries: impl Iterator<Item = &'a Entry>) -> LabelledLines {
     let mut lines = Vec::new();
     for violation in entries.filter_map(|entry| entry.violation.as_ref()) {
         for line in &violation.acceptance {

@@ -15,18 +15,18 @@ use serde_json::json;
 
 use crate::{
     exit::{Exit, Usage},
-    store::told,
+    store::cli_error,
     terminal::Terminal,
     wrong_store,
 };
 
 pub(super) fn run(terminal: &Terminal, db: &Path) -> anyhow::Result<Exit> {
     let shown = location::shown(db);
-    let unfinished = UnfinishedRestore::of(db).map_err(told)?;
+    let unfinished = UnfinishedRestore::of(db).map_err(cli_error)?;
     match unfinished {
         None => terminal.line(format_args!("{shown} has no unfinished restore; nothing was changed")),
         Some(UnfinishedRestore::Backup) => {
-            sqlite::give_up_replacing(db).map_err(told)?;
+            sqlite::give_up_replacing(db).map_err(cli_error)?;
             terminal.line(format_args!("gave up putting a backup in the place of {shown}"));
             if wrong_store::is_missing(db) {
                 terminal.aside("warning: there is no store now; restore a backup before you start a bus");
@@ -35,7 +35,7 @@ pub(super) fn run(terminal: &Terminal, db: &Path) -> anyhow::Result<Exit> {
             }
         }
         Some(UnfinishedRestore::LostEvents) => {
-            give_up_lost_events(db).map_err(told)?;
+            give_up_lost_events(db).map_err(cli_error)?;
             terminal.line(format_args!("gave up bringing lost events back to {shown}; a bus may start on it"));
             terminal.aside(
                 "warning: cancelled timers may fire, calls may be repeated, and forgotten values may be back; see \

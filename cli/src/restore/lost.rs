@@ -32,7 +32,7 @@ use crate::{
     interrupt::Interrupt,
     old_calls::OldCalls,
     publish::lines::Lines,
-    store::told,
+    store::cli_error,
     terminal::{Terminal, count},
 };
 
@@ -58,13 +58,13 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
             "--lost and --db name the same store; give the former store or an export with --lost",
         ));
     }
-    if let Some(address) = location::address(db).map_err(told)? {
+    if let Some(address) = location::address(db).map_err(cli_error)? {
         // The term of a restore cannot be taken back.
-        check_readable(from).map_err(told)?;
-        let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(told)?;
-        let recovered = store.recover_as_restored().map_err(told)?;
-        let exit = with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)?;
-        store.show().map_err(told)?;
+        check_readable(from).map_err(cli_error)?;
+        let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(cli_error)?;
+        let recovered = store.recover_as_restored().map_err(cli_error)?;
+        let exit = with_mark(terminal, arguments, from, &mut store, &recovered).map_err(cli_error)?;
+        store.show().map_err(cli_error)?;
         return Ok(exit);
     }
     if sqlite::is_being_replaced(db) {
@@ -73,9 +73,9 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     if crate::wrong_store::is_missing(db) {
         return Err(Usage::error(format!("there is no store {}; restore the backup first", location::shown(db))));
     }
-    let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(told)?;
-    let recovered = store.recover().map_err(told)?;
-    with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)
+    let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(cli_error)?;
+    let recovered = store.recover().map_err(cli_error)?;
+    with_mark(terminal, arguments, from, &mut store, &recovered).map_err(cli_error)
 }
 
 /// A pipe is not looked at, since it can be read only once.

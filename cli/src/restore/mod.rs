@@ -87,7 +87,7 @@ pub(crate) struct RestoreArguments {
 
 /// For a program.
 #[derive(Serialize)]
-struct Restored {
+struct RestoreLine {
     path: PathBuf,
     position: u64,
     term: u64,
@@ -144,7 +144,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
     let last_event = last_activity(&mut log)?;
     terminal.object(
         "restored",
-        &Restored {
+        &RestoreLine {
             path: restored.path.clone(),
             position: restored.position.0,
             term: restored.term.0,

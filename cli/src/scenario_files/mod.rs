@@ -96,7 +96,7 @@ pub(crate) fn copied_scripts(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// A copy of a subject's files.
-pub(crate) struct Copied {
+pub(crate) struct SubjectCopy {
     /// What is simulated there.
     pub(crate) subject: Subject,
     /// The files that have to stay where they are.
@@ -111,7 +111,7 @@ fn digest_of_file(file: &Path) -> u64 {
 }
 
 /// Copies the files of a subject into a directory, with the code and the build contexts around its programs.
-pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<Copied> {
+pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<SubjectCopy> {
     let (Files { mut paths, copied }, mut needed, mut left) = (Files::of(subject), Vec::new(), Vec::new());
     if let Subject::Programs(programs) = subject {
         let around = programs.surroundings();
@@ -143,7 +143,7 @@ pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<Copied> {
     }
     left.retain(|path| path.is_absolute() || !directory.join(path).is_file());
     layout.complete(directory)?;
-    Ok(Copied { subject: copied, needed, left, layout })
+    Ok(SubjectCopy { subject: copied, needed, left, layout })
 }
 
 /// A digest of their contents; none if the scenario is part of Dacapo.

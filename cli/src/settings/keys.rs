@@ -135,17 +135,17 @@ mod tests {
     }
 
     #[test]
-    fn the_manual_tells_the_smallest_value_of_each_limit() {
+    fn the_manual_states_the_smallest_value_of_each_limit() {
         let manual = include_str!("../../../docs/reference/configuration.md");
         for Range { name, unit, least, .. } in Limits::RANGES {
             let row = manual.lines().find(|line| line.starts_with(&format!("| `{name}` |"))).expect("has a row");
-            let told = row.split('|').nth(3).unwrap_or_default().trim().replace(',', "");
+            let documented = row.split('|').nth(3).unwrap_or_default().trim().replace(',', "");
             let right = match unit {
                 Unit::PerSecond => format!("0 or {least}"),
                 Unit::Millis if *least > 0 => format!("{least} ms"),
                 _ => least.to_string(),
             };
-            assert_eq!(told, right, "{row}");
+            assert_eq!(documented, right, "{row}");
         }
     }
 }

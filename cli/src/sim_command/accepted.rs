@@ -9,7 +9,7 @@ const COMMENT: &str = "-- accept:";
 
 /// Reads them.
 pub(crate) fn of(subject: &Subject) -> anyhow::Result<Vec<Acceptance>> {
-    let mut all = subject.composed().accepted;
+    let mut all = subject.compose_settings().accepted;
     let Some(workload) = subject.workload() else { return Ok(all) };
     for (number, line) in (1..).zip(files::read(workload, "the workload")?.lines()) {
         let Some(json) = line.trim().strip_prefix(COMMENT).filter(|it| it.trim_start().starts_with('{')) else {

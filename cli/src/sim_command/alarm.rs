@@ -6,7 +6,7 @@ use dacapo_properties::Scenario;
 use crate::{
     bugs::save,
     provenance::Provenance,
-    report::{Shown, junit::Junit},
+    report::{Wording, junit::Junit},
     subject::Subject,
     terminal::{Terminal, bad},
 };
@@ -32,11 +32,11 @@ impl Alarm<'_> {
             Some(format!("; saved in {}", saver.directory().display()))
         });
         // The terminal leaves the differences of a trial to its story. The file may be all that is left of a killed job.
-        let summary = finding.as_ref().map(Shown::of_finding);
+        let summary = finding.as_ref().map(Wording::of_finding);
         let seen = finding.map_or_else(|| violated.message.clone(), |finding| format!("found in {}", finding.route));
         let (run, property) = (self.subject.run_noun(), &violated.property);
-        let seen = Shown::about(property, &seen);
-        let message: &Shown = summary.as_ref().unwrap_or(&seen);
+        let seen = Wording::about(property, &seen);
+        let message: &Wording = summary.as_ref().unwrap_or(&seen);
         let _ = self.junit.map(|junit| junit.write_seen(run, result.seed, property, message));
         let (seen, saved) = (seen.lines().next().unwrap_or_default(), saved.unwrap_or_default());
         self.terminal.aside(format_args!("{} {run} {}: {property}: {seen}{saved}", bad("failed"), result.seed));

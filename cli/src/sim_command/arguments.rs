@@ -51,7 +51,7 @@ impl RunArguments {
         self.shape.name(self.profile.as_deref().unwrap_or(profile::DEFAULT))
     }
 
-    /// The same for a seed of this scenario. Its workload says what no flag does. So do its compose files, unless a profile is named.
+    /// The profile's name for a seed of this scenario. Its workload says what no flag does. So do its compose files, unless a profile is named.
     pub(crate) fn profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
         let name = self.shaped_profile_of(subject)?;
         // Programs have `--without` in the name of their scenario, since it may apply to only one of them.
@@ -71,7 +71,7 @@ impl RunArguments {
         if named != profile::DEFAULT {
             return Ok(shape.name(named));
         }
-        let file = subject.composed().shape;
+        let file = subject.compose_settings().shape;
         let faults = if shape.faults.is_empty() { file.faults } else { shape.faults };
         let (operations, lasting) = (shape.operations.or(file.operations), shape.lasting.or(file.lasting));
         let name = ShapeArguments { customers: shape.customers, operations, lasting, faults }.name(named);

@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// The first seed of a bug, or a failure that was not saved.
-pub(crate) type Found<'a> = (&'a SeedResult, Option<SavedFailure>);
+pub(crate) type FailedRun<'a> = (&'a SeedResult, Option<SavedFailure>);
 
 /// What was saved of a failure.
 pub(crate) struct SavedFailure {
@@ -107,7 +107,7 @@ pub(super) fn report(
     let page = match directory {
         Some(directory) => Some(directory.join(page::FILE)),
         None if info.subject.has_test() && !info.is_replay => {
-            told(terminal, page::write(Path::new(record::DIRECTORY), &report))
+            ok_or_print(terminal, page::write(Path::new(record::DIRECTORY), &report))
         }
         None => None,
     };
@@ -152,8 +152,8 @@ fn by_bug<'a>(
     mut saver: Option<&mut FailureSaver>,
     tally: &'a Tally,
     info: &CampaignInfo<'_>,
-) -> Vec<Found<'a>> {
-    let mut found: Vec<Found<'a>> = Vec::new();
+) -> Vec<FailedRun<'a>> {
+    let mut found: Vec<FailedRun<'a>> = Vec::new();
     for (position, result) in tally.failed.iter().enumerate() {
         let limit = |result: &SeedResult| result.undecided().map(|why| why.replace(char::is_numeric, ""));
         if limit(result).is_some() && found.iter().any(|(other, _)| limit(other) == limit(result)) {
@@ -168,12 +168,12 @@ fn by_bug<'a>(
                 let identity = result.occurrence().map(|it| it.identity).unwrap_or_default();
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                 if let Some(same) = known.find(|known| known.identity.is_like(&identity)) {
-                    told(terminal, save::count_again(terminal, saver, &mut same.added));
+                    ok_or_print(terminal, save::count_again(terminal, saver, &mut same.added));
                     same.add(result.seed, identity, info.review.of_failure(position, &same.added));
                     continue;
                 }
                 let kept = save::keep(terminal, saver, result, violated, info);
-                if let Some(kept) = told(terminal, kept) {
+                if let Some(kept) = ok_or_print(terminal, kept) {
                     let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                     if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
                         same.added.bug.count = kept.added.bug.count;
@@ -181,7 +181,7 @@ fn by_bug<'a>(
                         continue;
                     }
                     let failure = examined(terminal, saver, kept, (position, violated), identity, info);
-                    told(terminal, saved_run::keep(saver.directory(), result, &failure));
+                    ok_or_print(terminal, saved_run::keep(saver.directory(), result, &failure));
                     saved = Some(failure);
                 }
             }
@@ -189,7 +189,7 @@ fn by_bug<'a>(
         found.push((result, saved));
     }
     // What was saved at once stays, unless all of it has its place now.
-    let is_settled = |(result, saved): &Found<'_>| saved.is_some() || !result.ends_campaign();
+    let is_settled = |(result, saved): &FailedRun<'_>| saved.is_some() || !result.ends_campaign();
     if let Some(saver) = saver.filter(|_| found.iter().all(is_settled)) {
         saver.withdraw_the_rest();
     }
@@ -222,17 +222,17 @@ fn examined(
     let Kept { added, otherwise } = kept;
     let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
     let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Depth::Needs)?.result.clone());
-    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, run_smallest()));
+    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| ok_or_print(terminal, run_smallest()));
     let small = small.filter(|small| small.violated().is_some());
     // A picture takes another run, for which an interrupted campaign of programs has no time.
     let has_time = !(info.ended == CampaignEnd::Interrupted && info.subject.is_programs());
-    let draw = || told(terminal, picture::of_bug(terminal, violated, bug, &bugs, info));
+    let draw = || ok_or_print(terminal, picture::of_bug(terminal, violated, bug, &bugs, info));
     let picture = has_time.then(draw).flatten();
     let (state, regression) = info.review.of_failure(position, &added);
     SavedFailure { added, identity, state, regression, again: Vec::new(), small, otherwise, bugs, picture }
 }
 
-fn told<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {
+fn ok_or_print<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {
     result.inspect_err(|error| terminal.error(error)).ok()
 }
 

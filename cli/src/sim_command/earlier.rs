@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use super::{CampaignConfig, accepted};
 use crate::{
     bugs::{
-        REGRESSIONS, mended,
+        REGRESSIONS, fix_check,
         retrial::{FreshTrials, Retrial},
     },
     files,
@@ -108,7 +108,7 @@ pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Ea
     let contents = base.contents().unwrap_or_default();
     all.extend(contents.unreadable.iter().map(|error| unreadable(directory, error.to_string())));
     for bug in contents.bugs.into_iter().filter(|bug| bug.plan.bug.is_none()) {
-        // The original of a trial shares its calm runs with the campaign, and has all reads.
+        // The original of a trial shares its baselines with the campaign, and has all reads.
         let plan = if bug.plan.has_trial() { &bug.plan } else { bug.smallest() };
         let saved = base.occurrence(&bug);
         all.push(Earlier {
@@ -151,7 +151,7 @@ pub(super) fn replay(
             terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));
         }
         if earlier.patience() == Some(Duration::ZERO) {
-            earlier.tell(terminal);
+            earlier.print_failure(terminal);
         }
     }
     Ok(())
@@ -168,7 +168,7 @@ pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: 
             none => none.insert(FreshTrials::of(config, suite)?),
         };
         let retrial = retrial.insert(fresh.retrial(&bug.plan, identity)?);
-        let changes = mended::Changes::of(&config.subject, bug, file);
+        let changes = fix_check::Changes::of(&config.subject, bug, file);
         if changes.is_other_setting() {
             retrial.obstacle = Some(changes.to_string());
         } else if let (Subject::Programs(now), Subject::Programs(then)) =
@@ -198,7 +198,7 @@ impl Earlier {
         violated.has_story().then(|| early::patience(plan, Duration::ZERO))
     }
 
-    pub(super) fn tell(&self, terminal: &Terminal) {
+    pub(super) fn print_failure(&self, terminal: &Terminal) {
         if let Some(((plan, _), result)) = self.plan.as_ref().zip(self.failure()) {
             let next = format!("That is the run of {}. The campaign goes on; Ctrl-C ends it.", self.name());
             early::print(&terminal.on_stderr(), result, plan, &next);
@@ -314,7 +314,7 @@ impl Replayer<'_> {
             .routes
             .has_blind_trial()
             .then(|| "its plan no longer reaches the statement or call that it tests".to_owned());
-        let missed = missed.or_else(|| mended::missed_fault(&run.outcome, is_shrunk));
+        let missed = missed.or_else(|| fix_check::missed_fault(&run.outcome, is_shrunk));
         Ok(run.result.accepted.map_or(Replay::Passes(missed), Replay::Accepted))
     }
 }

@@ -78,7 +78,7 @@ impl CampaignConfig {
         Self { is_strict: self.is_strict || has_flag, ..self }
     }
 
-    /// The same with engines that can run its profile.
+    /// This configuration with engines that can run its profile.
     pub(crate) fn fitted(self) -> anyhow::Result<Self> {
         Ok(Self { engines: self.engines.for_profile(&profile::named(&self.profile)?), ..self })
     }
@@ -187,18 +187,18 @@ pub(crate) fn run_seed(
     baselines: &mut CommonBaselines,
     seed: Seed,
     accepted: &[Acceptance],
-    tell: &(dyn Fn(Answer) + Sync),
+    send: &(dyn Fn(Answer) + Sync),
 ) -> SeedResult {
     let (engine, CampaignConfig { subject, profile, bug, .. }) = (config.engines.of(seed.0), config);
     let strict = SeedRun { seed: seed.0, subject, profile, engine, is_strict: true, bug: bug.map(Bug::name) };
     let repeat = || format!("{} replay {}{}", program(), seed.0, strict.flags().concat());
-    let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
+    let seen = &|result: &SeedResult| send(Answer::Seen(result.clone()));
     let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
     let run = |runner: &dyn Runner| {
         let plan = config.plan(runner.scenario(), seed)?;
         config.run((runner, tester), (&plan, engine), examination, Some(&repeat), baselines)
     };
-    let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
+    let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| send(Answer::Running(it))), run);
     result.unwrap_or_else(|error| {
         let failed = if error.is::<Usage>() { SeedResult::unusable } else { SeedResult::harness };
         failed(seed.0, engine, format!("{error:#}"))

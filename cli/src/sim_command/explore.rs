@@ -60,7 +60,7 @@ const FIRST_SEED: Seed = Seed(1);
 
 /// What `.dacapo/seeds.jsonl` says of a run before it starts.
 #[derive(Serialize)]
-pub(super) struct Begun<'a> {
+pub(super) struct RunStart<'a> {
     /// The seed.
     pub(super) seed: Seed,
     /// Of which scenario.
@@ -127,8 +127,8 @@ struct Processes<'a> {
     untold: Vec<&'a Earlier>,
     /// A violation that the schedule has not taken yet.
     seen: Option<SeedResult>,
-    /// The seeds whose violations were told.
-    told: Vec<u64>,
+    /// The seeds whose violations were reported.
+    reported: Vec<u64>,
     /// The findings of trials that were told. Many trials of a route find the same.
     findings: BTreeSet<String>,
     /// How many trials are to be run, once that is known.
@@ -138,7 +138,7 @@ struct Processes<'a> {
 }
 
 /// A campaign whose seeds have run.
-struct Finished<'a> {
+struct FinishedCampaign<'a> {
     config: &'a CampaignConfig,
     suite: Option<&'a Suite>,
     tally: Tally,
@@ -277,7 +277,7 @@ fn campaign(
         saver: &mut saver,
         untold: earlier.iter().filter(|it| it.patience().is_some_and(|time| !time.is_zero())).collect(),
         seen: None,
-        told: Vec::new(),
+        reported: Vec::new(),
         findings: BTreeSet::new(),
         trials: &|| suite?.count().map(|_| *count_here),
         unsorted: (suite.is_some() && route_memory::is_used(arguments)).then(Vec::new),
@@ -297,7 +297,8 @@ fn campaign(
     }
     let tally = processes.in_order_of_seeds().unwrap_or(tally);
     processes.finish(ended, &tally);
-    let finished = Finished { config: &config, suite, tally, ended, earlier, share, expected, beginning, watch };
+    let finished =
+        FinishedCampaign { config: &config, suite, tally, ended, earlier, share, expected, beginning, watch };
     conclude(terminal, arguments, finished, &mut saver, Files { directory: beginning.directory.as_deref(), junit })
 }
 
@@ -324,11 +325,11 @@ fn try_earlier(
 fn conclude(
     terminal: &Terminal,
     arguments: &SimArguments,
-    finished: Finished<'_>,
+    finished: FinishedCampaign<'_>,
     saver: &mut FailureSaver,
     files: Files<'_>,
 ) -> anyhow::Result<Exit> {
-    let Finished { config, suite, mut tally, ended, mut earlier, share, expected, beginning, watch } = finished;
+    let FinishedCampaign { config, suite, mut tally, ended, mut earlier, share, expected, beginning, watch } = finished;
     suite.inspect(|suite| route_memory::save(terminal, suite, &tally));
     trials::complete(&mut tally, &trials::routes(suite));
     let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
@@ -358,7 +359,7 @@ fn conclude(
             earlier,
         })?;
     }
-    trials::tell_of_the_rest(terminal, suite, arguments.verbose);
+    trials::report_the_rest(terminal, suite, arguments.verbose);
     tally.gaps.extend(suite.filter(|suite| suite.is_empty()).map(|_| Suite::EMPTY.to_owned()));
     let never = profile::never_began(&config.profile, config.engines, &tally);
     let mut info = CampaignInfo {
@@ -398,7 +399,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
     }
 
     fn start(&mut self, seed: u64) -> anyhow::Result<()> {
-        self.directory.record_start(&Begun {
+        self.directory.record_start(&RunStart {
             seed: Seed(seed),
             scenario: &self.config.subject,
             profile: &self.config.profile,
@@ -415,7 +416,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
         self.standing.of = (self.trials)().or(self.standing.of);
         self.progress.show(self.terminal, &self.standing);
         for earlier in self.untold.extract_if(.., |it| it.patience() < Some(self.watch.elapsed())) {
-            self.progress.aside(|| earlier.tell(self.terminal));
+            self.progress.aside(|| earlier.print_failure(self.terminal));
         }
         let result = match self.pool.next()? {
             None | Some(Answer::Running(_)) => return Ok(None),
@@ -424,7 +425,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
                 if trials::finding(&result).is_none_or(|finding| self.findings.insert(finding)) {
                     self.progress.aside(|| self.alarm.raise(Some(self.saver), &result));
                 }
-                self.told.push(result.seed);
+                self.reported.push(result.seed);
                 self.seen = Some(result);
                 return Ok(None);
             }
@@ -435,7 +436,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
         let (word, why) = match &result.failure {
             Some(SeedFailure::Undecided(why)) => ("undecided", why.lines().next().unwrap_or_default()),
             Some(SeedFailure::Differs(_) | SeedFailure::Harness(_)) => {
-                self.standing.failed += u64::from(!self.told.contains(&result.seed));
+                self.standing.failed += u64::from(!self.reported.contains(&result.seed));
                 ("failed", result.failed().unwrap_or_default())
             }
             None | Some(SeedFailure::Violated(_) | SeedFailure::Unusable(_)) => return Ok(Some(result)),
@@ -465,7 +466,7 @@ impl Workers<anyhow::Error> for Processes<'_> {
 
     fn is_interrupted(&self) -> bool {
         // The first violation decides the verdict, so it is still read.
-        self.interrupt.asked() && !(self.told.is_empty() && self.pool.has_unread_violation())
+        self.interrupt.asked() && !(self.reported.is_empty() && self.pool.has_unread_violation())
     }
 }
 
@@ -515,9 +516,9 @@ impl Processes<'_> {
             self.saver.stop_shrinking();
         }
         let run = self.config.subject.run_noun();
-        self.told.retain(|seed| tally.failed.iter().all(|result| result.seed != *seed));
-        if !self.told.is_empty() {
-            let seeds = some_of(self.told.iter().map(u64::to_string));
+        self.reported.retain(|seed| tally.failed.iter().all(|result| result.seed != *seed));
+        if !self.reported.is_empty() {
+            let seeds = some_of(self.reported.iter().map(u64::to_string));
             self.terminal
                 .aside(format_args!("not kept, since the results end earlier: {run} {seeds}; --keep-going keeps all"));
         }

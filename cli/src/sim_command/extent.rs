@@ -23,7 +23,7 @@ pub(super) struct Extent {
     has_test: bool,
     /// How many trials the test has, once that is known.
     trials: Option<u64>,
-    /// Whether it has races and strikes that `--seeds` or `--time` may have left out.
+    /// Whether it has races and crashes that `--seeds` or `--time` may have left out.
     at_risk: [bool; 2],
     /// The compose file beside which the example has run.
     unused_file: Option<String>,
@@ -56,12 +56,12 @@ impl Extent {
             return Ok(Self { unused_file, substitutes, ..Self::default() });
         };
         let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
-        // To look for a strike takes calm runs, so it is done only where it can decide.
+        // To look for a crash takes baselines, so it is done only where it can decide.
         let may_decide = config.is_strict && tally.failed.is_empty() && tally.tested.never_called().is_empty();
         let mut at_risk = [false; 2];
         if is_limited && (tally.is_part || may_decide && tally.seeds > 0) {
-            let [_, struck] = tally.tested.routes.totals();
-            at_risk = [!suite.is_empty(), struck > 0 || has_strike(config, suite)?];
+            let [_, crashes] = tally.tested.routes.totals();
+            at_risk = [!suite.is_empty(), crashes > 0 || has_crash(config, suite)?];
         }
         let is_in_doubt = suite.is_in_doubt();
         Ok(Self {
@@ -177,7 +177,7 @@ impl Extent {
     }
 }
 
-fn has_strike(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
+fn has_crash(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
     if super::profile::named(&config.profile)?.families.is_empty() {
         return Ok(false);
     }

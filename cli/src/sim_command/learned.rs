@@ -31,7 +31,7 @@ const DETAILS: [&str; 21] = [
 ];
 
 /// Prints a line if it is wanted, and keeps it for the report.
-pub(super) fn tell(terminal: &Terminal, with_details: bool, label: &str, line: &str) {
+pub(super) fn report(terminal: &Terminal, with_details: bool, label: &str, line: &str) {
     if with_details || !is_held_back(label) {
         print(terminal, label, line);
     }
@@ -39,7 +39,7 @@ pub(super) fn tell(terminal: &Terminal, with_details: bool, label: &str, line: &
 }
 
 /// Prints the lines that were left to the report, since there will be none.
-pub(super) fn tell_held_back(terminal: &Terminal) {
+pub(super) fn print_held_back(terminal: &Terminal) {
     for (label, line) in terminal.learned_lines() {
         if is_held_back(&label) {
             print(terminal, &label, &line);

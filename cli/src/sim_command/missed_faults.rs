@@ -32,7 +32,7 @@ const MAIN_KINDS: [(&str, Family); 4] = [
     ("follower", Family::Follower),
 ];
 
-struct Missed {
+struct MissedFault {
     name: String,
     /// Why, and what to do.
     sentence: String,
@@ -61,7 +61,7 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
         all.extend(idle_faults(&profile, tally));
     }
     all.extend(of_profile(&profile, tally, info.subject.is_programs(), has_test));
-    for Missed { name, sentence } in all {
+    for MissedFault { name, sentence } in all {
         info.verdict.add_gap(sentence);
         info.missed_faults.push(name);
     }
@@ -82,7 +82,7 @@ fn has_begun(kind: Family, tally: &Tally) -> bool {
     tally.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
 }
 
-fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: bool) -> Option<Missed> {
+fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: bool) -> Option<MissedFault> {
     let name = profile.name.split(':').next()?;
     let has = |kind: &Family| profile.families.contains_key(kind);
     let main_kind = MAIN_KINDS.into_iter().find(|(own, _)| *own == name).map(|(_, kind)| kind);
@@ -96,14 +96,14 @@ fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: 
         let kind = main_kind.filter(|kind| !has_begun(*kind, tally))?;
         format!("no fault of the kind `{kind}` ever began; `dacapo list faults` says what can meet it")
     };
-    Some(Missed {
+    Some(MissedFault {
         name: format!("the profile {name}"),
         sentence: format!("the profile {name} was asked for, but {why}"),
     })
 }
 
 /// `is_whole` says whether all trials have run.
-fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<Missed> {
+fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<MissedFault> {
     // A failed call of an external service and the restart of an idle program are no faults of a plan.
     let has_restarts = tally.tested.exposure.is_some_and(|exposure| exposure.runs_with_restart > 0);
     let has_failed_calls = tally.tested.routes.rows().any(|row| row.trials(TrialKind::Provider).is_some());
@@ -119,7 +119,7 @@ fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<Missed> {
         } else {
             continue;
         };
-        all.push(Missed {
+        all.push(MissedFault {
             name: format!("the fault {kind}"),
             sentence: format!("the fault {kind} was asked for, but {why}"),
         });
@@ -127,13 +127,13 @@ fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<Missed> {
     all
 }
 
-fn idle_faults(profile: &Profile, tally: &Tally) -> Option<Missed> {
+fn idle_faults(profile: &Profile, tally: &Tally) -> Option<MissedFault> {
     const SENTENCE: &str = "no fault met a running client or request; let clients work for DACAPO_SECONDS, send more \
                             requests, or run more seeds";
     let exposure = tally.tested.exposure?;
     let has_faults = !profile.families.is_empty() || !tally.faults.is_empty();
     let were_idle = has_faults && exposure.runs_with_work > 0 && exposure.runs_with_fault_at_work == 0;
-    were_idle.then(|| Missed { name: "requests under faults".to_owned(), sentence: SENTENCE.to_owned() })
+    were_idle.then(|| MissedFault { name: "requests under faults".to_owned(), sentence: SENTENCE.to_owned() })
 }
 
 #[cfg(test)]
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_that_met_no_work_are_missed_unless_there_were_none_or_a_journal_does_not_tell() {
+    fn faults_that_met_no_work_are_missed_unless_there_were_none_or_a_journal_does_not_say() {
         let mut tally = Tally::default();
         assert!(idle_faults(&named("swarm"), &tally).is_none());
         tally.tested.exposure.get_or_insert_default().runs_with_work = 1;

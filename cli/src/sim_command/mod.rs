@@ -57,7 +57,7 @@ pub(crate) fn record_line(record: &Record) -> String {
 }
 
 /// Prints what a plan violates and what led to it, for verbs that go on in their own way.
-pub(crate) fn tell(terminal: &Terminal, result: &SeedResult, plan: &Plan) {
+pub(crate) fn print_violation(terminal: &Terminal, result: &SeedResult, plan: &Plan) {
     if let Some(violated) = result.violated() {
         FailureReport::of(violated, plan).print_beginning(terminal, result.finding().as_ref(), &result.diagnosis());
     }

@@ -1,6 +1,6 @@
 //! The pool of workers: distributes seeds, collects results.
 //!
-//! Workers are processes. Those of a recorded test are threads, since its trials share their calm runs.
+//! Workers are processes. Those of a recorded test are threads, since its trials share their baselines.
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -146,7 +146,7 @@ impl Pool {
             Ok((index, Some(answer))) => {
                 let worker = &mut self.workers[index];
                 match &answer {
-                    // A trial stands still while its calm runs are made.
+                    // A trial stands still while its baselines are made.
                     Answer::Running(_) if matches!(worker.line, Line::Thread(..)) => {}
                     Answer::Running(pulse) => worker.pulse = Some(*pulse),
                     Answer::Seen(_) => _ = self.unread.fetch_sub(1, Ordering::SeqCst),

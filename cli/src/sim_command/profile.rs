@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_name_is_told() {
+    fn what_is_wrong_with_a_name_is_reported() {
         for (name, words) in [
             ("storm", "there is no profile \"storm\""),
             ("swarm:customers", "use NAME=VALUE"),

@@ -110,7 +110,7 @@ fn has_scripts(folder: &Path) -> bool {
 /// If they cannot be read, they may have such keys: so that is an error where they mention Dacapo.
 fn composed_here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let Some(subject) = of_compose_files(env_files)? else { return Ok(None) };
-    let composed = subject.composed();
+    let settings = subject.compose_settings();
     if subject.has_test() {
         return Ok(Some(subject));
     }
@@ -119,10 +119,10 @@ fn composed_here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
         return Ok(Some(Programs::new(arguments, Some(WORKLOAD.into())).into()));
     }
     // With `--env-file`, the example cannot be meant. If there are no clients, the campaign says what is missing.
-    if !env_files.is_empty() || composed.has_own_keys {
+    if !env_files.is_empty() || settings.has_own_keys {
         return Ok(Some(subject));
     }
-    let Some(mistake) = composed.mistake else { return Ok(None) };
+    let Some(mistake) = settings.mistake else { return Ok(None) };
     // A mistake begins with its file, which may be an included one.
     let mut files = compose_files(env_files);
     files.extend(mistake.split(':').next().filter(|file| Path::new(file).is_file()).map(str::to_owned));

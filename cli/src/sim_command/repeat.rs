@@ -19,7 +19,7 @@ use dacapo_harness::{
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignInfo, Found, engine_flag, saved_run, some_of};
+use super::{CampaignInfo, FailedRun, engine_flag, saved_run, some_of};
 use crate::{
     exit::Usage,
     inputs::{self, Differences},
@@ -139,14 +139,14 @@ pub(crate) fn command(verb: &str, bug: &KnownBug, subject: &Subject) -> String {
 pub(super) fn write(
     directory: &Path,
     failed: &[SeedResult],
-    found: &[Found<'_>],
+    found: &[FailedRun<'_>],
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<()> {
     fs::create_dir_all(directory)?;
     let subject = info.subject.portable();
     let copy = scenario_files::copy(&subject, directory)?;
     let left = copy.left.iter().map(|file| inputs::name(file)).collect();
-    let project = subject.composed().name;
+    let project = subject.compose_settings().name;
     let mut manifest =
         Manifest { inputs: inputs::of(&subject), left, project, layout: copy.layout, ..Manifest::default() };
     saved_run::note(&mut manifest.inputs, failed);

@@ -35,14 +35,14 @@ use super::{
     arguments::ReplayArguments,
     commands::{program, run_flags, word},
     conclusion::{Files, report},
-    explore::Begun,
+    explore::RunStart,
     picture,
     repeat::Elsewhere,
     review::Review,
     saved_run::SavedRun,
 };
 use crate::{
-    bugs::{self, mended},
+    bugs::{self, fix_check},
     diagnose::plan_argument::NamedPlan,
     exit::{Exit, Usage},
     programs::Attended,
@@ -116,12 +116,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let examination = Examination { twice: arguments.verify, telling, seen: &seen, ..Examination::PLAIN };
     let run = |options: &RunOptions| logged(|| examination.run(&attended, &plan, options));
     let noun = if plan.has_trial() { "trial" } else { "seed" };
-    let tell = |pulse: Pulse| {
+    let on_pulse = |pulse: Pulse| {
         if !attended.was_entered() {
             terminal.note(pulse.sentence_about(noun));
         }
     };
-    let (ran, logs) = Pulse::during(plan.seed, &options, (PULSE_EVERY, &tell), run);
+    let (ran, logs) = Pulse::during(plan.seed, &options, (PULSE_EVERY, &on_pulse), run);
     if let Some(code) = attended.left() {
         drop(runner);
         if arguments.trace.is_some() {
@@ -144,7 +144,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     if let (Some(until), false) = (arguments.until, ran_partly) {
         terminal.note(format_args!("the run ended at step {}, before step {until}", ran.result.records));
     }
-    tell_of_second_run(terminal, arguments, &ran);
+    report_second_run(terminal, arguments, &ran);
     let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
     let other_run = if attended.was_entered() { None } else { saved_run.and_then(|saved| saved.compare(&ran.result)) };
     if let Some(other_run) = &other_run {
@@ -186,13 +186,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     }
     let has_passed = whole && exit == Exit::Passed && !ran_partly && !attended.was_entered();
     if let Some((changes, bug)) = known.filter(|_| has_passed && !terminal.is_json()) {
-        if let Some(missed) = mended::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
+        if let Some(missed) = fix_check::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
             terminal.sentence(format_args!("{}: {missed}", strong("warning")));
         }
         if !changes.is_other_setting() {
             terminal.note("trying other timings; only `dacapo bugs rerun` saves what they show");
         }
-        terminal.sentence(mended::quick_verdict(terminal, &subject, &*runner, &bug, &plan, &changes)?);
+        terminal.sentence(fix_check::quick_verdict(terminal, &subject, &*runner, &bug, &plan, &changes)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
@@ -240,7 +240,7 @@ fn announce(
         ));
     }
     let mut directory = WorkDirectory::open(bugs)?;
-    directory.record_start(&Begun {
+    directory.record_start(&RunStart {
         seed: Seed(plan.seed),
         scenario: subject,
         profile: plan.profile_name(),
@@ -262,13 +262,13 @@ fn options(arguments: &ReplayArguments, subject: &Subject, engine: Engine) -> Ru
 }
 
 /// What has changed since the bug was found that is named by its id or its file.
-fn changes(arguments: &ReplayArguments, subject: &Subject, bug: &KnownBug) -> mended::Changes {
+fn changes(arguments: &ReplayArguments, subject: &Subject, bug: &KnownBug) -> fix_check::Changes {
     let what = &arguments.plan.what;
     let file = if bugbase::is_id(what) { BugBase::at(&arguments.plan.bugs).path(bug) } else { what.into() };
-    mended::Changes::of(subject, bug, &file)
+    fix_check::Changes::of(subject, bug, &file)
 }
 
-fn tell_of_second_run(terminal: &Terminal, arguments: &ReplayArguments, ran: &FinishedRun) {
+fn report_second_run(terminal: &Terminal, arguments: &ReplayArguments, ran: &FinishedRun) {
     let is_unequal = matches!(ran.result.failure, Some(SeedFailure::Differs(_) | SeedFailure::Harness(_)));
     if let Some(warning) = ran.result.calls_differ() {
         // The summary of a plan that passes has the warning.

@@ -14,7 +14,7 @@ use dacapo_harness::{
 use serde::Serialize;
 
 use super::{SavedFailure, repeat};
-use crate::{bugs::mended::Changes, inputs::Differences, subject::Subject};
+use crate::{bugs::fix_check::Changes, inputs::Differences, subject::Subject};
 
 /// Notes the fingerprints of those results that are violations.
 pub(super) fn note<'a>(inputs: &mut Inputs, results: impl IntoIterator<Item = &'a SeedResult>) {

@@ -42,17 +42,18 @@ pub(super) fn learn<'a>(
     }
     let how_far = || Some(format!("learning: {}", programs::learning_progress(programs)?));
     let suite = Activity::show(terminal, &how_far, |activity| {
-        let tell = |label: &str, line: &str| activity.aside(|| learned::tell(terminal, arguments.verbose, label, line));
-        programs::suite(programs, &profile::named(&config.profile)?, &tell)
+        let report =
+            |label: &str, line: &str| activity.aside(|| learned::report(terminal, arguments.verbose, label, line));
+        programs::suite(programs, &profile::named(&config.profile)?, &report)
     });
     if suite.is_err() && !arguments.verbose {
         // The date explains a certificate or a token that is not valid.
         terminal.aside(programs.date_line());
-        learned::tell_held_back(terminal);
+        learned::print_held_back(terminal);
     }
     let suite = suite?;
     let is_ordered = route_memory::is_used(arguments) && route_memory::recall(terminal, suite);
-    // An estimate takes calm runs of a route that may not have changed.
+    // An estimate takes baselines of a route that may not have changed.
     let is_hurried = is_ordered && arguments.time.is_some();
     if !is_hurried
         && arguments.first_seed(true).is_none()
@@ -91,9 +92,9 @@ fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> Stri
 }
 
 /// Says what is known only at the end: which runs have used snapshots, and which trials lie beyond a limit.
-pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, with_details: bool) {
+pub(super) fn report_the_rest(terminal: &Terminal, suite: Option<&Suite>, with_details: bool) {
     for (label, line) in suite.into_iter().flat_map(Suite::use_of_snapshots) {
-        learned::tell(terminal, with_details, label, &line);
+        learned::report(terminal, with_details, label, &line);
     }
     for line in suite.into_iter().flat_map(Suite::left_out) {
         terminal.keep_learned("left out", &line);
@@ -135,9 +136,9 @@ pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
     static EXPLAINED: Mutex<Vec<(u64, Identity)>> = Mutex::new(Vec::new());
     static LENIENT: Mutex<Vec<(u64, (String, Verdict))>> = Mutex::new(Vec::new());
     if let Some(finding) = result.lenient_finding() {
-        let mut told = LENIENT.lock().unwrap_or_else(PoisonError::into_inner);
-        told.push((result.seed, finding.clone()));
-        return !told.iter().any(|(seed, earlier)| *seed < result.seed && earlier == finding);
+        let mut reported = LENIENT.lock().unwrap_or_else(PoisonError::into_inner);
+        reported.push((result.seed, finding.clone()));
+        return !reported.iter().any(|(seed, earlier)| *seed < result.seed && earlier == finding);
     }
     // The properties of every program, such as `no_panic`, are grouped by their messages.
     let Some(identity) = result.occurrence().map(|it| it.identity).filter(|it| it.route.is_some()) else {

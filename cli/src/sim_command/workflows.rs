@@ -12,7 +12,7 @@ use dacapo_harness::{
 use super::{
     CampaignInfo, accepted,
     commands::{engine_flag, program, word},
-    conclusion::Found,
+    conclusion::FailedRun,
     failed_seeds::SeedRun,
 };
 use crate::terminal::Terminal;
@@ -24,7 +24,7 @@ pub(super) fn conclude(
     terminal: &Terminal,
     saver: Option<&FailureSaver>,
     tally: &Tally,
-    found: &[Found<'_>],
+    found: &[FailedRun<'_>],
     info: &CampaignInfo<'_>,
     report: Option<&Path>,
 ) -> Vec<(Warning, Option<String>)> {
@@ -70,7 +70,12 @@ pub(super) fn conclude(
     }
 }
 
-fn save_variants(teller: &Teller<'_>, tally: &Tally, found: &[Found<'_>], report: Option<&Path>) -> anyhow::Result<()> {
+fn save_variants(
+    teller: &Teller<'_>,
+    tally: &Tally,
+    found: &[FailedRun<'_>],
+    report: Option<&Path>,
+) -> anyhow::Result<()> {
     // A campaign that keeps its bugs elsewhere has no such directory.
     let home = Path::new(HOME);
     for directory in home.is_dir().then_some(home).into_iter().chain(report) {
@@ -88,7 +93,7 @@ fn save_variants(teller: &Teller<'_>, tally: &Tally, found: &[Found<'_>], report
 }
 
 /// The command that runs the smallest plan of the bug that a seed has found.
-fn replay_of_bug(found: &[Found<'_>], seed: u64, invariant: &str) -> Option<String> {
+fn replay_of_bug(found: &[FailedRun<'_>], seed: u64, invariant: &str) -> Option<String> {
     for (result, saved) in found {
         let Some(saved) = saved else { continue };
         let is_of_seed = result.seed == seed || saved.again.contains(&seed);

@@ -155,7 +155,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 
 /// A token in a list.
 #[derive(Debug, Serialize, Deserialize)]
-struct Listed {
+struct TokenEntry {
     name: TokenName,
     rights: Grant,
     made: WallTime,
@@ -164,7 +164,7 @@ struct Listed {
 }
 
 #[derive(Serialize)]
-struct Made<'a> {
+struct NewTokenLine<'a> {
     name: &'a TokenName,
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<&'a str>,
@@ -174,7 +174,7 @@ struct Made<'a> {
 }
 
 #[derive(Serialize)]
-struct Named<'a> {
+struct RevocationLine<'a> {
     name: &'a TokenName,
 }
 
@@ -225,7 +225,7 @@ fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
         })?;
     }
     let token = output.is_none().then(|| secret.reveal());
-    terminal.object("token", &Made { name, token, file: output.as_deref(), expires });
+    terminal.object("token", &NewTokenLine { name, token, file: output.as_deref(), expires });
     match (token, output) {
         (Some(token), _) => terminal.line(token),
         (None, Some(path)) => terminal.line(format_args!("{} {name} is in {}", strong("token"), path.display())),
@@ -243,7 +243,7 @@ fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
 fn list(terminal: &Terminal, arguments: &PlaceArguments) -> anyhow::Result<Exit> {
     #[derive(Deserialize)]
     struct Tokens {
-        tokens: Vec<Listed>,
+        tokens: Vec<TokenEntry>,
     }
     let tokens = match arguments.place()? {
         Place::Running(bus) => {
@@ -278,7 +278,7 @@ fn revoke(terminal: &Terminal, arguments: &RevokeArguments) -> anyhow::Result<Ex
         }
         Place::File(path) => Offline::open_existing(&path)?.revoke(name)?,
     }
-    terminal.object("revoked", &Named { name });
+    terminal.object("revoked", &RevocationLine { name });
     terminal.line(format_args!("revoked {name}"));
     Ok(Exit::Passed)
 }
@@ -326,7 +326,7 @@ mod tests {
         assert_eq!(lifetime("12h"), Ok(Duration::from_secs(12 * 3_600)));
         assert!(lifetime("a year").expect_err("is none").contains("h or d"));
         for text in ["0d", "0s", "4294967295d", "99999999999h"] {
-            assert!(lifetime(text).is_err_and(|told| told.contains("leave out --expires")), "{text}");
+            assert!(lifetime(text).is_err_and(|message| message.contains("leave out --expires")), "{text}");
         }
     }
 

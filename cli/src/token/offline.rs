@@ -14,8 +14,8 @@ use dacapo_core::{
     store::{Commit, Query, Reader, Store as _, StoreError, SystemEvent},
 };
 
-use super::Listed;
-use crate::{exit::Usage, production, store::told, wrong_store};
+use super::TokenEntry;
+use crate::{exit::Usage, production, store::cli_error, wrong_store};
 
 /// The author for the audit trail: somebody who may write the file.
 const BY: &str = "$file";
@@ -47,15 +47,15 @@ impl Writer {
             Self::File(store) => store.commit(commit),
             Self::Postgres(store) => store.commit(commit).and_then(|()| store.show()),
         }
-        .map_err(told)
+        .map_err(cli_error)
     }
 }
 
 impl Offline {
     /// Refuses a store that is missing.
     pub(super) fn open_existing(path: &Path) -> anyhow::Result<Self> {
-        if let Some(address) = location::address(path).map_err(told)? {
-            if production::runtime()?.block_on(Postgres::is_missing(&address)).map_err(told)? {
+        if let Some(address) = location::address(path).map_err(cli_error)? {
+            if production::runtime()?.block_on(Postgres::is_missing(&address)).map_err(cli_error)? {
                 return Err(no_store(path));
             }
         } else if wrong_store::is_missing(path) {
@@ -67,12 +67,12 @@ impl Offline {
     /// Creates a store that is missing.
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         // The new term fences any bus that believes that it still owns the store.
-        let (recovered, book, mut store) = if let Some(address) = location::address(path).map_err(told)? {
-            let mut store = Blocking::open(async move { Postgres::open(&address).await }).map_err(told)?;
-            (store.recover_alone().map_err(told)?, read(&mut store)?, Writer::Postgres(store))
+        let (recovered, book, mut store) = if let Some(address) = location::address(path).map_err(cli_error)? {
+            let mut store = Blocking::open(async move { Postgres::open(&address).await }).map_err(cli_error)?;
+            (store.recover_alone().map_err(cli_error)?, read(&mut store)?, Writer::Postgres(store))
         } else {
             let options = Options { alone: true, ..Options::default() };
-            let mut store = SqliteStore::open_with(path, options).map_err(told)?;
+            let mut store = SqliteStore::open_with(path, options).map_err(cli_error)?;
             (store.recover()?, read(&mut store)?, Writer::File(store))
         };
         let first = offline::first_commit(store.reader(), &recovered)?;
@@ -136,16 +136,16 @@ fn no_store(path: &Path) -> anyhow::Error {
 }
 
 /// The tokens of a store. It is only read, so a bus may be using it, and its disk may be read-only.
-pub(super) fn list(path: &Path) -> anyhow::Result<Vec<Listed>> {
-    let book = read(&mut StoreReader::open(path).map_err(told)?)?;
-    let listed = |token: &Arc<access::AccessToken>| Listed {
+pub(super) fn list(path: &Path) -> anyhow::Result<Vec<TokenEntry>> {
+    let book = read(&mut StoreReader::open(path).map_err(cli_error)?)?;
+    let entry = |token: &Arc<access::AccessToken>| TokenEntry {
         name: token.name.clone(),
         rights: book.grant(token),
         made: token.made,
         expires: token.expires,
         revoked: token.revoked,
     };
-    Ok(book.tokens().map(listed).collect())
+    Ok(book.tokens().map(entry).collect())
 }
 
 /// All tokens of a store.

@@ -12,7 +12,7 @@ use dacapo_check::{Checker, Monitor, Rules, Source};
 use dacapo_core::digest::digest_of;
 use dacapo_service::lua::{LuaSettings, LuaWorkload};
 
-use crate::{check::told, terminal::Terminal};
+use crate::{check::cli_error, terminal::Terminal};
 
 /// Follows the demo's store. `beside` is the file beside which the demo keeps its own.
 pub(crate) fn of_demo(terminal: &Terminal, store: &Path, beside: &Path) -> Option<Arc<Monitor>> {
@@ -39,6 +39,6 @@ fn start(store: &Path, cache: &Path) -> anyhow::Result<Monitor> {
     let mut rules = Rules::new(script.file(), workload.declarations());
     rules.digest = digest_of(0, env!("CARGO_PKG_VERSION"));
     rules.add_source(script.file(), script.text()).map_err(anyhow::Error::msg)?;
-    let checker = Checker::open(rules, Source::store(store), Some(cache)).map_err(told)?;
-    Monitor::start(checker, || Ok(None)).map_err(told)
+    let checker = Checker::open(rules, Source::store(store), Some(cache)).map_err(cli_error)?;
+    Monitor::start(checker, || Ok(None)).map_err(cli_error)
 }

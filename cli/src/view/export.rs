@@ -114,7 +114,7 @@ fn text(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format: F
             of_log(terminal, Log::of_run(&run)?, arguments, format)
         }
     } else {
-        let log = Log::open(path).map_err(|error| Usage::error(store::told(error).to_string()))?;
+        let log = Log::open(path).map_err(|error| Usage::error(store::cli_error(error).to_string()))?;
         of_log(terminal, log, arguments, format)
     }
 }
@@ -141,7 +141,7 @@ fn of_workflows(
         }
         Log::of_run(&run)?
     } else {
-        Log::open(path).map_err(|error| Usage::error(store::told(error).to_string()))?
+        Log::open(path).map_err(|error| Usage::error(store::cli_error(error).to_string()))?
     };
     let mut check = invariants(terminal, arguments.invariants.as_deref(), Some(path).filter(|it| !Run::is_at(it)))?;
     if let Some(check) = &mut check {

@@ -39,7 +39,7 @@ use crate::{
     exit::{Exit, Usage},
     files,
     interrupt::Interrupt,
-    past::viewed,
+    past::viewer,
     production, store,
     terminal::{Terminal, strong},
 };
@@ -91,7 +91,7 @@ struct Access {
 pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Result<Exit> {
     let declared = declared(arguments.money.as_deref())?;
     let (shown, of) = shown(arguments.what.as_deref(), declared)?;
-    let services = arguments.services.as_deref().map(viewed::read).transpose()?.unwrap_or_default();
+    let services = arguments.services.as_deref().map(viewer::read).transpose()?.unwrap_or_default();
     let bus = arguments
         .bus
         .as_deref()
@@ -166,8 +166,8 @@ fn guard(terminal: &Terminal, routes: Router, address: SocketAddr, tokens: Optio
         }
         return Ok(routes);
     };
-    let guard = sign_in::Guard::open(store, address.port()).map_err(store::told)?;
-    if !guard.admits_anybody().map_err(store::told)? {
+    let guard = sign_in::Guard::open(store, address.port()).map_err(store::cli_error)?;
+    if !guard.admits_anybody().map_err(store::cli_error)? {
         terminal
             .aside("warning: no token may read all events, so nobody can sign in; run `dacapo token new NAME --read`");
     }
@@ -189,7 +189,7 @@ pub(crate) async fn spawn_beside(
     let runs = Some(PathBuf::from(record::DIRECTORY)).filter(|path| path.is_dir());
     let shown = Shown { store: Some(store.to_owned()), runs, declared: Some(bank()), ..Shown::default() };
     let routes =
-        server::router_with_monitor(shown, &viewed::bank(), None, Campaigns::default(), monitor.as_ref(), Vec::new())
+        server::router_with_monitor(shown, &viewer::bank(), None, Campaigns::default(), monitor.as_ref(), Vec::new())
             .map_err(told)?;
     Ok((tokio::spawn(server::serve(listener, routes)), address))
 }
@@ -232,7 +232,7 @@ fn shown(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, Stri
 /// A file that is not a store is an error that the user can correct.
 fn told(error: ViewError) -> anyhow::Error {
     match error {
-        ViewError::Store(error) => store::told(error),
+        ViewError::Store(error) => store::cli_error(error),
         error @ ViewError::Io(_) => anyhow::Error::new(error),
     }
 }

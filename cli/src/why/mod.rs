@@ -48,7 +48,7 @@ pub(crate) async fn overview_of_bus(bus: &Client) -> anyhow::Result<Overview> {
 
 /// Reads the overview from a store.
 pub(crate) fn overview_of_store(path: &Path) -> anyhow::Result<Overview> {
-    let mut reader = StoreReader::open(path).map_err(store::told)?;
+    let mut reader = StoreReader::open(path).map_err(store::cli_error)?;
     let standing = reader.standing()?;
     Ok(Overview::of_store(&mut reader, &standing, SystemClock::new().now().wall)?)
 }
@@ -109,7 +109,7 @@ async fn key_of_bus(bus: &Client, service: &ServiceName, key: &Key) -> anyhow::R
 }
 
 fn key_of_store(path: &Path, name: &ServiceName, key: Key) -> anyhow::Result<KeyOverview> {
-    let mut reader = StoreReader::open(path).map_err(store::told)?;
+    let mut reader = StoreReader::open(path).map_err(store::cli_error)?;
     let standing = reader.standing()?;
     let Some(record) = standing.services.into_iter().find(|service| service.name == *name) else {
         return Err(Usage::error(format!("{} knows no service {name}; check its spelling", location::shown(path))));

@@ -81,7 +81,7 @@ fn a_truncated_partition_is_read_again_also_if_it_has_grown_beyond_the_offset() 
 
 /// The mock cluster has no settings, so `tools/kafka/check` has those.
 #[test]
-fn a_copy_tells_what_it_loses_at_either_end() {
+fn a_copy_reports_what_it_loses_at_either_end() {
     let cluster = Cluster::with(&["copy"]);
     let [former, new] = [(); 2].map(|()| Bus::new("shop", &cluster));
     former.configure("client.id=shop # ours");
@@ -95,7 +95,7 @@ fn a_copy_tells_what_it_loses_at_either_end() {
     until(|| bridge.output().contains("partition 0 of copy was truncated"));
     until(|| bridge.metric("bridge_truncated_total") >= Some(3));
     let output = bridge.stop();
-    for told in ["cannot tell whether the topic copy keeps all", "the offsets 0 to 1 of partition 0", "put a comment"] {
-        assert_eq!(output.matches(told).count(), 1, "{output}");
+    for part in ["cannot tell whether the topic copy keeps all", "the offsets 0 to 1 of partition 0", "put a comment"] {
+        assert_eq!(output.matches(part).count(), 1, "{output}");
     }
 }

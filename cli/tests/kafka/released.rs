@@ -78,7 +78,7 @@ fn the_records_of_a_release_are_ours_and_one_derived_from_them_is_not() {
 }
 
 #[test]
-fn the_bookmark_of_a_release_tells_a_new_log() {
+fn the_bookmark_of_a_release_detects_a_new_log() {
     let cluster = Cluster::with(&["notes"]);
     let bookmark = json!({ "topic_id": null, "first": 0, "receipt": { "position": 1, "time": 5 } });
     cluster.set_bookmark("shop", "notes", Offset::Offset(0), &bookmark);

@@ -25,7 +25,7 @@ fn each_mistake_is_named_and_passes_once_its_advice_is_followed() {
         ("export", crashes, "with-jobs", "", "Pattern: a stuck job"),
         ("ship", crashes, "", PROVIDER, "Send a key"),
     ] {
-        for (form, code, told) in [("plain", 1, &[pattern][..]), ("advised", 0, &[])] {
+        for (form, code, want) in [("plain", 1, &[pattern][..]), ("advised", 0, &[])] {
             let trial = Trial::of(&format!("advice-{route}-{form}"));
             let app = format!(
                 "app: {{ command: RUN app {form} {jobs}, volumes: ['data:/data'], environment: [MAIL_PASS=x] }}"
@@ -34,7 +34,7 @@ fn each_mistake_is_named_and_passes_once_its_advice_is_followed() {
             trial.write("mistakes.py", include_str!("../suite/programs/mistakes.py"));
             trial.write("compose.yaml", &compose.replace("RUN", &format!("{python} -SB mistakes.py")));
             let test = format!("curl -fsS -X POST app/{route}");
-            assert_prints(&printed(&trial, &["sim", "--strict", "--no-shrink", faults, "--test", &test]), code, told);
+            assert_prints(&printed(&trial, &["sim", "--strict", "--no-shrink", faults, "--test", &test]), code, want);
         }
     }
 }

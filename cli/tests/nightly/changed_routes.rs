@@ -46,7 +46,7 @@ fn an_edited_route_comes_first_until_it_has_had_all_trials_and_no_seed_depends_o
 }
 
 #[test]
-fn a_report_repeats_elsewhere_and_tells_of_the_last_campaign_only() {
+fn a_report_repeats_elsewhere_and_reports_the_last_campaign_only() {
     let Some(trial) = library("changed-report") else { return };
     let (out, flags) = (trial.scratch.join("out"), ["-n", "1", "--report", "out"]);
     let page = || fs::read_to_string(out.join("index.html")).unwrap();

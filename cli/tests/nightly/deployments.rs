@@ -75,9 +75,9 @@ fn each_replica_may_send_heartbeats_but_only_one_the_mails_of_a_job() {
 
 #[test]
 fn a_second_replica_that_cannot_start_is_not_tested() {
-    let told = campaign("single", "", &format!("{JOIN}; curl -s app/readers"), NO_FAULTS);
+    let output = campaign("single", "", &format!("{JOIN}; curl -s app/readers"), NO_FAULTS);
     expect(
-        told.as_ref(),
+        output.as_ref(),
         0,
         &["two replicas of app are not tested", "another instance runs", "a circumstance of app"],
         &[],

@@ -18,7 +18,7 @@ fn a_request_to_a_server_of_the_test_that_is_not_the_service_is_named_in_the_las
 }
 
 #[test]
-fn a_request_whose_own_calm_run_fails_is_left_out_and_its_seed_goes_to_another() {
+fn a_request_whose_own_baseline_fails_is_left_out_and_its_seed_goes_to_another() {
     let Some(trial) = jar("ledger-calm-failure") else { return };
     let test = "curl -fd '' app:8000/light app:8000/douse && curl app:8000/jar";
     let named = ["untested: a baseline run of it has failed", "2 trials; not tested: POST /light"];

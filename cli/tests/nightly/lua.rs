@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use crate::support::{Scratch, code, run, stderr, stdout};
 
 #[test]
-fn a_bug_is_told_in_folders_with_spaces_and_where_nothing_can_be_saved() {
+fn a_bug_is_reported_in_folders_with_spaces_and_where_nothing_can_be_saved() {
     let scratch = Scratch::new("lua-folders");
     let made = stdout(&run(scratch.path(), &["new", "service", "shop"]));
     let next = made.lines().last().expect("says what to do next").trim();

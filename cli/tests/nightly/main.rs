@@ -4,7 +4,7 @@
 //! What both need is in `suite/support`.
 
 mod advice;
-mod calm_runs;
+mod baselines;
 mod changed_routes;
 mod clients;
 mod compose;

@@ -9,7 +9,7 @@ use crate::support::{
 };
 
 #[test]
-fn a_service_that_compiles_at_its_start_is_up_to_date_and_told_of_the_cost() {
+fn a_service_that_compiles_at_its_start_is_up_to_date_and_warned_of_the_cost() {
     let Some(trial) = project("builds-own", "gcc -MD", "gcc -o start source.c; ./start", 60) else { return };
     assert_prints(&sim(&trial, "gcc -c source.c"), 0, &["app compiles at each start: it has made start"]);
 }

@@ -17,7 +17,7 @@ fn neither_sessions_in_memory_nor_a_late_save_nor_an_expiry_hide_a_mistake() {
         ask /holds -d ''; ask /club";
     let Some(trial) = club("test-forgetful", SCRIPT) else { return };
     trial.write("docker-compose.override.yml", "services: { app: { environment: [FORGETFUL=1] } }");
-    let told = [
+    let expected = [
         "so POST /login is repeated",
         "POST /holds (as_if_in_turn)",
         "PUT /logo (confirmed_is_done)",
@@ -27,7 +27,7 @@ fn neither_sessions_in_memory_nor_a_late_save_nor_an_expiry_hide_a_mistake() {
     assert_prints(
         &sim(&trial, &["--seed", "2", "-n", "2", "--no-shrink", "--stats", "--test-ignore", "voets"]),
         1,
-        &told,
+        &expected,
     );
 }
 
@@ -63,7 +63,7 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
         printf '\377\000\377\000\377\000' > /logo; ask /logo -X PUT -F logo=@/logo; sleep 1; ask /club"#;
     let Some(trial) = club("test-properties", SCRIPT) else { return };
     let flags = ["-n", "20", "--no-shrink", "--faults", "crash-instance"];
-    let told = [
+    let expected = [
         "id of POST /seats",
         "app was killed after its first file rename or deletion (in SQLite, a commit)",
         "GET /club: free is 8, expected 9 if the request never arrives",
@@ -72,7 +72,7 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
         "POST /seats (all_or_nothing)",
         "PUT /logo (confirmed_is_done)",
     ];
-    assert_prints(&sim(&trial, &[&flags[..], &["--stats"]].concat()), 1, &told);
+    assert_prints(&sim(&trial, &[&flags[..], &["--stats"]].concat()), 1, &expected);
     trial.write("docker-compose.override.yml", "services: { app: { environment: [CAREFUL=1] } }");
     // Otherwise the routes that have changed most would take all 20 trials.
     fs::remove_file(trial.scratch.join(".dacapo/routes.json")).expect("is written");

@@ -42,10 +42,10 @@ fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_
     let Some(guild) = Guild::with_test("stale", "post comment; curl -s app/cached") else { return };
     assert_prints(&guild.run("sim --no-shrink"), 0, &["reads_are_fresh"]);
     assert_prints(&guild.run("sim --strict --profile calm"), 0, &[]);
-    let (found, told) = (guild.strict(), ["VIOLATED reads_are_fresh", "GET /cached", "Pattern: stale cache"]);
-    assert_prints(&found, 1, &told);
+    let (found, expected) = (guild.strict(), ["VIOLATED reads_are_fresh", "GET /cached", "Pattern: stale cache"]);
+    assert_prints(&found, 1, &expected);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
-    assert_prints(&printed(&guild.0, &["replay", bug]), 1, &told);
+    assert_prints(&printed(&guild.0, &["replay", bug]), 1, &expected);
     let acceptance =
         r#"x-dacapo: { accept: [{ property: reads_are_fresh, message: "POST /comment was **", reason: cheap }] }"#;
     guild.edit_compose(|text| text + acceptance);

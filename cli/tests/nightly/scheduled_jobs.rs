@@ -6,8 +6,8 @@ use crate::support::apps::library::{CALM, KILLS, NO_FAULTS, assert_campaign};
 
 #[test]
 fn a_token_that_is_kept_for_hours_is_found_and_an_expired_login_is_no_finding() {
-    let told = ["VIOLATED works_hours_later", "after 9 hours without a request", "a token of an external service"];
-    assert_campaign("token 60", NO_FAULTS, 1, &told);
+    let expected = ["VIOLATED works_hours_later", "after 9 hours without a request", "a token of an external service"];
+    assert_campaign("token 60", NO_FAULTS, 1, &expected);
     assert_campaign("token-renewed 60", NO_FAULTS, 0, &[]);
 }
 
@@ -24,8 +24,8 @@ fn a_purge_of_old_rows_does_not_hide_a_stuck_job() {
 
 #[test]
 fn a_request_logs_in_again_and_comes_between_the_read_and_the_write_of_an_expiry() {
-    let told = ["VIOLATED as_if_in_turn", "while POST /return got 200", "Repeat the condition"];
-    assert_campaign("expire-overdue-blindly 500", CALM, 1, &told);
+    let expected = ["VIOLATED as_if_in_turn", "while POST /return got 200", "Repeat the condition"];
+    assert_campaign("expire-overdue-blindly 500", CALM, 1, &expected);
     assert_campaign("expire-overdue 500", CALM, 0, &[]);
 }
 

@@ -24,7 +24,7 @@ fn a_read_model_that_keeps_failing_or_hangs_is_a_violation_and_one_that_recovers
 }
 
 #[test]
-fn a_second_delivery_is_told_with_its_lines_its_output_and_the_reported_states() {
+fn a_second_delivery_is_reported_with_its_lines_its_output_and_the_reported_states() {
     const SERVICE: &str = r#"import asyncio, pathlib, dacapo
 service, tally = dacapo.Service("counts", lambda: 40), pathlib.Path("tally")
 service.fold("Asked")(lambda count, event: count + 1)

@@ -83,7 +83,7 @@ fn a_store_that_is_kept_holds_the_load() {
 }
 
 #[test]
-fn a_bus_that_is_not_there_is_told_in_a_sentence() {
+fn a_bus_that_is_not_there_is_reported_in_a_sentence() {
     let scratch = Scratch::new("bench-nobody");
     let output = Command::new(env!("CARGO_BIN_EXE_dacapo"))
         .args(["bench", "--bus", "127.0.0.1:1"])

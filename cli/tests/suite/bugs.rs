@@ -17,8 +17,8 @@ fn plan(seed: u64) -> Plan {
     Plan::draw(&dacapo_bank::bank(), seed, &profile)
 }
 
-/// A bug that was mended, in the base of this directory.
-fn mended(directory: &Path, seed: u64) -> KnownBug {
+/// A bug that was fixed, in the base of this directory.
+fn fixed_bug(directory: &Path, seed: u64) -> KnownBug {
     let whole = plan(seed);
     let mut small = whole.clone();
     small.faults.clear();
@@ -61,7 +61,7 @@ fn an_empty_base_has_no_bugs_and_nothing_fails_in_it() {
 #[test]
 fn a_bug_is_listed_shown_and_run_again() {
     let scratch = Scratch::new("bugs-shown");
-    let bug = mended(scratch.path(), 3);
+    let bug = fixed_bug(scratch.path(), 3);
     let list = objects(&stdout(&run(scratch.path(), &["bugs", "list", "--json"])));
     assert_eq!(
         (list.len(), &list[0]["id"], &list[0]["small_faults"]),
@@ -82,7 +82,7 @@ fn a_bug_is_listed_shown_and_run_again() {
 #[test]
 fn a_bug_is_replayed_as_shrunk_or_as_found_and_without_any_item() {
     let scratch = Scratch::new("bugs-replayed");
-    let bug = mended(scratch.path(), 3);
+    let bug = fixed_bug(scratch.path(), 3);
     let fingerprint = |flags: &[&str]| {
         let output = run(scratch.path(), &[&["replay", &bug.id, "--json"], flags].concat());
         assert_eq!(code(&output), 0, "{output:?}");
@@ -120,7 +120,7 @@ fn what_passes_is_neither_shrunk_nor_blamed() {
 #[test]
 fn the_smallest_plan_of_a_bug_is_blamed_unless_the_original_is_asked_for() {
     let scratch = Scratch::new("bugs-blamed");
-    let bug = mended(scratch.path(), 3);
+    let bug = fixed_bug(scratch.path(), 3);
     // The two are told apart by a mistake in the smaller one.
     let mut small = bug.small.clone().expect("it was shrunk");
     small.plan.operations.truncate(1);
@@ -134,13 +134,13 @@ fn the_smallest_plan_of_a_bug_is_blamed_unless_the_original_is_asked_for() {
 }
 
 #[test]
-fn a_mended_bug_becomes_a_regression_that_can_be_replayed() {
+fn a_fixed_bug_becomes_a_regression_that_can_be_replayed() {
     let scratch = Scratch::new("bugs-promoted");
-    let bug = mended(scratch.path(), 3);
+    let bug = fixed_bug(scratch.path(), 3);
     let output = run(scratch.path(), &["bugs", "promote", &bug.id, "--story", "It went out of order.", "--json"]);
     assert_eq!(code(&output), 0, "{output:?}");
-    let told = &objects(&stdout(&output))[0];
-    let path = scratch.path().join(told["file"].as_str().expect("is named"));
+    let object = &objects(&stdout(&output))[0];
+    let path = scratch.path().join(object["file"].as_str().expect("is named"));
     let text = fs::read_to_string(path).expect("is written");
     let regression: Value = serde_json::from_str(&text).expect("is JSON");
     let fields: Vec<&String> = regression.as_object().expect("is an object").keys().collect();
@@ -148,7 +148,7 @@ fn a_mended_bug_becomes_a_regression_that_can_be_replayed() {
     assert_eq!(regression["story"], "It went out of order.");
     let read = Plan::from_json(&regression["plan"].to_string()).expect("is a plan");
     assert_eq!(read, *bug.smallest());
-    let replayed = run(scratch.path(), &["replay", told["file"].as_str().expect("is named"), "--engine", "event"]);
+    let replayed = run(scratch.path(), &["replay", object["file"].as_str().expect("is named"), "--engine", "event"]);
     assert_eq!(code(&replayed), 0, "{replayed:?}");
 
     let unreached = run(scratch.path(), &["bugs", "promote", &bug.id, "--mark", "no such mark"]);
@@ -164,12 +164,12 @@ fn a_regression_is_replayed_by_the_engine_that_found_it() {
         objects(&stdout(&output)).pop().expect("a summary")["engines"].clone()
     };
     // Of these seeds alone, the tenth is for the full stack, and the third is not.
-    let bug = mended(scratch.path(), 10);
+    let bug = fixed_bug(scratch.path(), 10);
     let promoted = run(scratch.path(), &["bugs", "promote", &bug.id, "--json"]);
     let file = objects(&stdout(&promoted))[0]["file"].as_str().expect("is named").to_owned();
     assert_eq!(ran_on(&file), serde_json::json!({ "event": 1 }));
 
-    let bug = mended(scratch.path(), 3);
+    let bug = fixed_bug(scratch.path(), 3);
     let regression = serde_json::json!({
         "story": "", "fixed": "0.1.0", "property": bug.property, "mark": "", "plan": bug.smallest(),
     });
@@ -180,7 +180,7 @@ fn a_regression_is_replayed_by_the_engine_that_found_it() {
 #[test]
 fn a_file_of_another_version_is_refused_with_a_sentence_and_the_others_are_listed() {
     let scratch = Scratch::new("bugs-version");
-    let bug = mended(scratch.path(), 3);
+    let bug = fixed_bug(scratch.path(), 3);
     let base = scratch.path().join(".dacapo/bugs");
     let text = fs::read_to_string(base.join(format!("lane_order-{}.json", bug.id))).expect("is there");
     fs::write(base.join("newer.json"), text.replacen("\"version\": 6", "\"version\": 7", 1)).expect("can be written");

@@ -232,7 +232,7 @@ fn nobody_reading_is_no_crash() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn an_output_that_a_disk_cannot_take_whole_is_told() {
+fn an_output_that_a_disk_cannot_take_whole_is_reported() {
     let scratch = Scratch::new("full");
     let full = fs::OpenOptions::new().write(true).open("/dev/full").expect("every Linux has it");
     let output = support::dacapo(scratch.path()).arg("list").stdout(full).output().expect("starts");

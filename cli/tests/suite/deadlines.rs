@@ -109,7 +109,7 @@ fn a_violation_that_needs_the_longer_run_fails_only_if_strict() {
 }
 
 #[test]
-fn a_saga_gets_its_time_and_an_endless_one_is_told_with_its_timers() {
+fn a_saga_gets_its_time_and_an_endless_one_is_reported_with_its_timers() {
     let service = r#"
 bus:add_event_listener("Placed", function(_, key) bus:schedule("Due", key, { step = 1 }, { after = 3600 }) end)
 bus:add_event_listener("Due", function(_, key, _, data)

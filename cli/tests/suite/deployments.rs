@@ -22,8 +22,8 @@ fn the_cache_of_a_replica_may_lag_only_for_seconds() {
 fn a_restart_may_send_a_mail_that_is_due_but_not_each_time() {
     let test = format!("{JOIN}; curl -s app/readers app/plans");
     let restart = |app| campaign(app, SPARED, &test, ["--faults=crash-instance", "--seed=2", "--stats"]);
-    let told = ["VIOLATED restart_is_harmless", "POST /mail/ann", "work that each start does again"];
-    expect(restart("greets").as_ref(), 1, &told, &["forgets_at_restart"]);
+    let expected = ["VIOLATED restart_is_harmless", "POST /mail/ann", "work that each start does again"];
+    expect(restart("greets").as_ref(), 1, &expected, &["forgets_at_restart"]);
     let passed = restart("migrates greets-once heartbeat token");
     expect(passed.as_ref(), 0, &["restart_is_harmless", "every property held in 1 trial"], &["forgets_at_restart"]);
 }

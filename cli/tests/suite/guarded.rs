@@ -28,8 +28,8 @@ impl Bus {
             .expect("starts");
         let mut line = String::new();
         BufReader::new(child.stdout.take().expect("is piped")).read_line(&mut line).expect("can be read");
-        let told: serde_json::Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
-        Self { child, url: told["bus"].as_str().expect("says where").to_owned() }
+        let object: serde_json::Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
+        Self { child, url: object["bus"].as_str().expect("says where").to_owned() }
     }
 }
 
@@ -74,7 +74,7 @@ fn a_bus_that_others_can_reach_does_not_start_without_a_guard() {
 }
 
 #[test]
-fn tokens_are_made_used_and_revoked_over_tls_and_no_log_tells_them() {
+fn tokens_are_made_used_and_revoked_over_tls_and_no_log_shows_them() {
     let scratch = Scratch::new("guarded");
     let here = scratch.path();
     certificates(here);
@@ -118,8 +118,8 @@ fn tokens_are_made_used_and_revoked_over_tls_and_no_log_tells_them() {
     let http = bus.url.replace("https", "http");
     let late = ["token", "new", "late", "--read", "-o", "late.token", "--token-file", "ops.token", "--bus", &http];
     let unmade = run(here, &late);
-    let told = stderr(&unmade);
-    assert!(told.contains("try https://") && !told.contains("the outcome is unknown"), "nothing has arrived: {told}");
+    let text = stderr(&unmade);
+    assert!(text.contains("try https://") && !text.contains("the outcome is unknown"), "nothing has arrived: {text}");
     assert!(!here.join("late.token").exists(), "the same command works once the address is right");
 
     let listed = stdout(&run(here, &[&["token", "list"], &at[..]].concat()));
@@ -226,15 +226,15 @@ fn doctor_shows_where_settings_come_from_and_what_is_wrong_with_them() {
     fs::write(here.join("dacapo.toml"), "db = \"bus.db\"\nlisten = \"0.0.0.0:0\"\n[limits]\ngrace = 700\n")
         .expect("writes");
     let ill = run(here, &["doctor", "--config", "dacapo.toml", "--set", "failures_max=3"]);
-    let told = stdout(&ill);
+    let text = stdout(&ill);
     assert_eq!(code(&ill), 70, "{ill:?}");
-    assert!(told.starts_with("not ready: see the errors of guarded") && told.contains("error  guarded"), "{told}");
-    let line = |name: &str| told.lines().find(|line| line.contains(name)).unwrap_or_default().to_owned();
-    assert!(line("limits.grace").ends_with("dacapo.toml") && line("limits.failures_max").ends_with("--set"), "{told}");
-    assert!(line("limits.heads_max").ends_with("default"), "{told}");
-    assert!(line("  cors ").ends_with("default") && line("ok     pages").contains("may not call the bus"), "{told}");
-    assert!(!cfg!(target_os = "linux") || line("ok     programs").contains("both runs were equal"), "{told}");
-    assert!(!line("  images  ").is_empty(), "{told}");
+    assert!(text.starts_with("not ready: see the errors of guarded") && text.contains("error  guarded"), "{text}");
+    let line = |name: &str| text.lines().find(|line| line.contains(name)).unwrap_or_default().to_owned();
+    assert!(line("limits.grace").ends_with("dacapo.toml") && line("limits.failures_max").ends_with("--set"), "{text}");
+    assert!(line("limits.heads_max").ends_with("default"), "{text}");
+    assert!(line("  cors ").ends_with("default") && line("ok     pages").contains("may not call the bus"), "{text}");
+    assert!(!cfg!(target_os = "linux") || line("ok     programs").contains("both runs were equal"), "{text}");
+    assert!(!line("  images  ").is_empty(), "{text}");
     fs::write(here.join("pages.toml"), "otlp = \"https://x\"\ncors = [\"*\"]\n").expect("writes");
     let pages = stdout(&run(here, &["doctor", "--config", "pages.toml", "--otlp", "http://127.0.0.1:1"]));
     assert!(pages.contains("error  pages") && pages.contains("warn   collector"), "{pages}");

@@ -15,7 +15,7 @@ use crate::support::{
 
 const ROUNDS: u64 = 3;
 /// A bus is killed at most so long after its start, or in every other round after it has begun to work.
-const LIFE_MS_MAX: u64 = 400;
+const UPTIME_MS_MAX: u64 = 400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_bus_loses_nothing_it_has_accepted() {
@@ -28,7 +28,7 @@ async fn a_killed_bus_loses_nothing_it_has_accepted() {
         if round % 2 == 0 {
             traffic.flows().await;
         }
-        sleep(Duration::from_millis(digest_of(round, "life") % LIFE_MS_MAX)).await;
+        sleep(Duration::from_millis(digest_of(round, "life") % UPTIME_MS_MAX)).await;
         drop(server);
         traffic.lose();
     }

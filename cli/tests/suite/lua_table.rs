@@ -63,10 +63,10 @@ fn every_row_of_the_table_does_what_it_says() {
             ledger.ask("POST", "/account/acc1/debit", r#"{"id": "d1", "amount": 2.25}"#),
             (202, json!({"left": 10.0}))
         );
-        let (debit, note, heard) = (&bus.events("acc1")[2], the_event(bus, "note-d1"), the_event(bus, "heard-d1"));
+        let (debit, note, received) = (&bus.events("acc1")[2], the_event(bus, "note-d1"), the_event(bus, "heard-d1"));
         assert_eq!(note["data"].to_string(), r#"{"float":1.0,"integer":1,"list":[1,2.5],"text":"1","truth":true}"#);
-        assert_eq!(heard["data"], json!({"status": "success", "type": "Debited", "key": "acc1", "amount": 2.25}));
-        for answer in [&note, &heard] {
+        assert_eq!(received["data"], json!({"status": "success", "type": "Debited", "key": "acc1", "amount": 2.25}));
+        for answer in [&note, &received] {
             assert_eq!((&answer["correlation"], &answer["causation"]), (&debit["correlation"], &debit["id"]));
         }
         assert_ne!(debit["correlation"], json!("salary"), "a route that gives none gets a new one");
@@ -105,8 +105,8 @@ fn an_explicit_send_that_meets_newer_ground_reaches_the_receipt_listener_and_an_
             ledger.ask("POST", "/account/acc1/debit", r#"{"id": "d1", "amount": 4}"#),
             (202, json!({"left": 6.0}))
         );
-        let heard = the_event(bus, "heard-d1");
-        assert_eq!(heard["data"], json!({"status": "inconsistent", "type": "Debited", "key": "acc1", "amount": 4}));
+        let received = the_event(bus, "heard-d1");
+        assert_eq!(received["data"], json!({"status": "inconsistent", "type": "Debited", "key": "acc1", "amount": 4}));
         let types = |key: &str| bus.events(key).iter().map(|event| event["type"].clone()).collect::<Vec<_>>();
         assert_eq!(types("acc1"), ["Credited", "Audited"], "what was refused is not in the log");
         assert_eq!(bus.ask("POST", "/v1/events", &foreign.replace("foreign-1", "foreign-2")).0, 200);
@@ -119,7 +119,7 @@ fn an_explicit_send_that_meets_newer_ground_reaches_the_receipt_listener_and_an_
 }
 
 #[test]
-fn every_status_has_its_name_and_what_goes_wrong_is_told_in_json() {
+fn every_status_has_its_name_and_what_goes_wrong_is_reported_in_json() {
     with_ledger("lua-statuses", |_, _, ledger| {
         let statuses: BTreeMap<String, u16> = (100..=511)
             .filter_map(|status| {
@@ -139,8 +139,8 @@ fn every_status_has_its_name_and_what_goes_wrong_is_told_in_json() {
             ("GET", "/broken", "", 500, "ledger.lua:"),
             ("GET", "/nowhere", "", 404, ""),
         ] {
-            let (told, answer) = ledger.ask(method, path, body);
-            assert_eq!(told, status, "{method} {path}: {answer}");
+            let (actual, answer) = ledger.ask(method, path, body);
+            assert_eq!(actual, status, "{method} {path}: {answer}");
             let sentence = answer["error"].as_str().unwrap_or_else(|| panic!("{method} {path}: {answer} is no error"));
             assert!(sentence.contains(words) && !sentence.is_empty(), "{method} {path}: {sentence}");
         }

@@ -55,8 +55,8 @@ fn more_connections_than_files_leave_the_store_what_it_needs() {
         .expect("starts");
     let mut line = String::new();
     BufReader::new(bus.stdout.take().expect("is piped")).read_line(&mut line).expect("can be read");
-    let told: serde_json::Value = serde_json::from_str(&line).expect("is JSON");
-    let authority = told["bus"].as_str().expect("says where").trim_start_matches("http://").to_owned();
+    let object: serde_json::Value = serde_json::from_str(&line).expect("is JSON");
+    let authority = object["bus"].as_str().expect("says where").trim_start_matches("http://").to_owned();
     let mut publisher = Asking::connect(&authority);
     while publisher.ask("GET", "/readyz", "").0 != 200 {}
     let idle: Vec<TcpStream> =

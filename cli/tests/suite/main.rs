@@ -2,9 +2,9 @@
 
 mod bank_invariants;
 mod bank_plans;
+mod baselines;
 mod bench;
 mod bugs;
-mod calm_runs;
 mod campaign_report;
 mod changed_routes;
 mod check;
@@ -71,6 +71,7 @@ mod regressions;
 mod released;
 mod released_program;
 mod repeated_requests;
+mod reporting_order;
 mod rules;
 mod saved;
 mod scheduled_jobs;
@@ -78,7 +79,6 @@ mod serve;
 mod stacks;
 mod streams;
 mod support;
-mod telling;
 mod timers;
 mod timers_of_types;
 mod verdicts;

@@ -80,9 +80,9 @@ async fn a_backup_made_under_load_is_a_prefix_of_the_log_with_its_completions() 
     }
     for (name, output) in [("by-file.db", of_file), ("by-bus.db", of_bus)] {
         assert_eq!(code(&output), 0, "{}", stderr(&output));
-        let told: serde_json::Value = serde_json::from_str(&stdout(&output)).expect("is a line");
-        let position = told["position"].as_u64().expect("tells where it ends");
-        assert!(position > 0 && position < end_of(&db).0, "made in the midst: {told}");
+        let object: serde_json::Value = serde_json::from_str(&stdout(&output)).expect("is a line");
+        let position = object["position"].as_u64().expect("tells where it ends");
+        assert!(position > 0 && position < end_of(&db).0, "made in the midst: {object}");
         is_prefix(&scratch.path().join(name), &db, Position(position));
     }
     let left: Vec<_> = std::fs::read_dir(scratch.path())
@@ -124,7 +124,7 @@ fn is_prefix(backup: &Path, whole: &Path, end: Position) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn why_tells_who_has_the_event_and_what_a_file_can_know() {
+async fn why_reports_who_has_the_event_and_what_a_file_can_know() {
     let scratch = Scratch::new("why");
     let server = Server::start(scratch.path());
     let url = format!("http://{}", server.address);
@@ -190,8 +190,8 @@ fn an_event_takes_one_line_however_its_data_was_laid_out() {
         assert_eq!(stdout(&output).lines().count(), 1, "{output:?}");
         stdout(&output)
     };
-    let told: serde_json::Value = serde_json::from_str(&events(&["--json"])).expect("is a line");
-    assert_eq!((&told["data"]["pence"], &told["data"]["by"]), (&5.into(), &"\u{9b}31m\u{202e}ann".into()));
+    let object: serde_json::Value = serde_json::from_str(&events(&["--json"])).expect("is a line");
+    assert_eq!((&object["data"]["pence"], &object["data"]["by"]), (&5.into(), &"\u{9b}31m\u{202e}ann".into()));
     let shown = events(&[]);
     assert!(shown.contains(r#""by": "\u009b31m\u202eann""#), "{shown}");
     let exported = run(scratch.path(), &["export", "kill.db", "id:laid-out", "-o", "log.jsonl"]);
@@ -222,13 +222,13 @@ fn a_backup_is_put_back_with_one_command_that_says_what_came_after_it() {
 
     let restored = restore(&["--json"]);
     assert_eq!(code(&restored), 0, "{}", stderr(&restored));
-    let told: serde_json::Value = serde_json::from_str(&stdout(&restored)).expect("is a line");
+    let object: serde_json::Value = serde_json::from_str(&stdout(&restored)).expect("is a line");
     assert_eq!(
-        (&told["position"], &told["events_after"], &told["common"]),
+        (&object["position"], &object["events_after"], &object["common"]),
         (&5.into(), &3.into(), &5.into()),
-        "{told}"
+        "{object}"
     );
-    assert_eq!(told["aside"], "kill.db.before-restore");
+    assert_eq!(object["aside"], "kill.db.before-restore");
     let after = run(scratch.path(), &["events", "--db", "kill.db.before-restore", "after:5", "--json"]);
     assert_eq!(stdout(&after).lines().count(), 3, "what came after the backup is still to be had");
     let server = Server::start(scratch.path());
@@ -237,10 +237,10 @@ fn a_backup_is_put_back_with_one_command_that_says_what_came_after_it() {
     assert!(page.contains("\"position\":6,\"id\":\"e-6\""), "{page}");
     drop(server);
     let again = run(scratch.path(), &["restore", "monday.db", "--db", "kill.db"]);
-    let told = stdout(&again);
-    assert!(told.contains("kill.db.before-restore-2, with all its files"), "{told}{}", stderr(&again));
-    assert!(told.contains("1 event is not in the backup, from 2"), "{told}");
-    assert!(told.contains("dacapo restore --lost kill.db.before-restore-2 --db kill.db"), "{told}");
+    let text = stdout(&again);
+    assert!(text.contains("kill.db.before-restore-2, with all its files"), "{text}{}", stderr(&again));
+    assert!(text.contains("1 event is not in the backup, from 2"), "{text}");
+    assert!(text.contains("dacapo restore --lost kill.db.before-restore-2 --db kill.db"), "{text}");
 }
 
 #[test]
@@ -262,9 +262,9 @@ fn a_bus_whose_store_is_taken_away_ends_by_itself_with_a_reason() {
             std::fs::copy(scratch.path().join(how), &db).expect("can be overwritten");
         }
         // Nobody asks it for anything: a heartbeat notices.
-        let told = bus.line();
-        assert_eq!(told["kind"], "error", "{told}");
-        let sentence = told["message"].as_str().unwrap_or_default();
+        let object = bus.line();
+        assert_eq!(object["kind"], "error", "{object}");
+        let sentence = object["message"].as_str().unwrap_or_default();
         assert!(sentence.contains("kill.db was ") && sentence.contains(how), "{sentence}");
         // A service manager must not begin an empty log where the file is gone.
         assert_eq!(bus.wait(), Some(if how == "moved" { 72 } else { 70 }));
@@ -350,7 +350,7 @@ fn remount(server: &Server, scratch: &Scratch, size: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_is_told_with_throttled_while_reads_go_on_and_ends_by_itself() {
+async fn a_full_disk_is_reported_with_throttled_while_reads_go_on_and_ends_by_itself() {
     let scratch = Scratch::new("full");
     let Some((server, disk)) = on_a_small_disk(&scratch) else { return };
     let publish = |number: u64, bytes: usize| {

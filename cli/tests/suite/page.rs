@@ -291,7 +291,7 @@ fn two_people_pay_each_other_and_see_it_at_once_and_nothing_else_of_each_other()
 
         // What the pages were told, frame by frame, and what they may ask for.
         for (one, other, secrets) in [(&mut ada, "c102", [22_000, 20_000]), (&mut bob, "c101", [38_000, 40_000])] {
-            let told = one.browser.heard().await;
+            let told = one.browser.frames().await;
             assert!(told.iter().any(|frame| frame["kind"] == "news"), "{told:?}");
             let init: Value = one.browser.eval("fetch('/init').then(answer => answer.json())").await;
             let everything = json!([init, told]);
@@ -346,7 +346,7 @@ fn a_page_that_was_cut_off_is_told_what_it_missed_and_a_payment_sent_meanwhile_h
         .await;
         ada.until("document.querySelector('[data-id=c101-everyday] .pending').textContent.includes('−£30.00')").await;
         bob.browser.offline(true).await;
-        bob.browser.heard().await;
+        bob.browser.frames().await;
         demo.restart();
         ada.balance("c101-everyday", "£469.00").await;
         ada.submit("pay", &[("to", "c102-everyday"), ("amount", "2"), ("reference", "while you were away")]).await;
@@ -355,7 +355,7 @@ fn a_page_that_was_cut_off_is_told_what_it_missed_and_a_payment_sent_meanwhile_h
         bob.balance("c102-everyday", "£133.00").await;
 
         // Bob's page received what it had missed, and nothing else.
-        let told = bob.browser.heard().await;
+        let told = bob.browser.frames().await;
         let told: Vec<&Value> =
             told.iter().filter(|frame| frame["kind"] == "news" || frame["kind"] == "state").collect();
         assert!(told.iter().all(|frame| frame["kind"] == "news"), "{told:?}");

@@ -58,9 +58,9 @@ fn a_warning_fails_once_its_advice_is_followed_and_no_rule_changes_the_run() {
 }
 
 #[test]
-fn a_timer_that_comes_first_is_not_told_as_a_broken_clock() {
-    let told = says(&expiry("policy-timer", INVARIANT), &format!("{SIM} --faults timer-first --seeds 10"), 1);
-    assert!(told.contains("needs time to pass") && !told.contains("jump of a clock"), "{told}");
+fn a_timer_that_comes_first_is_not_reported_as_a_broken_clock() {
+    let text = says(&expiry("policy-timer", INVARIANT), &format!("{SIM} --faults timer-first --seeds 10"), 1);
+    assert!(text.contains("needs time to pass") && !text.contains("jump of a clock"), "{text}");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_program_that_cannot_start_is_told_the_date() {
+fn a_program_that_cannot_start_is_reported_with_the_date() {
     let scratch = crate::support::scratch_for_programs("policy-date");
     save(&scratch, "w.lua", "bus:workload(function() return { { service = 'app', path = '/' } } end)");
     for verb in ["sim --seeds 1", "replay 1"] {

@@ -51,7 +51,7 @@ fn page_in(directory: &Path, report: &str) -> PathBuf {
 }
 
 #[test]
-fn a_race_for_a_file_is_told_interleaved_and_recorded_without_secrets() {
+fn a_race_for_a_file_is_reported_interleaved_and_recorded_without_secrets() {
     let Some(trial) = system("races", "client 1", 2) else { return };
     let report = printed(&trial, &format!("sim -n 1 --no-shrink --check set {SYSTEM}"), 1);
     let (read, write) = ("app-0: reads /items (0 bytes)", "app-0: writes /items: 1");
@@ -79,7 +79,7 @@ fn a_race_for_a_file_is_told_interleaved_and_recorded_without_secrets() {
 }
 
 #[test]
-fn a_crash_is_told_with_what_was_done_and_left_undone() {
+fn a_crash_is_reported_with_what_was_done_and_left_undone() {
     let Some(trial) = system("truncates", "client 2", 1) else { return };
     trial.write("killed.lua", r#"bus:faults({ { at = 2.5, lasting = 0.5, crash = "app-0" } })"#);
     let report = printed(&trial, &format!("replay 1 --check set --workload killed.lua {SYSTEM}"), 1);
@@ -88,7 +88,7 @@ fn a_crash_is_told_with_what_was_done_and_left_undone() {
 }
 
 #[test]
-fn a_stall_is_told_with_the_last_error_the_open_message_and_the_blocked_calls() {
+fn a_stall_is_reported_with_the_last_error_the_open_message_and_the_blocked_calls() {
     let Some(trial) = system("stalls", "client 0", 1) else { return };
     let report = printed(&trial, &format!("replay 1 {SYSTEM}"), 1);
     let waits = ["app-0 waits: 1 thread in accept4", "1 thread in recvfrom for store-0 since"];
@@ -97,7 +97,7 @@ fn a_stall_is_told_with_the_last_error_the_open_message_and_the_blocked_calls() 
 }
 
 #[test]
-fn a_commit_of_sqlite_is_told_by_its_rows_with_any_journal_and_size_of_pages() {
+fn a_commit_of_sqlite_is_reported_by_its_rows_with_any_journal_and_size_of_pages() {
     let Some(trial) = system("commits", "commit", 1) else { return };
     let trace = printed(&trial, &format!("replay 1 --trace {SYSTEM}"), 0);
     assert_in_order(&trace, &["rolls back /delete", "writes /api_key (6 bytes)"]);

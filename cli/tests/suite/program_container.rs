@@ -57,7 +57,7 @@ int main(int count, char **arguments) {
 #[test]
 fn a_function_of_a_test_has_the_same_stack_and_heap_without_personality() {
     const NAME: &str = "program_container::a_function_of_a_test_has_the_same_stack_and_heap_without_personality";
-    fn tell_addresses() {
+    fn panic_with_addresses() {
         let boxed = Box::new(0);
         // With more threads than arenas, some allocate from the heap that the process has inherited.
         let all = Barrier::new(40);
@@ -71,10 +71,10 @@ fn a_function_of_a_test_has_the_same_stack_and_heap_without_personality() {
         });
         panic!("<<{:p} {boxed:p} {sum:x}>>", &raw const boxed);
     }
-    let simulation = Simulation::of_programs([program("p", 1, tell_addresses)])
+    let simulation = Simulation::of_programs([program("p", 1, panic_with_addresses)])
         .workload(|draw, shape| shape.operations(draw, |_, _| Operation::get("p", "/")));
-    let told = simulation.faults(Faults::calm()).try_check(seed(1)).expect_err("it panics").to_string();
-    let (addresses, _) = told.split_once("<<").and_then(|(_, rest)| rest.split_once(">>")).expect(&told);
+    let text = simulation.faults(Faults::calm()).try_check(seed(1)).expect_err("it panics").to_string();
+    let (addresses, _) = text.split_once("<<").and_then(|(_, rest)| rest.split_once(">>")).expect(&text);
     if let Ok(outside) = std::env::var("ADDRESSES_OUTSIDE") {
         return assert_eq!(addresses, outside);
     }
@@ -139,18 +139,18 @@ int main(int count, char **arguments) {
 }"#;
     let mut trial = inside("full", NO_ROOM);
     trial.compile("cc", "fill", SOURCE).expect("needs cc");
-    let is_told = |text: String| {
+    let is_reported = |text: String| {
         assert!(text.contains("set TMPDIR") && !text.contains("VIOLATED") && !text.contains("panicked"), "{text}");
     };
     for command in ["./fill mapped", "./fill short", "dd if=/dev/zero of=/large bs=4k count=2k; rm /large"] {
-        is_told(trial.simulated(command));
+        is_reported(trial.simulated(command));
     }
     assert_eq!(said(&trial.simulated("echo 2> /dev/null > /dev/full || echo full")), ["full", "is over"]);
     trial.write("large", &"x".repeat(5 << 20));
     trial.flags = vec!["--file".to_owned(), "p:/large=large".to_owned()];
-    is_told(trial.simulated("cksum /large"));
+    is_reported(trial.simulated("cksum /large"));
     assert_eq!(said(&trial.simulated("true")), ["is over"], "what is not opened takes no room");
-    is_told(inside("noexec", NO_EXECUTION).simulated("cp /usr/bin/id /id; /id"));
+    is_reported(inside("noexec", NO_EXECUTION).simulated("cp /usr/bin/id /id; /id"));
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn a_line_of_a_log_is_only_output() {
 }
 
 #[test]
-fn an_assertion_is_heard_without_a_flush_or_an_end_of_line() {
+fn an_assertion_is_received_without_a_flush_or_an_end_of_line() {
     let Some(system) = System::of("unflushed") else { return };
     for server in ["buffers", "ends-no-line"] {
         system.sim([server, "well"], CALM, 1, &["VIOLATED is_true"]);

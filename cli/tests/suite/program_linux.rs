@@ -72,9 +72,9 @@ fn only_a_reboot_begins_the_monotonic_clock_and_the_boot_id_anew() {
     let faults = "{ at = 1, lasting = 0.1, crash = 'p-0' }, { at = 2, lasting = 0.1, power_cut = 'p-0' }";
     trial.write("w.lua", &format!("{WORKLOAD} bus:faults({{ {faults} }})"));
     let text = trial.simulated("echo life $(cut -d. -f1 /proc/uptime) $(cat /proc/sys/kernel/random/boot_id); sleep 2");
-    let lives: Vec<_> =
+    let boots: Vec<_> =
         said(&text).into_iter().filter_map(|line| line.strip_prefix("life ")?.split_once(' ')).collect();
-    let [("1000", first), ("1001", killed), ("5", rebooted)] = lives[..] else { panic!("{text}") };
+    let [("1000", first), ("1001", killed), ("5", rebooted)] = boots[..] else { panic!("{text}") };
     assert!(first == killed && first != rebooted, "{text}");
 }
 

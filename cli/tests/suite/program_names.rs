@@ -71,10 +71,10 @@ fn a_power_cut_that_is_named_loses_more_and_the_report_says_that_ext4_would_not(
     let trial = trial("posix");
     let cuts = [("sync", "unordered-names"), ("rename", "unordered-names"), ("wait", "power-cut")];
     for &(how, kind) in dacapo_testkit::repeats(&cuts[1..], &cuts) {
-        let is_told = |text: &String| {
+        let is_reported = |text: &String| {
             text.split_once("VIOLATED is_kept").is_some_and(|(_, report)| report.contains("ext4 would not"))
         };
         let runs = cut(&trial, how, &["--faults", kind]);
-        assert!(runs.iter().any(is_told), "{}", runs[0]);
+        assert!(runs.iter().any(is_reported), "{}", runs[0]);
     }
 }

@@ -45,7 +45,7 @@ fn pages(trial: &Trial) -> String {
 fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
     let Some(trial) = system("races", "") else { return };
     let found = sim(&trial, "like,seat,users,stars", "-n 4");
-    let told = [
+    let expected = [
         "Pattern: lost update of stock.likes",
         "Pattern: check then insert in users",
         "Pattern: a lost race for a unique index of stars",
@@ -56,18 +56,18 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
         "seats 0 → -1",
         "IntegrityError: UNIQUE constraint failed: stars.name",
     ];
-    assert_prints(&found, 1, &told);
+    assert_prints(&found, 1, &expected);
     assert_eq!(found.1.matches("Pattern:").count(), 3, "the seat loses no update: {}", found.1);
 }
 
 #[test]
-fn a_duplicate_is_told_before_the_rows_that_refer_to_it() {
+fn a_duplicate_is_reported_before_the_rows_that_refer_to_it() {
     let Some(trial) = system("duplicate", "") else { return };
     assert_prints(&sim(&trial, "join", "-n 1"), 1, &["no baseline run: `members` has two rows with this `email`"]);
 }
 
 #[test]
-fn a_file_that_both_racers_have_missed_is_told() {
+fn a_file_that_both_racers_have_missed_is_reported() {
     let Some(trial) = system("missing", "") else { return };
     let found = sim(&trial, "visit", "-n 1");
     assert_eq!((found.0, found.1.matches("finds no /data/visits").count()), (1, 2), "{}", found.1);
@@ -110,7 +110,7 @@ fn a_race_in_bookkeeping_is_not_blamed_for_a_repeated_call() {
 }
 
 #[test]
-fn a_call_that_fails_in_the_background_is_told() {
+fn a_call_that_fails_in_the_background_is_reported() {
     let Some(trial) = system("background", PROVIDER) else { return };
     assert_prints(
         &sim(&trial, "notify", "--faults reset --seed 3 -n 1"),
@@ -120,16 +120,16 @@ fn a_call_that_fails_in_the_background_is_told() {
 }
 
 #[test]
-fn a_worker_that_overtakes_a_commit_is_told() {
+fn a_worker_that_overtakes_a_commit_is_reported() {
     let services = "redis: { command: redis-server --protected-mode no }, \
                     worker: { command: RUN worker, volumes: ['data:/data'], depends_on: [redis, app] }";
     let Some(trial) = system("job", services).filter(|_| has_redis()) else { return };
-    let told = ["LPUSH jobs ann", "worker-0: reads /data/db", "Pattern: a job before its commit"];
-    assert_prints(&sim(&trial, "job", "--profile calm -n 1"), 1, &told);
+    let expected = ["LPUSH jobs ann", "worker-0: reads /data/db", "Pattern: a job before its commit"];
+    assert_prints(&sim(&trial, "job", "--profile calm -n 1"), 1, &expected);
 }
 
 #[test]
-fn a_sweeper_that_removes_the_lost_element_is_told() {
+fn a_sweeper_that_removes_the_lost_element_is_reported() {
     const CLIENT: &str = r#"say() { echo "{\"type\":\"$1\",\"f\":\"$2\",\"value\":$3}"; }
         say invoke add 71; redis-cli -h redis SADD s 71 > /dev/null; say ok add 71; sleep 20
         say invoke read null; say ok read "[$(redis-cli -h redis SMEMBERS s)]""#;
@@ -174,6 +174,6 @@ fn secrets_leave_only_in_a_plan_and_with_a_warning() {
     assert_eq!(stdout(&added), ".dacapo/.gitignore\n.dacapo/bugs/harmless.txt\n");
 
     trial.write("mistakes.py", &APPLICATION.replace("{sql('select likes from stock')[0][0] + 1}", "likes + 1"));
-    let told = ["would commit", "1 request", "passwords, tokens or cookies of the test"];
-    assert_prints(&printed(&trial, &["bugs", "promote", &bug]), 0, &told);
+    let expected = ["would commit", "1 request", "passwords, tokens or cookies of the test"];
+    assert_prints(&printed(&trial, &["bugs", "promote", &bug]), 0, &expected);
 }

@@ -256,7 +256,7 @@ fn a_workload_sends_headers_texts_forms_and_cookies_and_sees_times_and_attempts(
 }
 
 #[test]
-fn a_lost_note_is_told_first_and_can_be_examined_as_any_failure() {
+fn a_lost_note_is_reported_first_and_can_be_examined_as_any_failure() {
     let Some(trial) = Trial::of("lost", &[WRITES, CONFIRMED_IS_THERE]) else { return };
     let flags = "--operations 20 --lasting 2s --faults power-cut";
     let words = [

@@ -29,15 +29,15 @@ fn assert_says((code, text): &(i32, String), expected: i32, parts: &[&str]) {
 }
 
 #[test]
-fn a_file_that_is_mended_and_published_again_doubles_nothing() {
+fn a_file_that_is_fixed_and_published_again_doubles_nothing() {
     let scratch = Scratch::new("publish-again");
     let bus = bus(scratch.path());
     let same = r#"{"type":"Ticked","key":"clock"}"#;
     let lines = |count: usize, end: &str| format!("{same}{end}").repeat(count);
     let broken = publish_lines(&scratch, &bus, &format!("{}{{\"type\":\n{same}", lines(733, "\n")));
     assert_says(&broken, 2, &["733 new events", "line 734:"]);
-    let mended = publish_lines(&scratch, &bus, &format!("\u{feff}\r\n{}", lines(900, "\r\n")));
-    assert_says(&mended, 0, &["167 new events, 733 in the log already"]);
+    let fixed = publish_lines(&scratch, &bus, &format!("\u{feff}\r\n{}", lines(900, "\r\n")));
+    assert_says(&fixed, 0, &["167 new events, 733 in the log already"]);
 }
 
 #[test]

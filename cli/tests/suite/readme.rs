@@ -44,8 +44,8 @@ use greeter::{GuestEvent, greeter};
 use pages::{Page, root};
 
 use crate::{
+    reporting_order::{ROWS_MAX, rows_on_screen},
     support::{self, Scratch, code, run, stderr, stdout},
-    telling::{ROWS_MAX, rows_on_screen},
 };
 
 const SUCCESS: &str = "dacapo sim";

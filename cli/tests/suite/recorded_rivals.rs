@@ -22,9 +22,9 @@ fn a_refused_request_comes_between_a_check_and_its_write() {
     const TEST: &str = "curl -s -X PUT app/seat/ann app/seat/bob; curl -s app/plays/";
     let Some(trial) = theatre("rivals-refused") else { return };
     let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "2", "--shrink-all"]);
-    let told =
+    let expected =
         ["read of theatre.db and its write to guests", "guests is 2, expected 1", "3 operations, 0 faults; minimal"];
-    assert_prints(&found, 1, &told);
+    assert_prints(&found, 1, &expected);
     assert!(!found.1.contains("runs from snapshots"), "details need --stats: {}", found.1);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
     let (_, shown) = printed(&trial, &["bugs", "show", bug]);
@@ -44,27 +44,27 @@ fn swapped_webhooks_only_warn_until_their_route_is_named() {
 fn another_user_races_for_an_invitation_unless_it_is_personal() {
     let test = "curl -sX POST -H 'X-Guest: who=ann' app/join; \
                 for it in ann bob; do curl -sH \"X-Guest: who=$it\" app/members; done";
-    let told = ["VIOLATED as_if_in_turn", "another user's POST /join", "ann bob"];
+    let expected = ["VIOLATED as_if_in_turn", "another user's POST /join", "ann bob"];
     // A personal invitation has the same race, but only its owner can use it twice.
     let by_owner = ["was sent twice at once", "failed: POST /join (one_is_refused)"];
-    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("personal", 1, &by_owner)];
+    let modes = [("bug", 1, &expected[..]), ("twin", 0, &[]), ("personal", 1, &by_owner)];
     assert_society("users", test, repeats(&modes[..1], &modes));
 }
 
 #[test]
 fn two_reads_get_their_own_responses_but_may_be_counted_or_turned_away() {
     let test = "curl -sb who=ann app/greeting; curl -sb who=bob app/greeting";
-    let told = ["VIOLATED as_if_in_turn", "Pattern: two reads share state"];
-    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("gauge", 0, &["answers_only"]), ("busy", 0, &[])];
+    let expected = ["VIOLATED as_if_in_turn", "Pattern: two reads share state"];
+    let modes = [("bug", 1, &expected[..]), ("twin", 0, &[]), ("gauge", 0, &["answers_only"]), ("busy", 0, &[])];
     assert_society("reads", test, repeats(&modes[..2], &modes));
 }
 
 #[test]
-fn a_500_of_a_calm_run_is_told_with_its_exception_and_only_warns_without_an_effect() {
+fn a_500_of_a_baseline_is_reported_with_its_exception_and_only_warns_without_an_effect() {
     let test = "curl -sX POST app/enrol; curl -s app/members";
-    let told = ["POST /enrol (no_error_in_turn)", "sent a second time", "the copy lags"];
+    let expected = ["POST /enrol (no_error_in_turn)", "sent a second time", "the copy lags"];
     let warned = ["refuses_with_error", "UNIQUE constraint"];
-    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("unique", 0, &warned)];
+    let modes = [("bug", 1, &expected[..]), ("twin", 0, &[]), ("unique", 0, &warned)];
     assert_society("errors", test, repeats(&modes[..1], &modes));
 }
 
@@ -80,9 +80,9 @@ fn races_of_cards(name: &str, mode: &str, paths: &str) -> Option<(i32, String)> 
 #[test]
 fn edits_of_two_objects_meet_at_one_of_them() {
     let modes = [("plain", 1, &["Lost update of cards."][..]), ("locked", 0, &[])];
-    for (mode, code, told) in modes {
+    for (mode, code, expected) in modes {
         let Some(found) = races_of_cards("edits", mode, r#"cards/1?name="ann",cards/2?colour=red"#) else { return };
-        assert_prints(&found, code, told);
+        assert_prints(&found, code, expected);
     }
 }
 

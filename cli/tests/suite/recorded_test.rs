@@ -28,10 +28,10 @@ fn assert_no_page_has_the_password(folder: &Path) -> usize {
 }
 
 #[test]
-fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_password() {
+fn a_lost_update_is_found_shrunk_replayed_and_fixed_and_no_page_has_the_password() {
     let Some(trial) = club("test-race", "ask /votes -d ''; ask /pings -d ''; ask /club") else { return };
     let found = sim(&trial, &["-n", "2", "--stats", "--shrink-all", "--junit", "junit.xml", "--report", "report"]);
-    let told = [
+    let expected = [
         "for later requests: cookie sid of POST /login · csrf of GET /login",
         "baseline runs differ in: <input.csrf> value of GET /login · now of GET /club",
         "was sent twice at once, and got 201 and 201.",
@@ -40,7 +40,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
         "your test runner may collect the copies of tests in report/repeat",
         "POST /pings 1 0 untested: no read shows its effect POST /votes 1 0 as_if_in_turn",
     ];
-    assert_prints(&found, 1, &told);
+    assert_prints(&found, 1, &expected);
     assert_eq!(found.1.matches("VIOLATED").count(), 2, "the story comes before shrinking too");
     assert!(found.1.contains("runs from snapshots") && !found.1.contains("could not use a snapshot"), "{}", found.1);
     assert!(assert_no_page_has_the_password(trial.scratch.path()) >= 3);
@@ -70,8 +70,9 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
 fn what_memory_or_a_power_cut_loses_is_a_warning_unless_power_cuts_are_named() {
     let Some(trial) = club("test-warnings", "ask /online -d ''; ask /votes -d ''; ask /club") else { return };
     make_careful(&trial);
-    let told = ["no violation in 3 trials", "POST /online", "WARNING forgets_at_restart", "WARNING lost_at_power_cut"];
-    assert_prints(&sim(&trial, &["--without", "crash-instance", "--seed", "2", "-n", "3"]), 0, &told);
+    let expected =
+        ["no violation in 3 trials", "POST /online", "WARNING forgets_at_restart", "WARNING lost_at_power_cut"];
+    assert_prints(&sim(&trial, &["--without", "crash-instance", "--seed", "2", "-n", "3"]), 0, &expected);
     let in_full = sim(&trial, &["--faults", "power-cut", "--seed", "4", "--stats"]);
     assert_prints(&in_full, 1, &["app lost its power", "shrink bug-"]);
 }

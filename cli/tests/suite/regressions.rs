@@ -24,7 +24,7 @@ struct Regression {
 }
 
 #[test]
-fn what_a_seed_once_found_stays_mended() {
+fn what_a_seed_once_found_stays_fixed() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bank/regressions");
     let mut files: Vec<_> = fs::read_dir(&folder)
         .expect("bank/regressions/ is there")

@@ -98,7 +98,7 @@ fn put_text(name: &str, to: &Path) {
     fs::copy(folder(name), to).expect("can be copied");
 }
 
-fn told(event: &Event) -> String {
+fn event_line(event: &Event) -> String {
     let Event { position, id, event_type, key, version, correlation, causation, source, data, .. } = event;
     let causation = causation.as_ref().map_or("nothing", EventId::as_str);
     format!(
@@ -113,8 +113,8 @@ fn told(event: &Event) -> String {
 fn holds_everything(release: &str, reader: &mut SqliteReader) {
     let noted = json(release, "noted.json");
     let log = reader.query(&Query::default()).expect("can be read").events;
-    let log_told: String = log.iter().map(|event| told(event)).collect();
-    assert_eq!(log_told, text(release, "log.txt"));
+    let log_text: String = log.iter().map(|event| event_line(event)).collect();
+    assert_eq!(log_text, text(release, "log.txt"));
     let note = log[11].attributes.get("note");
     assert_eq!(note, Some("für später"));
     assert_eq!(log[23].time.0, noted["time_of_m5"]);

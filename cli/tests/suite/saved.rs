@@ -135,7 +135,7 @@ fn a_certificate_that_signed_itself_is_trusted_once_it_is_named_and_for_its_own_
 }
 
 #[test]
-fn an_address_may_be_copied_with_a_page_behind_it_and_what_is_none_is_told_why() {
+fn an_address_may_be_copied_with_a_page_behind_it_and_what_is_none_is_refused_with_a_reason() {
     let scratch = Scratch::new("addresses");
     let here = scratch.path();
     let (_bus, url) = bus(here, &[]);

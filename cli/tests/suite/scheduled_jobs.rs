@@ -8,14 +8,14 @@ use crate::support::apps::library::{CALM, KILLS, NO_FAULTS, assert_campaign};
 
 #[test]
 fn a_token_that_is_kept_for_hours_is_found() {
-    let told = ["VIOLATED works_hours_later", "a token of an external service"];
-    assert_campaign("token 60", &format!("{NO_FAULTS} --seed=8"), 1, &told);
+    let expected = ["VIOLATED works_hours_later", "a token of an external service"];
+    assert_campaign("token 60", &format!("{NO_FAULTS} --seed=8"), 1, &expected);
 }
 
 #[test]
 fn a_request_comes_between_the_read_and_the_write_of_a_job() {
-    let told = ["VIOLATED as_if_in_turn", "while POST /return got 200"];
-    assert_campaign("expire-overdue-blindly 500", &format!("{CALM} --seed=12"), 1, &told);
+    let expected = ["VIOLATED as_if_in_turn", "while POST /return got 200"];
+    assert_campaign("expire-overdue-blindly 500", &format!("{CALM} --seed=12"), 1, &expected);
 }
 
 #[test]

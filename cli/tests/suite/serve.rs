@@ -79,7 +79,7 @@ fn who_follows_a_bus_is_shown_the_log_that_replaced_the_former_one() {
 }
 
 #[test]
-fn the_demo_works_and_its_log_tells_what_caused_what() {
+fn the_demo_works_and_its_log_shows_what_caused_what() {
     let scratch = Scratch::new("demo");
     let arguments = ["demo", "--listen", "127.0.0.1:0", "--service-port", "0", "--time", "4s"];
     let mut demo = Running::start(scratch.path(), &arguments);

@@ -34,8 +34,8 @@ fn fired(bus: &Bus, last: &str) -> Vec<String> {
     set(bus, last, "");
     bus.until(last, |events| events.len() == 2);
     let (_, page) = bus.ask("GET", "/v1/events?type=Due", "");
-    let told = |event: &Value| format!("{} {}", event["key"], event["data"]["email"]).replace('"', "");
-    page["events"].as_array().expect("is a list").iter().map(told).filter(|it| it.starts_with("user-")).collect()
+    let describe = |event: &Value| format!("{} {}", event["key"], event["data"]["email"]).replace('"', "");
+    page["events"].as_array().expect("is a list").iter().map(describe).filter(|it| it.starts_with("user-")).collect()
 }
 
 fn schema(file: &Path) -> i32 {

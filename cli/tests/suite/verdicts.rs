@@ -59,9 +59,9 @@ fn shrinking() -> String {
     format!("{SIM} --seed {} -n 100", repeats(3, 1))
 }
 
-/// The service without the mistakes of these deeds.
-fn mended(deeds: &[&str]) -> String {
-    deeds.iter().fold(PURSES.to_owned(), |text, deed| text.replace(&format!("[[{deed}]] true"), "[[]] false"))
+/// The service without the mistakes of these actions.
+fn fixed(actions: &[&str]) -> String {
+    actions.iter().fold(PURSES.to_owned(), |text, action| text.replace(&format!("[[{action}]] true"), "[[]] false"))
 }
 
 /// A workload of these requests.
@@ -102,11 +102,11 @@ fn a_mistake_is_one_bug_and_one_report_however_many_seeds_find_it() {
 }
 
 #[test]
-fn after_a_mistake_was_mended_the_next_is_a_new_bug() {
-    let project = Project::of("next", &mended(&["lend"]), WORKLOAD);
+fn after_a_mistake_was_fixed_the_next_is_a_new_bug() {
+    let project = Project::of("next", &fixed(&["lend"]), WORKLOAD);
     let first = project.bug();
     assert_eq!(project.bug(), first);
-    project.write("services/purses.lua", &mended(&["lend", "pay"]));
+    project.write("services/purses.lua", &fixed(&["lend", "pay"]));
     for verb in ["replay", "bugs show", "bugs rerun"] {
         has(
             &project.says(&format!("{verb} {first}"), 0),
@@ -114,14 +114,14 @@ fn after_a_mistake_was_mended_the_next_is_a_new_bug() {
         );
     }
     // The same line sends it, with the same words; only running the old plan tells them apart.
-    let generous = mended(&["lend", "pay"]).replacen("if not has(", "if data.pence ~= 9 and not has(", 1);
+    let generous = fixed(&["lend", "pay"]).replacen("if not has(", "if data.pence ~= 9 and not has(", 1);
     project.write("services/purses.lua", &generous);
     project.write("workload.lua", &WORKLOAD.replace("pence = 5", "pence = 9"));
     assert_ne!(project.bug(), first);
 }
 
 #[test]
-fn a_bug_that_has_only_lost_its_timing_is_not_mended() {
+fn a_bug_that_has_only_lost_its_timing_is_not_fixed() {
     let project = Project::of("timing", PURSES, WORKLOAD);
     let id = project.bug();
     let file = format!(".dacapo/bugs/no_debts-{id}.json");
@@ -152,8 +152,8 @@ fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
     let story =
         replay.split("\n\n").skip_while(|part| !part.contains("VIOLATED")).nth(1).expect("it follows the property");
     // The campaign tells it in brief.
-    for told in [story, &text] {
-        has(&told.replace("ben", "ann"), &["ann had ", "ann spent ", "decided", "demand", "Then ann had -"]);
+    for version in [story, &text] {
+        has(&version.replace("ben", "ann"), &["ann had ", "ann spent ", "decided", "demand", "Then ann had -"]);
     }
     assert!(
         text.lines().last().is_some_and(|last| last.starts_with("failed: ") && last.contains(" holds -")),
@@ -166,8 +166,9 @@ fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
     }
     let page = fs::read_to_string(project.0.path().join(format!(".dacapo/runs/{id}.html"))).expect("is drawn");
     // The page has markup in place of the brackets, and marks the lines to look at in their code.
-    let (told, _) = story.split_once("\nlook at").expect("a line is named");
-    let marked = told.replace('"', "&quot;").replace(" [", r#" <span class="faint mono">"#).replace("]\n", "</span>\n");
+    let (beginning, _) = story.split_once("\nlook at").expect("a line is named");
+    let marked =
+        beginning.replace('"', "&quot;").replace(" [", r#" <span class="faint mono">"#).replace("]\n", "</span>\n");
     has(&page, &marked.lines().map(str::trim).collect::<Vec<_>>());
     has(&page, &["This acts on the stale read."]);
 

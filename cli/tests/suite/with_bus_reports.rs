@@ -181,7 +181,7 @@ await service.run();"#;
 }
 
 #[test]
-fn a_report_that_cannot_be_read_is_told_with_its_cause() {
+fn a_report_that_cannot_be_read_is_reported_with_its_cause() {
     let subject = Subject::of("unreadable", &[], "/bin/sh report".to_owned());
     for (members, cause) in [("", "missing field `cache`"), (r#","cache":7"#, "`begun` has named the cache 7")] {
         let line = format!(r#"{{"dacapo_fold":{{"kind":"dropped"{members}}}}}"#);

@@ -123,7 +123,7 @@ fn runs_of_programs_are_spread_over_the_processors() {
 }
 
 #[test]
-fn a_worker_that_dies_is_told_with_its_seed() {
+fn a_worker_that_dies_is_reported_with_its_seed() {
     let scratch = Scratch::new("dead-worker");
     // It may die between two seeds, which is nobody's failure: then another one dies.
     let mut campaign = long_campaign(scratch.path(), "1");
@@ -163,7 +163,7 @@ fn a_worker_is_a_session_of_its_own() {
 const NEVER_HOLDS: &str = "bus:invariant('no_shelf_is_below_zero', { on = { Added = function() return false end } })";
 
 #[test]
-fn an_interrupted_campaign_tells_its_failures_without_shrinking_them_first() {
+fn an_interrupted_campaign_reports_its_failures_without_shrinking_them_first() {
     let scratch = Scratch::new("interrupted-failures");
     assert_eq!(code(&run(scratch.path(), &["new", "service", "shop"])), 0);
     let shop = scratch.path().join("shop");

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use super::waiting::{Timer, Waiting};
 use crate::{
-    administer::told,
+    administer::cli_error,
     terminal::{Terminal, count},
 };
 
@@ -58,7 +58,7 @@ impl<'a, 'w> Changer<'a, 'w> {
                     | ClientError::Refused { .. }
                     | ClientError::Answered { status: 413, .. },
                 ) => put_off.extend(batch),
-                outcome => outcome.map_err(told)?,
+                outcome => outcome.map_err(cli_error)?,
             }
         }
         for id in put_off {
@@ -66,7 +66,7 @@ impl<'a, 'w> Changer<'a, 'w> {
                 Err(error @ (ClientError::Inconsistent { .. } | ClientError::Refused { .. })) => {
                     terminal.note(format_args!("the timer {} for {} is not changed: {error}", id.name, id.key));
                 }
-                outcome => outcome.map_err(told)?,
+                outcome => outcome.map_err(cli_error)?,
             }
         }
         Ok(())

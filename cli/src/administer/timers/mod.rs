@@ -22,7 +22,7 @@ use self::{
     waiting::{Timer, Waiting},
 };
 use crate::{
-    administer::told,
+    administer::cli_error,
     exit::{Exit, Usage},
     terminal::{Terminal, count, grouped, strong},
 };
@@ -41,8 +41,8 @@ pub(crate) struct TimerArguments {
     cancel_timers: bool,
 }
 
-/// The timers that a command concerns.
-pub(crate) struct Concerned<'a> {
+/// The timers that a command affects.
+pub(crate) struct AffectedTimers<'a> {
     bus: &'a Client,
     waiting: Waiting<'a>,
     /// The service that gives the types up; none if they are retired.
@@ -64,7 +64,7 @@ impl TimerArguments {
     }
 }
 
-impl<'a> Concerned<'a> {
+impl<'a> AffectedTimers<'a> {
     /// Finds them, and checks that they can be treated as asked.
     pub(crate) async fn find(
         terminal: &Terminal,
@@ -77,24 +77,25 @@ impl<'a> Concerned<'a> {
         struct Services {
             services: Vec<Service>,
         }
-        let Services { services } = bus.call(Method::Get, &["v1", "services"], &Value::Null).await.map_err(told)?;
-        let mut concerned = Self { bus, waiting: Waiting::new(types), leaving, services, actions: None };
-        match concerned.waiting.catch_up(bus).await {
+        let Services { services } =
+            bus.call(Method::Get, &["v1", "services"], &Value::Null).await.map_err(cli_error)?;
+        let mut affected = Self { bus, waiting: Waiting::new(types), leaving, services, actions: None };
+        match affected.waiting.catch_up(bus).await {
             Err(ClientError::Answered { status: 404, .. }) if arguments.are_given() => {
                 return Err(Usage::error("this bus is too old to list its timers; upgrade it first"));
             }
             Err(ClientError::Answered { status: 404, .. }) => {
                 terminal.note("warning: this bus is too old to list its timers; some may wait with these types");
             }
-            outcome => outcome.map_err(told)?,
+            outcome => outcome.map_err(cli_error)?,
         }
-        let found: BTreeSet<EventType> = concerned.changeable().map(|timer| timer.set.event_type.clone()).collect();
+        let found: BTreeSet<EventType> = affected.changeable().map(|timer| timer.set.event_type.clone()).collect();
         if let Some(target) = &arguments.move_timers {
-            concerned.actions = Some(concerned.moves(types, found, target).await?);
+            affected.actions = Some(affected.moves(types, found, target).await?);
         } else if arguments.cancel_timers {
-            concerned.actions = Some(found.into_iter().map(|event_type| (event_type, Action::Cancel)).collect());
+            affected.actions = Some(found.into_iter().map(|event_type| (event_type, Action::Cancel)).collect());
         }
-        Ok(concerned)
+        Ok(affected)
     }
 
     /// Moves or cancels them if that was asked for, and names those that still wait.
@@ -120,7 +121,7 @@ impl<'a> Concerned<'a> {
             terminal.note("warning: the type has ended, and timers still wait with it; repeat this before they fire. A token must also allow publishing `$Timer*` and the new type");
         }
         outcome?;
-        self.waiting.catch_up(self.bus).await.map_err(told)?;
+        self.waiting.catch_up(self.bus).await.map_err(cli_error)?;
         self.print(terminal);
         let fired = self.waiting.fired.iter().flatten().filter(|timer| self.may_change(timer)).count() as u64;
         if fired > 0 {
@@ -186,9 +187,9 @@ impl<'a> Concerned<'a> {
     fn print(&self, terminal: &Terminal) {
         let mut kinds: BTreeMap<_, Vec<&Timer>> = BTreeMap::new();
         for timer @ Timer { id, set, due, .. } in self.waiting.all() {
-            let told =
+            let object =
                 json!({ "key": id.key, "source": id.source, "name": id.name, "type": set.event_type, "due": due });
-            terminal.object("timer", &told);
+            terminal.object("timer", &object);
             kinds.entry((&set.event_type, &id.source)).or_default().push(timer);
         }
         for ((event_type, source), mut timers) in kinds {
@@ -227,7 +228,7 @@ fn renamed(old: &EventType, pattern: &Glob, target: &EventType) -> anyhow::Resul
 async fn read_book(bus: &Client) -> anyhow::Result<Book> {
     let (mut book, mut query) = (Book::default(), Book::query());
     loop {
-        let page = bus.query(&query).await.map_err(told)?;
+        let page = bus.query(&query).await.map_err(cli_error)?;
         for event in page.events {
             book.apply(&event.into());
         }

@@ -99,7 +99,7 @@ impl<'a> Chaos<'a> {
                 let all = self.instances.processes.len();
                 let sentence =
                     format!("the state of all services was deleted: {all} instances rebuild it from the log");
-                self.tell(&sentence);
+                self.announce(&sentence);
                 self.destroy(|_| true).await?;
                 self.look().await?;
                 // The visitor who asked may have left.
@@ -122,7 +122,7 @@ impl<'a> Chaos<'a> {
         self.held_until = Some(Instant::now() + HOLD_MAX);
         self.hold_deciders(true);
         let sentence = format!("payments are paused: no deliveries reach the instances of {DECIDES}");
-        self.tell(&sentence);
+        self.announce(&sentence);
         sentence
     }
 
@@ -130,7 +130,7 @@ impl<'a> Chaos<'a> {
         self.held_until = None;
         self.hold_deciders(false);
         let sentence = "payments continue".to_owned();
-        self.tell(&sentence);
+        self.announce(&sentence);
         sentence
     }
 
@@ -142,29 +142,29 @@ impl<'a> Chaos<'a> {
     async fn happen(&mut self, fault: &Fault) -> anyhow::Result<()> {
         match fault {
             Fault::Kill(name, down) => {
-                self.tell(&format!("{name} is killed; it restarts in {:.1} s", down.as_secs_f64()));
+                self.announce(&format!("{name} is killed; it restarts in {:.1} s", down.as_secs_f64()));
                 let process = self.instances.of(name);
                 process.kill().await;
                 sleep(*down).await;
                 process.start()?;
             }
             Fault::Delay(name, long) => {
-                self.tell(&format!("deliveries to {name} are delayed by {:.1} s", long.as_secs_f64()));
+                self.announce(&format!("deliveries to {name} are delayed by {:.1} s", long.as_secs_f64()));
                 let relay = self.instances.of(name).relay();
                 relay.hold(true);
                 sleep(*long).await;
                 relay.hold(false);
             }
             Fault::Cut(name) => {
-                self.tell(&format!("the connection of {name} is cut"));
+                self.announce(&format!("the connection of {name} is cut"));
                 self.instances.of(name).relay().cut();
             }
             Fault::CutPages => {
-                self.tell("the connections of all open web pages are cut");
+                self.announce("the connections of all open web pages are cut");
                 self.site.cut();
             }
             Fault::Destroy(service) => {
-                self.tell(&format!("the state of {service} is deleted, and rebuilt from the log"));
+                self.announce(&format!("the state of {service} is deleted, and rebuilt from the log"));
                 self.destroy(|of| of == service).await?;
             }
         }
@@ -183,7 +183,7 @@ impl<'a> Chaos<'a> {
         Ok(())
     }
 
-    fn tell(&mut self, sentence: &str) {
+    fn announce(&mut self, sentence: &str) {
         self.terminal.note(format_args!("{} {sentence}", strong("chaos:")));
         self.terminal.object("fault", &FaultLine { sentence });
         self.report.number += 1;

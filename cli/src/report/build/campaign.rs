@@ -15,7 +15,7 @@ use super::{Sources, counts};
 use crate::{
     exit::Exit,
     report::{
-        Labelled, Shown,
+        LabelledLines, Wording,
         campaign::{Campaign, Detail, KINDS, Kind, Property, Route},
         json::{AcceptedFinding, FailedSeed, Totals},
     },
@@ -80,7 +80,7 @@ pub(super) fn of(sources: &Sources<'_>) -> Campaign {
     campaign
 }
 
-fn figures(&Sources { tally, info, .. }: &Sources<'_>) -> Labelled {
+fn figures(&Sources { tally, info, .. }: &Sources<'_>) -> LabelledLines {
     let has_test = info.subject.has_test();
     let mut figures =
         vec![(if has_test { "Trials" } else { "Seeds" }, grouped(tally.seeds)), ("Passed", grouped(tally.passed()))];
@@ -114,7 +114,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
     let rows = tally.tested.invariants.rows();
     for row in rows {
         let property = by_name.entry(&row.name).or_default();
-        property.sentence = Some(Shown::verbatim(&row.figures()));
+        property.sentence = Some(Wording::verbatim(&row.figures()));
     }
     for result in &tally.failed {
         for (name, property) in by_name.iter_mut().filter(|(name, _)| result.failed() != Some(**name)) {
@@ -128,7 +128,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
 
     let mut properties = Vec::new();
     for (name, property) in by_name {
-        let sentence = sentences.get(name).filter(|it| says_more(it, name)).map(|it| Shown::about(name, it));
+        let sentence = sentences.get(name).filter(|it| says_more(it, name)).map(|it| Wording::about(name, it));
         let sentence = property.sentence.clone().or(sentence);
         properties.push(Property { name: name.to_owned(), sentence, ..property });
     }
@@ -151,7 +151,7 @@ fn route(row: RouteRow<'_>) -> Route {
 fn with_shown_reasons(mut ledger: Ledger) -> Ledger {
     for entry in ledger.requests.entries.iter_mut().chain(&mut ledger.rivals.entries) {
         if let State::LeftOut(reason) = &mut entry.state {
-            reason.why = Shown::of_trials(&reason.why).to_string();
+            reason.why = Wording::of_trials(&reason.why).to_string();
         }
     }
     ledger
@@ -161,15 +161,15 @@ fn with_shown_reasons(mut ledger: Ledger) -> Ledger {
 fn add_learned(campaign: &mut Campaign, sources: &Sources<'_>) {
     for (kind, name, _) in KINDS {
         if campaign.routes.iter().all(|route| !route.trials.contains_key(&kind)) {
-            campaign.left_aside.push((name.to_owned(), Shown::verbatim(why_none(kind, sources.info.cut.is_some()))));
+            campaign.left_aside.push((name.to_owned(), Wording::verbatim(why_none(kind, sources.info.cut.is_some()))));
         }
     }
     for (label, line) in sources.learned {
         if let Some((_, meaning)) = LEFT_ASIDE.iter().find(|(own, _)| own == label) {
-            campaign.left_aside.push(((*meaning).to_owned(), Shown::of_trials(line)));
+            campaign.left_aside.push(((*meaning).to_owned(), Wording::of_trials(line)));
         } else if learned::lead_of_untested(label).is_none() {
             let (label, line) = learned::explained(label, line);
-            campaign.learned.push((label.to_owned(), Shown::of_trials(&line)));
+            campaign.learned.push((label.to_owned(), Wording::of_trials(&line)));
         }
     }
 }

@@ -11,7 +11,7 @@ use dacapo_harness::{
 
 use super::Sources;
 use crate::{
-    report::{Entry, Labelled, Level, Shown, Violation, some_of},
+    report::{Entry, LabelledLines, Level, Violation, Wording, some_of},
     sim_command::{CampaignInfo, SavedFailure, accepted, host_logs, program, repeat, replay_of_seed, word},
 };
 
@@ -26,9 +26,9 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
 
 /// The entry of a saved bug that `bugs rerun` has seen again. `explained` is a run that shows it.
 pub(crate) fn still_failing(id: &str, identity: &Identity, explained: Option<&SeedResult>) -> Entry {
-    let told = explained.and_then(|result| Some(of_run(result, result.violated()?)));
+    let own = explained.and_then(|result| Some(of_run(result, result.violated()?)));
     let entry =
-        told.unwrap_or_else(|| Entry::new(Level::Violation, &identity.property, &Shown::verbatim("it still fails")));
+        own.unwrap_or_else(|| Entry::new(Level::Violation, &identity.property, &Wording::verbatim("it still fails")));
     Entry { about: identity.route.clone(), id: Some(id.to_owned()), state: Some(State::Known), ..entry }
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn new_finding(occurrence: &Occurrence) -> Entry {
     Entry {
         diagnosis: occurrence.finding.as_ref().map(Diagnosis::of).unwrap_or_default(),
         advice: Some("it is new; run `dacapo sim`, which explains and saves it"),
-        ..Entry::new(Level::Violation, property, &Shown::of_occurrence(occurrence))
+        ..Entry::new(Level::Violation, property, &Wording::of_occurrence(occurrence))
     }
 }
 
@@ -55,15 +55,15 @@ fn entry(result: &SeedResult, saved: Option<&SavedFailure>, sources: &Sources<'_
         SeedFailure::Undecided(why) => (Level::Undecided, format!("UNDECIDED at {run}: {why}"), " --trace"),
     };
     let repeat = repeat_by_seed(result, info).map(|command| command + flag);
-    Some(Entry { repeat, ..Entry::new(level, result.failed()?, &Shown::verbatim(&text)) })
+    Some(Entry { repeat, ..Entry::new(level, result.failed()?, &Wording::verbatim(&text)) })
 }
 
 /// What one run shows of its violation.
 fn of_run(result: &SeedResult, violated: &Violated) -> Entry {
     let finding = result.finding();
     let message = match &finding {
-        Some(finding) => Shown::of_finding(finding),
-        None => Shown::about(&violated.property, &violated.message),
+        Some(finding) => Wording::of_finding(finding),
+        None => Wording::about(&violated.property, &violated.message),
     };
     let mut entry =
         Entry { diagnosis: result.diagnosis(), ..Entry::new(Level::Violation, &violated.property, &message) };
@@ -169,7 +169,7 @@ fn add_saved(violation: &mut Violation, result: &SeedResult, saved: &SavedFailur
     }
 }
 
-fn facts(SavedFailure { added, state, again, picture, .. }: &SavedFailure, is_trial: bool) -> Labelled {
+fn facts(SavedFailure { added, state, again, picture, .. }: &SavedFailure, is_trial: bool) -> LabelledLines {
     let mut facts = Vec::new();
     let is_repeated = *state == State::Known && added.bug.count > 1;
     let times = if is_repeated { format!("found {} times", added.bug.count) } else { state.word().to_owned() };
@@ -190,13 +190,13 @@ fn facts(SavedFailure { added, state, again, picture, .. }: &SavedFailure, is_tr
     facts
 }
 
-fn gist(finding: &Finding) -> Vec<Shown> {
+fn gist(finding: &Finding) -> Vec<Wording> {
     let mut lines = Vec::new();
     if let Some(difference) = finding.story.iter().find(|line| line.comparison.is_some()) {
-        lines.push(Shown::of_trials(&difference.to_string()));
+        lines.push(Wording::of_trials(&difference.to_string()));
     }
     if let Some((_, output)) = finding.story.iter().rev().find_map(|line| line.text.split_once(OUTPUT)) {
-        lines.push(Shown::verbatim(&format!("  {OUTPUT}{output}")));
+        lines.push(Wording::verbatim(&format!("  {OUTPUT}{output}")));
     }
     lines
 }

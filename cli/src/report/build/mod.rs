@@ -29,18 +29,18 @@ pub(crate) use self::{
     failures::{new_finding, still_failing},
     warnings::settled,
 };
-use super::{Campaign, Entry, Level, Outcome, Report, Shown};
+use super::{Campaign, Entry, Level, Outcome, Report, Wording};
 use crate::{
     exit::Exit,
     secrets::masked_error,
-    sim_command::{CampaignInfo, Found},
+    sim_command::{CampaignInfo, FailedRun},
     terminal::count,
 };
 
 /// What the report of a campaign or a replay is made of.
 pub(crate) struct Sources<'a> {
     pub(crate) tally: &'a Tally,
-    pub(crate) found: &'a [Found<'a>],
+    pub(crate) found: &'a [FailedRun<'a>],
     /// The warnings about workflows, each with the command that replays it.
     pub(crate) endings: &'a [(Warning, Option<String>)],
     pub(crate) info: &'a CampaignInfo<'a>,
@@ -65,7 +65,7 @@ pub(crate) fn of_entries(outcome: Outcome, entries: Vec<Entry>) -> Report {
 /// The report of a campaign that has no verdict.
 pub(super) fn of_error(error: &anyhow::Error) -> Report {
     let outcome = Outcome { exit: Exit::of(error), word: "ended with an error", why: String::new() };
-    of_entries(outcome, vec![Entry::new(Level::Error, "unusable", &Shown::verbatim(&masked_error(error)))])
+    of_entries(outcome, vec![Entry::new(Level::Error, "unusable", &Wording::verbatim(&masked_error(error)))])
 }
 
 /// The report of the partitions of a test in Rust. `differing` is a seed whose fingerprint differs between them.
@@ -73,12 +73,13 @@ pub(crate) fn of_check(check: &MergedCheck, differing: Option<u64>) -> Report {
     let exit = Exit::from(check.conclusion);
     let difference = differing.map(|seed| format!("seed {seed} has different fingerprints in two reports"));
     if let Some(failure) = check.failure.clone().or(difference) {
-        let entry = Entry::new(Level::Error, &check.test, &Shown::verbatim(&failure));
+        let entry = Entry::new(Level::Error, &check.test, &Wording::verbatim(&failure));
         return of_entries(Outcome { exit, word: "failed", why: entry.summary.to_string() }, vec![entry]);
     }
     let seeds = count(check.seeds as u64, "seed", "seeds");
     let mut entries = Vec::from_iter(warnings::of_parked(&check.parked, &seeds));
-    entries.extend(check.suspicious.iter().map(|text| Entry::new(Level::Warning, &check.test, &Shown::verbatim(text))));
+    entries
+        .extend(check.suspicious.iter().map(|text| Entry::new(Level::Warning, &check.test, &Wording::verbatim(text))));
     entries.extend(check.accepted.iter().map(|sentence| warnings::accepted(&check.test, sentence)));
     entries.extend(untested::gaps(&check.warnings, Some(untested::EXTEND_CHECK)));
     let held = format!("{} in {seeds}", outcome::held(&entries));
@@ -134,7 +135,7 @@ impl Sources<'_> {
 
 impl Entry {
     /// The first line of the text is its summary.
-    pub(super) fn new(level: Level, property: &str, text: &Shown) -> Self {
+    pub(super) fn new(level: Level, property: &str, text: &Wording) -> Self {
         let (summary, details) = text.split_first();
         Self {
             level,

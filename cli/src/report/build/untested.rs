@@ -9,7 +9,7 @@ use dacapo_properties::of_programs;
 
 use super::{LINE_CHARS, Sources};
 use crate::{
-    report::{Entry, Level, Shown, campaign::KINDS, some_of},
+    report::{Entry, Level, Wording, campaign::KINDS, some_of},
     sim_command::learned,
 };
 
@@ -31,7 +31,7 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
     let mut entries = of_routes(&tally.tested.routes);
     for (label, line) in sources.learned {
         if let Some(lead) = learned::lead_of_untested(label) {
-            entries.push(Entry::new(Level::NotTested, NOT_TESTED, &Shown::of_trials(&format!("{lead}{line}"))));
+            entries.push(Entry::new(Level::NotTested, NOT_TESTED, &Wording::of_trials(&format!("{lead}{line}"))));
         }
     }
     entries.extend(info.incomplete.iter().map(|sentence| entry("incomplete", sentence)));
@@ -46,24 +46,24 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
 
 /// The verdict counts the routes that a cause has kept from racing. The entry that names them takes its level and its remedy.
 fn each_cause_once(entries: Vec<Entry>) -> Vec<Entry> {
-    let mut told: Vec<Entry> = Vec::new();
+    let mut merged: Vec<Entry> = Vec::new();
     for entry in entries {
         if entry.about.is_none()
             && let Some((_, cause)) = entry.summary.split_once(", since ")
-            && let Some(of_routes) = told.iter_mut().find(|it| it.about.is_some() && it.summary.ends_with(cause))
+            && let Some(of_routes) = merged.iter_mut().find(|it| it.about.is_some() && it.summary.ends_with(cause))
         {
             (of_routes.level, of_routes.details) = (entry.level, entry.details);
         } else {
-            told.push(entry);
+            merged.push(entry);
         }
     }
-    told
+    merged
 }
 
 /// The warnings of a verdict. The advice follows the last one that has none of its own, behind a semicolon.
 pub(super) fn gaps(sentences: &[String], advice: Option<&'static str>) -> Vec<Entry> {
     let mut entries: Vec<Entry> =
-        sentences.iter().map(|text| Entry::new(Level::Gap, NOT_TESTED, &Shown::verbatim(text))).collect();
+        sentences.iter().map(|text| Entry::new(Level::Gap, NOT_TESTED, &Wording::verbatim(text))).collect();
     if let Some(last) = sentences.iter().rposition(|sentence| !sentence.contains("; ")) {
         entries[last].advice = advice;
     }
@@ -71,7 +71,7 @@ pub(super) fn gaps(sentences: &[String], advice: Option<&'static str>) -> Vec<En
 }
 
 fn entry(kind: &str, sentence: &str) -> Entry {
-    Entry::new(Level::NotTested, kind, &Shown::verbatim(sentence))
+    Entry::new(Level::NotTested, kind, &Wording::verbatim(sentence))
 }
 
 /// An entry for each reason, with the routes that it has kept from being tested.
@@ -88,8 +88,8 @@ fn of_routes(routes: &Routes) -> Vec<Entry> {
     }
     for (names, why) in routes.omissions() {
         // The pairs of a route are mostly left out for the route's own reason.
-        let told = by_reason.keys().find(|(told, _)| told.contains(why)).cloned();
-        let all = by_reason.entry(told.unwrap_or_else(|| (why.to_owned(), None))).or_default();
+        let known = by_reason.keys().find(|(known, _)| known.contains(why)).cloned();
+        let all = by_reason.entry(known.unwrap_or_else(|| (why.to_owned(), None))).or_default();
         for name in names.split(", ").map(str::to_owned) {
             if !all.contains(&name) {
                 all.push(name);
@@ -99,7 +99,7 @@ fn of_routes(routes: &Routes) -> Vec<Entry> {
     let mut entries = Vec::new();
     for ((why, advice), names) in by_reason {
         let names = some_of(names.into_iter());
-        let text = Shown::of_trials(&format!("{names}: {why}"));
+        let text = Wording::of_trials(&format!("{names}: {why}"));
         entries.push(Entry { about: Some(names), advice, ..Entry::new(Level::NotTested, NOT_TESTED, &text) });
     }
     entries

@@ -8,7 +8,7 @@ use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warn
 use super::Sources;
 use crate::{
     bugs::state::QuietFinding,
-    report::{Entry, Level, Shown},
+    report::{Entry, Level, Wording},
     sim_command::{CampaignInfo, failed_seeds::SeedRun, program},
 };
 
@@ -18,18 +18,18 @@ pub(super) fn entries(&Sources { tally, info, endings, .. }: &Sources<'_>) -> Ve
         entries.push(Entry { repeat: repeat.clone(), ..of_warning(warning, &[], info) });
     }
     entries.extend(tally.tested.workflows.accepted().map(|(_, sentence)| accepted(workflows::PROPERTY, &sentence)));
-    for alike in tally.tested.warnings().chunk_by(are_told_together) {
+    for alike in tally.tested.warnings().chunk_by(share_an_entry) {
         entries.push(of_warning(&alike[0], &alike[1..], info));
     }
     entries.extend(of_parked(&tally.tested.parked(), &info.subject.runs(tally.seeds)));
     // A replay or a failure ends too soon to say what never happens.
     if !info.is_replay && tally.failed.is_empty() {
         for sentence in info.verdict.doubts() {
-            entries.push(Entry::new(Level::Warning, "in_vain", &Shown::verbatim(sentence)));
+            entries.push(Entry::new(Level::Warning, "in_vain", &Wording::verbatim(sentence)));
         }
     }
     for sentence in &info.review.warnings {
-        entries.push(Entry::new(Level::Warning, "earlier_findings", &Shown::verbatim(sentence)));
+        entries.push(Entry::new(Level::Warning, "earlier_findings", &Wording::verbatim(sentence)));
     }
     entries.extend(info.review.quiet.iter().map(settled));
     // The accepted findings of a test are among those of the review.
@@ -47,12 +47,12 @@ pub(crate) fn settled(QuietFinding { identity, state, bug, reason }: &QuietFindi
         identity: Some(identity.clone()),
         state: Some(*state),
         id: bug.clone(),
-        ..Entry::new(Level::Settled, &identity.property, &Shown::verbatim(reason))
+        ..Entry::new(Level::Settled, &identity.property, &Wording::verbatim(reason))
     }
 }
 
 pub(super) fn accepted(property: &str, sentence: &str) -> Entry {
-    Entry { state: Some(State::Accepted), ..Entry::new(Level::Settled, property, &Shown::verbatim(sentence)) }
+    Entry { state: Some(State::Accepted), ..Entry::new(Level::Settled, property, &Wording::verbatim(sentence)) }
 }
 
 pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
@@ -62,10 +62,10 @@ pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
         return None;
     }
     let text = format!("production would have left keys parked in {runs}\n  {}", keys.join("\n  "));
-    Some(Entry { advice: Some(ADVICE), ..Entry::new(Level::Warning, "parked_keys", &Shown::verbatim(&text)) })
+    Some(Entry { advice: Some(ADVICE), ..Entry::new(Level::Warning, "parked_keys", &Wording::verbatim(&text)) })
 }
 
-fn are_told_together(one: &Warning, next: &Warning) -> bool {
+fn share_an_entry(one: &Warning, next: &Warning) -> bool {
     let is_plain = |warning: &Warning| warning.about.is_some() && warning.needs.severity() == Severity::Warning;
     one.property == next.property && is_plain(one) && is_plain(next)
 }
@@ -73,13 +73,13 @@ fn are_told_together(one: &Warning, next: &Warning) -> bool {
 fn of_warning(warning: &Warning, others: &[Warning], info: &CampaignInfo<'_>) -> Entry {
     let is_strict = warning.needs.severity() == Severity::IfStrict;
     let level = if is_strict { Level::IfStrict } else { Level::Warning };
-    let mut entry = Entry::new(level, &warning.property, &Shown::about(&warning.property, &warning.text));
+    let mut entry = Entry::new(level, &warning.property, &Wording::about(&warning.property, &warning.text));
     entry.about.clone_from(&warning.about);
     entry.diagnosis = warning.diagnosis.clone().unwrap_or_default();
     entry.advice = advice(warning);
     if !others.is_empty() {
         let places: Vec<String> = others.iter().map(place).collect();
-        entry.details.push(Shown::verbatim(&format!("  also {}", places.join(", "))));
+        entry.details.push(Wording::verbatim(&format!("  also {}", places.join(", "))));
     }
     if let Some(seed) = warning.trial
         && !info.is_replay

@@ -1,4 +1,4 @@
-//! The properties that a campaign has checked, the faults that struck, and what was never reached.
+//! The properties that a campaign has checked, the faults that were injected, and what was never reached.
 
 use dacapo_reporting::page::parts::bar;
 use maud::{Markup, html};
@@ -34,12 +34,12 @@ pub(super) fn properties(campaign: &Campaign) -> Markup {
 }
 
 pub(super) fn faults(campaign: &Campaign) -> Markup {
-    let mut struck: Vec<_> = campaign.faults.iter().filter(|(_, times)| **times > 0).collect();
-    struck.sort_by_key(|(_, times)| std::cmp::Reverse(**times));
+    let mut injected: Vec<_> = campaign.faults.iter().filter(|(_, times)| **times > 0).collect();
+    injected.sort_by_key(|(_, times)| std::cmp::Reverse(**times));
     html! {
-        @if struck.is_empty() { p.empty { "No fault was injected." } }
-        table.totals { tbody { @for (name, times) in &struck {
-            tr { th scope="row" { (name) } td { (bar(**times, *struck[0].1)) } td.number.mono { (grouped(**times)) } }
+        @if injected.is_empty() { p.empty { "No fault was injected." } }
+        table.totals { tbody { @for (name, times) in &injected {
+            tr { th scope="row" { (name) } td { (bar(**times, *injected[0].1)) } td.number.mono { (grouped(**times)) } }
         } } }
     }
 }

@@ -38,11 +38,11 @@ fn a_check_finds_the_violations_of_the_simulator_however_often_it_is_interrupted
         fs::create_dir(here.join("services")).unwrap();
         write(here, "services/shop.lua", include_str!("shop.lua"));
         write(here, "workload.lua", WORKLOAD);
-        let told =
+        let text =
             says(here, &format!("sim --seed {seed} --seeds 1 --jobs 1 --no-shrink --lasting 2s --report out"), 1, &[]);
-        let rows = told.lines().filter_map(|line| line.strip_suffix("1 id judged, 0 undecided, 1 violated"));
+        let rows = text.lines().filter_map(|line| line.strip_suffix("1 id judged, 0 undecided, 1 violated"));
         let simulated: BTreeSet<&str> = rows.filter_map(|row| row.split_whitespace().last()).collect();
-        assert!(!simulated.is_empty(), "{told}");
+        assert!(!simulated.is_empty(), "{text}");
 
         let log = format!("out/seed-{seed}/log.db");
         let whole = interrupted(&here.join(&log), &[10_000]);

@@ -84,13 +84,13 @@ fn an_event_without_data_keeps_one_id_from_being_judged() {
     bus.publish("Placed", &["empty", "right"], &json!({}));
     bus.publish("Paid", &["empty"], &Value::Null);
     bus.publish("Paid", &["right"], &json!({ "cents": 5 }));
-    let told = [
+    let expected = [
         "NOT JUDGED paid: empty, from position",
         "paid  1 id judged, ",
         "1 not judged for a mistake",
         "; 1 id is not judged (",
     ];
-    says(here, OF_STORE, 2, &told);
+    says(here, OF_STORE, 2, &expected);
     viewed(here, "/", "paid: 1 not judged");
     viewed(here, "/workflows?show=not-judged", "attempt to index");
     viewed(here, "/workflow?key=empty", "attempt to index");

@@ -81,8 +81,8 @@ fn violated_and_stuck_ids_fail_until_they_are_accepted_and_new_ones_fail_again()
     let (here, bus) = (scratch.path(), shop(scratch.path()));
     let parts = ["VIOLATED order: twice", "Shipped on twice@3", "STUCK order: old", "1 violated, 1 stuck, 1 open"];
     says(here, &format!("check invariants.lua --bus {}", bus.url), 1, &parts);
-    let told = says(here, OF_STORE, 1, &parts);
-    let line = told.lines().find(|line| line.starts_with("-- accept-old:")).expect("is printed");
+    let text = says(here, OF_STORE, 1, &parts);
+    let line = text.lines().find(|line| line.starts_with("-- accept-old:")).expect("is printed");
     write(here, "invariants.lua", &format!("{ORDER}{line}"));
     says(here, OF_STORE, 2, &["invariants.lua:2", "reason is empty"]);
     write(here, "invariants.lua", &format!("{ORDER}{}", line.replace("\"\"", "\"by hand\"")));
@@ -93,13 +93,13 @@ fn violated_and_stuck_ids_fail_until_they_are_accepted_and_new_ones_fail_again()
 }
 
 #[test]
-fn a_stuck_id_is_told_with_what_came_later_on_its_key() {
+fn a_stuck_id_is_reported_with_what_came_later_on_its_key() {
     let scratch = Scratch::new("check-later");
     let (here, bus) = (scratch.path(), shop(scratch.path()));
     bus.publish("LockerJammed", &["old", "twice"], &json!({}));
     for command in [OF_STORE, &format!("check invariants.lua --bus {}", bus.url)] {
-        let told = says(here, command, 1, &["later on its key:", "LockerJammed on old@2"]);
-        assert!(!told.contains("LockerJammed on twice"), "{told}");
+        let text = says(here, command, 1, &["later on its key:", "LockerJammed on old@2"]);
+        assert!(!text.contains("LockerJammed on twice"), "{text}");
     }
     for (id, problem) in [("old", "stuck after Placed"), ("twice", "follows the ending")] {
         let page = viewed(here, &format!("/workflow?key={id}"), problem);
@@ -108,7 +108,7 @@ fn a_stuck_id_is_told_with_what_came_later_on_its_key() {
 }
 
 #[test]
-fn a_stuck_id_is_told_with_a_key_that_another_id_has_parked() {
+fn a_stuck_id_is_reported_with_a_key_that_another_id_has_parked() {
     const POST: &str = "bus:register('post')
         bus:add_event_listener('Placed', function() bus:send('Loaded', 'van-1', false, nil, {}) end)
         bus:add_event_listener('Loaded', function() error('no fuel') end)";
@@ -253,8 +253,8 @@ fn checks_start_together_and_where_no_cache_can_be_written() {
 fn an_acceptance_is_read_with_any_line_ends_and_a_misspelt_one_is_named() {
     let scratch = Scratch::new("check-misspelt");
     let (here, _bus) = (scratch.path(), shop(scratch.path()));
-    let told = says(here, OF_STORE, 1, &[]);
-    let line = told.lines().find(|line| line.starts_with("-- accept-old:")).expect("is printed");
+    let output = says(here, OF_STORE, 1, &[]);
+    let line = output.lines().find(|line| line.starts_with("-- accept-old:")).expect("is printed");
     let text = format!("-- The rules.\n{ORDER}{}\n", line.replace("\"\"", "\"by hand\""));
     for end in ["\r", "\r\n"] {
         write(here, "invariants.lua", &text.replace('\n', end));
@@ -267,7 +267,7 @@ fn an_acceptance_is_read_with_any_line_ends_and_a_misspelt_one_is_named() {
 }
 
 #[test]
-fn the_rule_of_the_guide_tells_a_busy_copy_from_a_late_or_wrong_one() {
+fn the_rule_of_the_guide_distinguishes_a_busy_copy_from_a_late_or_wrong_one() {
     let scratch = Scratch::new("check-copies");
     let (here, bus) = (scratch.path(), bus(scratch.path()));
     let mut blocks = include_str!("../../../../docs/guides/invariants.md").split("```");

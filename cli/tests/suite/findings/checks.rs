@@ -30,9 +30,9 @@ type Script = fn(&Plan, u32) -> Option<(&'static str, &'static str)>;
 
 const LOST: Option<(&str, &str)> = Some(("kept", "order 7 is lost"));
 
-struct Scripted(Box<dyn Scenario>, Script, AtomicU32);
+struct ScriptedRunner(Box<dyn Scenario>, Script, AtomicU32);
 
-impl Runner for Scripted {
+impl Runner for ScriptedRunner {
     fn scenario(&self) -> &dyn Scenario {
         &*self.0
     }
@@ -45,8 +45,8 @@ impl Runner for Scripted {
     }
 }
 
-fn scripted(script: Script) -> Scripted {
-    Scripted(Box::new(dacapo_bank::bank()), script, AtomicU32::new(0))
+fn scripted(script: Script) -> ScriptedRunner {
+    ScriptedRunner(Box::new(dacapo_bank::bank()), script, AtomicU32::new(0))
 }
 
 fn profile() -> Profile {
@@ -75,7 +75,7 @@ fn check(plans: &Path, accepted: Option<Acceptance>, script: Script) -> Result<C
 }
 
 #[test]
-fn a_test_that_dies_in_its_second_run_has_told_saved_and_journaled_its_violation() {
+fn a_test_that_dies_in_its_second_run_has_reported_saved_and_journaled_its_violation() {
     // The test runs itself as the partition.
     if std::env::var_os("DACAPO_PARTITION").is_some() {
         drop(check(Path::new("plans"), None, |_, runs| if runs == 0 { LOST } else { std::process::exit(9) }));

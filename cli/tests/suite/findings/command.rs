@@ -63,7 +63,7 @@ fn only_file(folder: &Path, ending: &str) -> PathBuf {
 }
 
 #[test]
-fn a_campaign_that_is_killed_has_saved_what_it_has_told() {
+fn a_campaign_that_is_killed_has_saved_what_it_has_reported() {
     let project = project("killed", "");
     let line = format!("{SIM} --time 10m --keep-going --junit out.xml");
     let mut child = dacapo(&project).args(line.split(' ')).stderr(Stdio::piped()).spawn().unwrap();

@@ -11,14 +11,14 @@ const ANNOTATION: &str = "::error file=gallery/app.py,line=9,title=Lost update o
 #[test]
 fn one_mistake_of_two_routes_is_shown_and_annotated_once_and_saved_twice() {
     let Some(gallery) = Gallery::of("lines-grouped", "app/front app/back") else { return };
-    let told = [
+    let expected = [
         &format!("{TITLE}, also in POST /back VIOLATED as_if_in_turn"),
         "seen is 41, expected 42",
         "app.py:10 in count: db.execute(",
         "look at app.py:9 in count",
         "same lines Lost update of door.seen in POST /back",
     ];
-    let [text, _] = gallery.says(&format!("{SIM} -n 2 --partition 1/1"), 1, &told);
+    let [text, _] = gallery.says(&format!("{SIM} -n 2 --partition 1/1"), 1, &expected);
     assert_eq!(["VIOLATED", r#""property""#, "::error"].map(|part| text.matches(part).count()), [1, 2, 0], "{text}");
 
     let [json, notes] = gallery.says("bugs merge .dacapo/partitions --no-shrink --json --junit out.xml", 1, &[]);

@@ -141,8 +141,8 @@ fn a_list_that_cannot_be_written_is_named() {
     let bus = process::bus(here);
     fs::remove_file(here.join("bus.db.forgotten")).expect("is there");
     std::os::unix::fs::symlink("unmounted/list", here.join("bus.db.forgotten")).expect("can be made");
-    let told = crate::support::run(here, &["forget", "user-1", "--bus", &bus.url]);
-    assert!(!told.status.success() && crate::support::stderr(&told).contains("bus.db.forgotten"), "{told:?}");
+    let output = crate::support::run(here, &["forget", "user-1", "--bus", &bus.url]);
+    assert!(!output.status.success() && crate::support::stderr(&output).contains("bus.db.forgotten"), "{output:?}");
     drop(bus);
     assert!(ends(2, here, "forget user-1 --db bus.db").contains("bus.db.forgotten, cannot be written"));
     assert!(ends(70, here, "doctor --db bus.db --listen 127.0.0.1:0").contains("bus.db.forgotten, cannot be written"));

@@ -76,16 +76,16 @@ fn forget_names_what_stays_on_other_keys_and_its_commands_erase_that() {
     assert!(on_bus("personal").contains("Noted: note; the person is its key; only on keys that begin with order-"));
     assert!(on_bus("forget guest-3 --no-search").contains("not reached Noted on keys that do not begin with order-"));
 
-    let told = on_bus("forget guest-1");
+    let text = on_bus("forget guest-1");
     assert!(
-        told.contains("0 values to delete, and 3 places in clear")
-            && told.contains("Mailed at")
-            && told.contains("on the key guest-1"),
-        "{told}"
+        text.contains("0 values to delete, and 3 places in clear")
+            && text.contains("Mailed at")
+            && text.contains("on the key guest-1"),
+        "{text}"
     );
-    assert!(!told.contains("unknown") && !told.contains("guest-2"), "{told}");
-    let commands: Vec<&str> = told.split('`').filter_map(|part| part.strip_prefix("dacapo ")).collect();
-    let [declare, fork] = commands[..] else { panic!("{told}") };
+    assert!(!text.contains("unknown") && !text.contains("guest-2"), "{text}");
+    let commands: Vec<&str> = text.split('`').filter_map(|part| part.strip_prefix("dacapo ")).collect();
+    let [declare, fork] = commands[..] else { panic!("{text}") };
     on_bus(declare);
     assert!(!on_bus("forget guest-1").contains("to erase") && !on_bus("personal").contains("only on keys"));
     drop(bus);

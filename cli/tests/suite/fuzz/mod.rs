@@ -108,7 +108,7 @@ fn frames_that_resemble_right_ones_never_end_the_process() {
 }
 
 #[test]
-fn data_that_resembles_json_is_read_as_it_is_or_told_apart() {
+fn data_that_resembles_json_is_read_as_it_is_or_distinguished() {
     assert!(feed("payloads", &corpora::payloads(), targets::payload) > 100);
 }
 

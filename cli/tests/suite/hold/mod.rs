@@ -32,7 +32,7 @@ impl System {
         self.finish(dacapo(self.0.scratch.path()).stdin(input), arguments)
     }
 
-    /// The same in a terminal, with pairs of what is awaited and what is then typed.
+    /// Runs the command in a terminal, with pairs of what is awaited and what is then typed.
     fn typed(&self, arguments: &str, dialogue: &[(&str, &str)]) -> Option<(i32, String)> {
         let (mut typist, dialogue) = (Command::new(python()?), serde_json::json!(dialogue).to_string());
         typist.args(["-c", include_str!("typist.py"), &dialogue, env!("CARGO_BIN_EXE_dacapo")]);

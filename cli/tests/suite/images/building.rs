@@ -45,9 +45,9 @@ fn an_image_is_pulled_when_its_policy_says_so_and_a_failed_pull_passes_no_strict
         assert_eq!(project.asked().contains("pull "), pulls, "{policy}");
     }
     project.trial.write("broken", "");
-    let told = ["app runs an earlier tiny, since `podman pull` has failed (too many requests)"];
-    assert_prints(&campaign(""), 0, &told);
-    assert_prints(&campaign("--strict"), 3, &told);
+    let expected = ["app runs an earlier tiny, since `podman pull` has failed (too many requests)"];
+    assert_prints(&campaign(""), 0, &expected);
+    assert_prints(&campaign("--strict"), 3, &expected);
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn only_a_service_whose_second_start_has_an_effect_has_its_first_in_each_run() {
 }
 
 #[test]
-fn a_database_that_cannot_start_twice_is_told_of_each_run() {
+fn a_database_that_cannot_start_twice_is_reported_for_each_run() {
     let services = "services:
   db: { image: tiny, command: sh -c 'mkdir /data/once && exec httpd -f' }
   other: { image: tiny, command: httpd -f }";

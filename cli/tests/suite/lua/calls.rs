@@ -83,7 +83,7 @@ fn a_call_outlives_errors_and_its_process_and_is_answered_once() {
     assert!(!json!(events).to_string().contains("sesame"));
 
     let large = "x".repeat(200_000);
-    for (guest, status, headers, body, told, error) in [
+    for (guest, status, headers, body, reported, error) in [
         ("bob", 404, "", "", json!(404), ""),
         ("cleo", 429, "retry-after: 9999\r\n", "", json!(null), "last: status 429"),
         ("dan", 200, "", &large, json!(200), "the body has 200000 bytes"),
@@ -97,7 +97,7 @@ fn a_call_outlives_errors_and_its_process_and_is_answered_once() {
             mail.answer(status, headers, body);
         }
         let outcome = &bus.until(guest, |events| events.len() >= 2)[1]["data"];
-        assert!(outcome["status"] == told && outcome["error"].to_string().contains(error), "{outcome}");
+        assert!(outcome["status"] == reported && outcome["error"].to_string().contains(error), "{outcome}");
     }
     assert_eq!(second.ask("POST", "/guests/eve", "").0, 202);
     let _unanswered = mail.request();
@@ -136,7 +136,7 @@ fn a_workload_stands_in_for_the_other_system_and_objects() {
 }
 
 #[test]
-fn a_simulation_warns_of_calls_that_only_their_order_tells_apart() {
+fn a_simulation_warns_of_calls_that_only_their_order_distinguishes() {
     let scratch = Scratch::new("lua-calls-alike");
     let workload = WORKLOAD.replace("sent[to] == nil", "true");
     fs::write(scratch.join("workload.lua"), workload).expect("can be written");

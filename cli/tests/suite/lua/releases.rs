@@ -239,7 +239,7 @@ fn a_saved_script_takes_its_new_type_and_the_past_and_the_old_type_need_a_comman
 }
 
 #[test]
-fn a_parked_key_is_told_and_goes_on_after_retry_or_skip() {
+fn a_parked_key_is_reported_and_goes_on_after_retry_or_skip() {
     let site = Site::new(Scratch::new("parked-keys"), "--set failures_max=2");
     site.save("old", &OLD.replace("  bus:send", "  assert(data.n > 2, 'too small')\n  bus:send"));
     let mut broken = site.instance("old-1");
@@ -253,7 +253,7 @@ fn a_parked_key_is_told_and_goes_on_after_retry_or_skip() {
     site.has_mailed("b", &[3]);
     assert!(site.command("retry mails b", 2).contains("is not parked"));
     broken.running.end();
-    let _mended = site.instance("new-1");
+    let _fixed = site.instance("new-1");
     assert_eq!(site.command("retry mails --all", 0), "the key a of mails is delivered again\n");
     site.has_mailed("a", &[1]);
 }

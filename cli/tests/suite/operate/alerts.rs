@@ -101,7 +101,7 @@ fn assert_firing(input: &[Value], alerts: &[(&str, &str)]) {
 fn each_alert_fires_for_its_own_log_among_many() {
     let rules = RULES.map(|file| fs::read_to_string(file).expect("can be read")).concat();
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(TROUBLES.iter().any(|trouble| trouble.0 == alert), "add {alert} to TROUBLES");
+        assert!(TROUBLES.iter().any(|row| row.0 == alert), "add {alert} to TROUBLES");
     }
     let (mut input, mut alerts) = (healthy_without("dacapo", ""), Vec::new());
     // Each trouble has a job of its own, which is named after it.

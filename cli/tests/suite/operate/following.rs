@@ -85,7 +85,7 @@ fn after_a_clean_stop_a_follower_checks_its_files_first_only_if_they_have_change
 }
 
 #[test]
-fn a_follower_tells_of_damage_before_it_is_current_again() {
+fn a_follower_reports_damage_before_it_is_current_again() {
     let mut site = Site::new("follower-mends");
     assert!(
         ends(0, &site.scratch, "doctor --db bus.db --listen 127.0.0.1:0").contains("on the same disk as the store")

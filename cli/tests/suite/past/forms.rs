@@ -111,13 +111,13 @@ fn a_form_runs_once_before_fold_handler_view_and_query() {
     bus.publish("Moved", &["a", "b"], &json!({"n": 1}));
     let mut sums = service(directory, &bus, "sums.lua", &[]);
     assert_eq!(bus.until("seen", |seen| seen.len() == 2)[0]["data"], json!({"n": 10}));
-    let told = ["/value/a", "/value/total", "/first/a", "/calls"].map(|path| sums.ask("GET", path, "").1);
-    assert_eq!(json!(told), json!([[10], [20], {"n": 10}, [2]]));
+    let values = ["/value/a", "/value/total", "/first/a", "/calls"].map(|path| sums.ask("GET", path, "").1);
+    assert_eq!(json!(values), json!([[10], [20], {"n": 10}, [2]]));
     assert_eq!(objects(directory, "state total --db bus.db --service sums.lua --at a@1", 0)[0]["state"], 10);
     sums.running.end();
     let sums = service(directory, &bus, "sums.lua", &[]);
-    let told = ["/value/total", "/calls"].map(|path| sums.ask("GET", path, "").1);
-    assert_eq!(json!(told), json!([[20], [0]]), "the saved state is still that of this log");
+    let values = ["/value/total", "/calls"].map(|path| sums.ask("GET", path, "").1);
+    assert_eq!(json!(values), json!([[20], [0]]), "the saved state is still that of this log");
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn said(directory: &Path, line: &str, exit: i32) -> String {
     said
 }
 
-/// The same with `--json`.
+/// The objects that the command prints with `--json`.
 #[track_caller]
 fn objects(directory: &Path, line: &str, exit: i32) -> Vec<Value> {
     said(directory, &format!("{line} --json"), exit)

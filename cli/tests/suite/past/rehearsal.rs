@@ -68,7 +68,7 @@ fn the_same_code_decides_the_same_and_a_changed_limit_shows_exactly_where_it_cou
 }
 
 #[test]
-fn of_answers_that_the_first_release_kept_nobody_can_tell() {
+fn of_answers_that_the_first_release_kept_nobody_can_judge() {
     let scratch = Scratch::new("past-released");
     for ending in ["", "-wal"] {
         let released = format!("{}/tests/suite/released/dd4c435/demo.store{ending}", env!("CARGO_MANIFEST_DIR"));
@@ -96,7 +96,7 @@ bus:every(3600, "hourly", function() bus:send("Struck", "clock", true, nil, { at
     for _ in 0..3 {
         assert_eq!(tickets.ask("POST", "/tickets", "").0, 200);
     }
-    bus.until("clock", |struck| !struck.is_empty());
+    bus.until("clock", |events| !events.is_empty());
     said(directory, "rehearse tickets.lua --db bus.db", 0);
     let changed = said(directory, "rehearse changed.lua --db bus.db", 5);
     has(&changed, "3 POST /tickets: no longer exists");
@@ -104,7 +104,7 @@ bus:every(3600, "hourly", function() bus:send("Struck", "clock", true, nil, { at
 }
 
 #[test]
-fn a_user_of_another_language_is_told_what_state_and_rehearse_take() {
+fn a_user_of_another_language_learns_what_state_and_rehearse_take() {
     let scratch = Scratch::new("past-python");
     for line in ["rehearse service.py", "state k --service service.py", "state k --service orders"] {
         has(&said(scratch.path(), line, 2), "Python");

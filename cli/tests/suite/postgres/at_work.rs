@@ -41,9 +41,9 @@ impl Pulse {
 }
 
 /// Publishes payments that demand their versions, until it is told to stop.
-pub(crate) async fn pay(buses: String, pulse: Pulse, stop: watch::Receiver<bool>) -> Accepted {
+pub(crate) async fn pay(buses: String, pulse: Pulse, stop: watch::Receiver<bool>) -> Receipts {
     let client = Client::connect(&buses).await.expect("a bus is there");
-    let mut accepted = Accepted::new();
+    let mut accepted = Receipts::new();
     while !*stop.borrow() {
         let number = accepted.len() as u64;
         let (id, key) = (EventId::of(format!("payment-{number}")), Key::of(format!("till-{}", number % KEYS)));

@@ -38,7 +38,7 @@ fn fired(bus: &Bus) -> usize {
 }
 
 #[test]
-fn a_timer_waits_for_both_clocks_and_operators_are_told() {
+fn a_timer_waits_for_both_clocks_and_operators_are_warned() {
     let Some(server) = Server::start() else { return };
     let scratch = Scratch::new("clocks");
     set_back(&server, 40);

@@ -49,8 +49,8 @@ fn a_wrong_address_is_explained_and_not_quoted() {
         ("postgres://a?sslmode=require&sslrootcert=system", "use sslmode=verify-full"),
         ("postgres://a?connect_timeout=soon", "connect_timeout"),
     ] {
-        let told = format!("{} {}", Address::parse(text).expect_err(text), location::shown(text.as_ref()));
-        assert!(told.contains(help) && !told.contains("s3cret"), "{told}");
+        let message = format!("{} {}", Address::parse(text).expect_err(text), location::shown(text.as_ref()));
+        assert!(message.contains(help) && !message.contains("s3cret"), "{message}");
     }
 }
 
@@ -100,8 +100,8 @@ fn passwords_and_certificates_are_taken_as_libpq_takes_them() {
         (format!("sslmode=require&sslrootcert={other}.gone"), "other.pem.gone"),
         ("user=certified".to_owned(), "client certificate"),
     ] {
-        let told = refusal(&with(&parameters));
-        assert!(told.contains(why), "{parameters}: {told}");
+        let text = refusal(&with(&parameters));
+        assert!(text.contains(why), "{parameters}: {text}");
     }
 
     let read = |variable: &str, value: &str| {
@@ -119,15 +119,15 @@ fn passwords_and_certificates_are_taken_as_libpq_takes_them() {
         assert_eq!(read(variable, &value), (0, String::new()), "{variable}");
     }
     for password in ["", "s3:wrong"] {
-        let (code, told) = read("PGPASSWORD", password);
-        assert!(code == 2 && told.contains("PGPASSWORD") && !told.contains("s3:"), "{told}");
+        let (code, text) = read("PGPASSWORD", password);
+        assert!(code == 2 && text.contains("PGPASSWORD") && !text.contains("s3:"), "{text}");
     }
     file(".pgpass", &passfile);
     assert_eq!(read("PGPASSWORD", "").0, 0);
 }
 
 #[test]
-fn what_is_weaker_than_it_looks_is_told_or_refused() {
+fn what_is_weaker_than_it_looks_is_reported_or_refused() {
     let Some(server) = Server::start() else { return };
     let scratch = Scratch::new("postgres-weaker");
     open(&server.url()).expect("makes the log");
@@ -138,8 +138,8 @@ fn what_is_weaker_than_it_looks_is_told_or_refused() {
     let listed = format!("host=127.0.0.1 port={} user=dacapo dbname=postgres", server.port());
     assert_eq!((read(&listed, &[]).0, fs::read_dir(scratch.path()).expect("is there").count()), (0, 0));
     for (variable, named) in [("PGCHANNELBINDING", "channel"), ("PGGSSENCMODE", "gssencmode"), ("PGSSLMODE", "TLS")] {
-        let (code, told) = read(&listed, &[(variable, "require")]);
-        assert!(code == 2 && told.contains(named), "{variable}: {told}");
+        let (code, text) = read(&listed, &[(variable, "require")]);
+        assert!(code == 2 && text.contains(named), "{variable}: {text}");
     }
 
     // Signed without extensions, a certificate has version 1. rustls knows no keys on the curve P-521.
@@ -158,11 +158,11 @@ fn what_is_weaker_than_it_looks_is_told_or_refused() {
         server.set("ssl_key_file", &format!("{curve}.key"));
         server.set("ssl_cert_file", &format!("{curve}.crt"));
         server.set("ssl", "on");
-        let (code, told) = read(&listed, &[]);
-        assert_eq!((code, told.contains("in plain text")), (0, !is_usable), "{curve}: {told}");
+        let (code, text) = read(&listed, &[]);
+        assert_eq!((code, text.contains("in plain text")), (0, !is_usable), "{curve}: {text}");
         for newest in ["TLSv1.2", "TLSv1.3"] {
-            let (code, told) = read(&format!("{listed} sslmode=require ssl_max_protocol_version={newest}"), &[]);
-            assert_eq!(code == 0, is_usable, "{curve}, {newest}: {told}");
+            let (code, text) = read(&format!("{listed} sslmode=require ssl_max_protocol_version={newest}"), &[]);
+            assert_eq!(code == 0, is_usable, "{curve}, {newest}: {text}");
         }
     }
 }
@@ -171,8 +171,8 @@ fn what_is_weaker_than_it_looks_is_told_or_refused() {
 fn a_line_of_settings_that_cannot_be_read_is_not_quoted() {
     let scratch = Scratch::new("postgres-toml");
     fs::write(scratch.join("dacapo.toml"), "\ndb = \"host=a password='my s3cret'\n").expect("is written");
-    let told = stderr(&dacapo(scratch.path()).args(["serve", "--config", "dacapo.toml"]).output().expect("starts"));
-    assert!(told.contains("line 2") && !told.contains("s3cret"), "{told}");
+    let text = stderr(&dacapo(scratch.path()).args(["serve", "--config", "dacapo.toml"]).output().expect("starts"));
+    assert!(text.contains("line 2") && !text.contains("s3cret"), "{text}");
 }
 
 fn authority() -> (String, Issuer<'static, KeyPair>) {

@@ -108,9 +108,9 @@ fn nothing_acknowledged_is_lost_whoever_is_killed_or_paused() {
         cluster.buses.sort_by_cached_key(|bus| !bus.leads());
         let drawn = digest_of(round as u64, &seed) as usize % FAULTS.len();
         let kind = if round < FAULTS.len() { round } else { drawn };
-        let (name, strike) = FAULTS[kind];
+        let (name, inject) = FAULTS[kind];
         let before = pulses.each_ref().map(|pulse| (pulse, pulse.count()));
-        let heal = strike(&mut cluster);
+        let heal = inject(&mut cluster);
         work_goes_on(name);
         outages.entry(kind).or_default().push(before.map(|(pulse, count)| pulse.silence_since(count)));
         heal(&mut cluster);

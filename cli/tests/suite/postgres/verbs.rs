@@ -91,11 +91,11 @@ fn the_bank_runs_on_it_and_its_log_reads_the_same_wherever_it_is_copied() {
     assert!(typed(2, &format!("restore one.db --db {url}")).contains("pg_basebackup"));
 
     let mut viewer = Running::start(scratch.path(), &["view", &url, "--listen", "127.0.0.1:0"]);
-    let told = viewer.line();
-    let address = told["viewer"].as_str().expect("is told").trim_start_matches("http:").trim_matches('/');
+    let object = viewer.line();
+    let address = object["viewer"].as_str().expect("is told").trim_start_matches("http:").trim_matches('/');
     let page = crate::support::http::request(address, "GET /", &[], "");
     assert!(page.status == 200 && page.body.contains("accounts"), "{page:?}");
-    assert!(!format!("{told}{page:?}").contains("s3cret"), "{told}{page:?}");
+    assert!(!format!("{object}{page:?}").contains("s3cret"), "{object}{page:?}");
 
     for (change, found) in [
         ("UPDATE dacapo_back.heads SET version = version + 1", "the head of key"),

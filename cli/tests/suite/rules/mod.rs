@@ -52,8 +52,8 @@ fn campaign(project: &Path, flags: &str, exit: i32, parts: &[&str]) -> String {
 fn a_correct_service_keeps_its_rules_through_all_faults_and_leaves_nothing_unjudged() {
     let project = project(STOCK, INVARIANTS);
     let seeds = format!("--operations 40 --seeds {}", dacapo_testkit::repeats(6, 200));
-    let told = campaign(project.path(), &seeds, 0, &["verdicts of 6 rules"]);
-    assert!(!told.contains("unjudged") && !told.contains("never ran") && !told.contains("warning"), "{told}");
+    let text = campaign(project.path(), &seeds, 0, &["verdicts of 6 rules"]);
+    assert!(!text.contains("unjudged") && !text.contains("never ran") && !text.contains("warning"), "{text}");
     for faults in ["--profile restore", "--faults clock-step,clock-offset,duplicate-attempt", "--profile cluster"] {
         campaign(project.path(), &format!("{seeds} {faults}"), 0, &[]);
     }
@@ -163,14 +163,14 @@ fn functions_over_responses_and_folds_of_records_get_the_lies_too() {
             RequestAnswered = function(offer, event) assert(offer.exists or event.data.request.route ~= '/offers/{id}') end,
           },
         })";
-    let told = campaign(
+    let text = campaign(
         project(STOCK, older_forms).path(),
         "--seeds 1 --stats",
         0,
         &["POST /shelves/{id}/take: a needless refusal"],
     );
-    assert!(!told.contains("POST /offers/{id}: a") && !told.contains("/add: a needless"), "{told}");
-    assert!(told.contains("/add: a 2xx without events"), "{told}");
+    assert!(!text.contains("POST /offers/{id}: a") && !text.contains("/add: a needless"), "{text}");
+    assert!(text.contains("/add: a 2xx without events"), "{text}");
 }
 
 #[test]

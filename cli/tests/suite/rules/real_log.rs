@@ -89,8 +89,8 @@ fn a_rule_accuses_nothing_once_by_has_lost_an_event_to_a_forgetting() {
     fs::write(here.join("invariants.lua"), names).expect("is written");
     says(here, CHECK, 0, &["1 verdict of 1 rule"]);
     says(here, &format!("forget user-1 --bus {}", bus.url), 0, &[]);
-    let told = stdout(&run(here, &CHECK.split(' ').collect::<Vec<_>>()));
-    assert!(told.contains("1 skipped") && !told.contains("VIOLATED"), "{told}");
+    let text = stdout(&run(here, &CHECK.split(' ').collect::<Vec<_>>()));
+    assert!(text.contains("1 skipped") && !text.contains("VIOLATED"), "{text}");
 }
 
 /// A request adds 1 to each of some shelves, and says how many the first had. One in four says another number.

@@ -76,7 +76,7 @@ fn events_are_matched_by_their_order_however_late_they_come_and_over_two_moves()
 
 #[test]
 fn other_numbers_refuse_the_move_and_name_the_cause() {
-    for (emitted, told) in
+    for (emitted, expected) in
         [("data.orders[1]", "1 orders.v2.Placed"), ("not data.orders[2] and 1 or nil", "0 orders.v2")]
     {
         let site = Site::new("move-refused");
@@ -88,7 +88,7 @@ fn other_numbers_refuse_the_move_and_name_the_cause() {
         bus.has_mailed(&[1, 2, 3]);
         bus.has(1, "orders.v2.Placed");
         let _new = bus.service("new", NEW, "");
-        until("the refusal", || site.text("new.log").contains(&format!("2 orders.v1.Placed and {told}")));
+        until("the refusal", || site.text("new.log").contains(&format!("2 orders.v1.Placed and {expected}")));
         assert!(site.text("new.log").contains("the cause c-1 (CheckedOut"));
         bus.check_out(1, &[4]);
         bus.has_mailed(&[1, 2, 3, 4]);

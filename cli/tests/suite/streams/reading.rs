@@ -13,9 +13,9 @@ fn guarded(site: &Site) -> Bus<'_> {
     site.bus("bus.db --auth --old-clients --set read_page_events=2")
 }
 
-/// What the partner hears on a WebSocket, up to some words.
+/// What the partner receives on a WebSocket, up to some words.
 #[track_caller]
-fn heard(site: &Site, bus: &Bus<'_>, path: &str, said: &Value, last: &str) -> String {
+fn reply(site: &Site, bus: &Bus<'_>, path: &str, said: &Value, last: &str) -> String {
     let mut request = format!("ws://{}{path}", bus.address).into_client_request().expect("is a URL");
     let bearer = format!("Bearer {}", site.text("partner").trim());
     request.headers_mut().insert("authorization", bearer.parse().expect("is a header"));
@@ -51,9 +51,9 @@ fn a_limited_token_sees_its_types_alone_on_every_way_of_reading() {
     let mut answers = vec![
         fetch(&bus.address, "/v1/events?follow=true&cursor=0", &partner, "public"),
         fetch(&bus.address, "/v1/events", &format!("{partner}accept: application/cloudevents-batch+json\r\n"), "}]"),
-        heard(&site, &bus, "/v1/cloudevents?cursor=0", &Value::Null, "public"),
-        heard(&site, &bus, "/v1/bus", &json!({"kind": "rebuild", "request": 1, "after": 0, "credit": 99}), "rebuilt"),
-        heard(
+        reply(&site, &bus, "/v1/cloudevents?cursor=0", &Value::Null, "public"),
+        reply(&site, &bus, "/v1/bus", &json!({"kind": "rebuild", "request": 1, "after": 0, "credit": 99}), "rebuilt"),
+        reply(
             &site,
             &bus,
             "/v1/bus",
@@ -80,9 +80,9 @@ fn a_limited_token_sees_its_types_alone_on_every_way_of_reading() {
     ] {
         assert_eq!(bus.get_as("partner", path).0, 403, "{path}");
     }
-    let keys = heard(&site, &bus, "/v1/bus", &json!({"kind": "read", "request": 1, "what": {"keys": {}}}), "events");
+    let keys = reply(&site, &bus, "/v1/bus", &json!({"kind": "read", "request": 1, "what": {"keys": {}}}), "events");
     assert!(!keys.contains("heads"), "{keys}");
-    heard(&site, &bus, "/", &json!({"message_type": "query", "event_types": ["*"], "since": "*"}), "does not allow");
+    reply(&site, &bus, "/", &json!({"message_type": "query", "event_types": ["*"], "since": "*"}), "does not allow");
 
     bus.says("token list", 0, "read-types orders.v1.*");
     bus.says("token new all --service * --read-types a", 2, "name its services");
@@ -98,10 +98,10 @@ fn an_instance_is_refused_a_type_that_only_another_release_takes_and_its_token_h
     site.says("token new today --service till --read-types PaidOut --db bus.db -o today", 0, "");
     let bus = site.bus("bus.db --auth");
     let hello = |name: &str| json!({"kind": "hello", "service": "till", "instance": name, "incarnation": 1, "types": [name], "credit": 1});
-    heard(&site, &bus, "/v1/bus", &hello("Withdrawn"), "welcome");
+    reply(&site, &bus, "/v1/bus", &hello("Withdrawn"), "welcome");
     std::fs::rename(site.file("today"), site.file("partner")).expect("is there");
     let read = json!({"kind": "read", "request": 1, "what": {"key": {"key": "k", "after": 0, "types": ["Withdrawn"]}}});
-    heard(&site, &bus, "/v1/bus", &json!([hello("PaidOut"), read]), "does not allow reading Withdrawn");
+    reply(&site, &bus, "/v1/bus", &json!([hello("PaidOut"), read]), "does not allow reading Withdrawn");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn readers_are_listed_and_retired_types_get_no_new_ones() {
     bus.kill_and_restart();
     let listed = bus.says("readers orders.v1.*", 0, "service mailer takes orders.v1.Placed  lag 2, last completed");
     assert!(listed.contains("token partner reads orders.v1.Placed   lag 2, last read"), "{listed}");
-    let cloud = heard(&site, &bus, "/v1/cloudevents?cursor=0", &Value::Null, r#""deprecated":"true""#);
+    let cloud = reply(&site, &bus, "/v1/cloudevents?cursor=0", &Value::Null, r#""deprecated":"true""#);
     assert!(cloud.contains(r#""deprecationsunset":"2999-01-01T00:00:00.000Z""#) && cloud.contains("example.com/v2"));
     let (_, page) = bus.get_as("partner", "/v1/events?limit=1");
     assert_eq!(page["events"][0]["attributes"]["deprecated"], "true");
@@ -151,7 +151,7 @@ fn readers_are_listed_and_retired_types_get_no_new_ones() {
     for path in ["/v1/events", "/v1/events?type=orders.v1.Placed&follow=true", "/v1/keys/orders.v1%2Fshop-1"] {
         assert_eq!(bus.get_as("partner", path).0, 410, "{path}");
     }
-    heard(&site, &bus, "/v1/bus", &json!({"kind": "rebuild", "request": 1, "after": 0, "credit": 1}), "is retired");
+    reply(&site, &bus, "/v1/bus", &json!({"kind": "rebuild", "request": 1, "after": 0, "credit": 1}), "is retired");
     let _goes_on = bus.service("old", OLD, "--token-file mailer");
     bus.check_out(1, &[4]);
     bus.has_mailed(&[1, 2, 3, 4]);

@@ -279,7 +279,7 @@ impl Browser {
         self.events.iter().filter(is_error).map(|event| event["params"].to_string()).collect()
     }
 
-    /// The same, without those that say one of these words: what a story brings about on purpose.
+    /// The page's errors, without those that say one of these words: what a story brings about on purpose.
     pub(crate) fn errors_but(&self, expected: &[&str]) -> Vec<String> {
         let is_other = |error: &String| !expected.iter().any(|word| error.contains(word));
         self.errors().into_iter().filter(is_other).collect()
@@ -292,16 +292,16 @@ impl Browser {
     }
 
     /// What the page was told over sockets since it was opened, or since this was asked before.
-    pub(crate) async fn heard(&mut self) -> Vec<Value> {
+    pub(crate) async fn frames(&mut self) -> Vec<Value> {
         // Whatever has come is taken in with the answer to any question.
         self.eval("0").await;
-        let (told, kept) = std::mem::take(&mut self.events)
+        let (frames, kept) = std::mem::take(&mut self.events)
             .into_iter()
             .partition(|event| event["method"] == "Network.webSocketFrameReceived");
         self.events = kept;
-        let told: Vec<Value> = told;
+        let frames: Vec<Value> = frames;
         let payload = |event: &Value| serde_json::from_str(event["params"]["response"]["payloadData"].as_str()?).ok();
-        told.iter().filter_map(payload).collect()
+        frames.iter().filter_map(payload).collect()
     }
 
     /// What the page has asked for since it was opened.

@@ -30,7 +30,7 @@ pub(crate) fn request(authority: &str, line: &str, headers: &[&str], body: &str)
     try_request(authority, line, headers, body).unwrap_or_else(|| panic!("{authority} does not answer {line}"))
 }
 
-/// The same; none if nobody answers.
+/// Sends a request and returns its answer; none if nobody answers.
 pub(crate) fn try_request(authority: &str, line: &str, headers: &[&str], body: &str) -> Option<Answer> {
     let mut bytes = Vec::new();
     // A server that refuses a body may reset the connection behind its answer.

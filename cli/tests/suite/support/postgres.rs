@@ -90,7 +90,7 @@ impl Server {
         succeed(self.psql().args(["-c", sql]))
     }
 
-    /// The same in another database.
+    /// What the statements answer in another database.
     pub(crate) fn sql_at(&self, url: &str, sql: &str) -> String {
         succeed(self.psql().args(["-d", url, "-c", sql]))
     }

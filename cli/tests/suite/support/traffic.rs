@@ -82,7 +82,7 @@ impl Socket {
 }
 
 /// What the publisher was told, by event id.
-pub(crate) type Accepted = BTreeMap<EventId, (Position, Version)>;
+pub(crate) type Receipts = BTreeMap<EventId, (Position, Version)>;
 
 fn payment(number: u64, key: usize, head: u64) -> NewEvent {
     NewEvent::new(
@@ -96,8 +96,8 @@ fn payment(number: u64, key: usize, head: u64) -> NewEvent {
 }
 
 /// Publishes one event on each key at a time until it is told to stop; then what is open is brought to its end.
-pub(crate) async fn publisher(mut bus: Bus, stop: watch::Receiver<bool>) -> Accepted {
-    let mut accepted = Accepted::new();
+pub(crate) async fn publisher(mut bus: Bus, stop: watch::Receiver<bool>) -> Receipts {
+    let mut accepted = Receipts::new();
     let mut heads = [0; KEYS];
     let mut number = 0;
     let mut socket = Socket::open(&mut bus).await;
@@ -120,7 +120,7 @@ pub(crate) async fn publisher(mut bus: Bus, stop: watch::Receiver<bool>) -> Acce
 }
 
 /// Sends what is open and takes receipts until nothing is; none: the connection is gone.
-async fn exchange(socket: &mut Socket, open: &mut BTreeMap<u64, NewEvent>, accepted: &mut Accepted) -> Option<()> {
+async fn exchange(socket: &mut Socket, open: &mut BTreeMap<u64, NewEvent>, accepted: &mut Receipts) -> Option<()> {
     for (request, event) in open.iter() {
         socket.send(Publish { request: *request, events: vec![event.clone()], guards: vec![] }).await?;
     }
@@ -332,7 +332,7 @@ impl Drop for Server {
 }
 
 /// Reads the file, as anybody may, and counts.
-pub(crate) fn judge(path: &Path, accepted: &Accepted) {
+pub(crate) fn judge(path: &Path, accepted: &Receipts) {
     let mut reader = StoreReader::open(path).expect("is a store");
     let mut log: Vec<Arc<Event>> = Vec::new();
     let mut query = Query::default();
@@ -392,7 +392,7 @@ pub(crate) struct Traffic {
     stop: watch::Sender<bool>,
     until: watch::Sender<Option<usize>>,
     done: watch::Receiver<usize>,
-    publishing: JoinHandle<Accepted>,
+    publishing: JoinHandle<Receipts>,
     completing: JoinHandle<Auditor>,
 }
 
@@ -424,7 +424,7 @@ impl Traffic {
     }
 
     /// Brings everything to its end: what was accepted, and what the instance knows.
-    pub(crate) async fn finish(self) -> (Accepted, Auditor) {
+    pub(crate) async fn finish(self) -> (Receipts, Auditor) {
         self.stop.send_replace(true);
         let publishing = timeout(PATIENCE, self.publishing).await;
         let accepted = publishing.expect("what is open is answered").expect("nothing went wrong");

@@ -91,23 +91,23 @@ impl Service for Accounts {
                 context.call(key, Call::post("mail", "/placed"), EventType::of("Answered"))?;
             }
             "Told" => {
-                let told: Value = event.data.to()?;
-                for it in items(&told["emit"]) {
+                let object: Value = event.data.to()?;
+                for it in items(&object["emit"]) {
                     let data = it["size"].as_u64().map_or(it["data"].clone(), |size| "x".repeat(size as usize).into());
                     context.emit(EventType::new(text(&it["type"]))?, Key::new(text(&it["key"]))?, &data);
                 }
-                for it in items(&told["calls"]) {
+                for it in items(&object["calls"]) {
                     context.call(key.clone(), call(it), EventType::of("Answered"))?;
                 }
-                for it in items(&told["timers"]) {
+                for it in items(&object["timers"]) {
                     set_or_cancel(it, key.clone(), context)?;
                 }
             }
             "Answered" => {
                 let outcome: Outcome = event.data.to()?;
-                let heard =
+                let received =
                     json!({ "status": outcome.status, "body": outcome.body, "effect": outcome.effect().as_str() });
-                context.emit(EventType::of("Heard"), key, &heard);
+                context.emit(EventType::of("Heard"), key, &received);
             }
             _ => {}
         }

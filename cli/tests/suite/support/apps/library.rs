@@ -10,7 +10,7 @@ pub(crate) const NO_FAULTS: &str = "--without=crash-instance,reset,power-cut";
 pub(crate) const KILLS: &str = "--faults=crash-instance";
 
 /// Runs a strict campaign on the library with this job and period. Its test has a login that lasts for 15 minutes.
-pub(crate) fn assert_campaign(job: &str, flags: &str, code: i32, told: &[&str]) {
+pub(crate) fn assert_campaign(job: &str, flags: &str, code: i32, expected: &[&str]) {
     let Some(python) = python() else { return };
     let trial = Trial::of(&job.replace(' ', "-"));
     trial.write("library.py", include_str!("../../programs/library.py"));
@@ -27,5 +27,5 @@ pub(crate) fn assert_campaign(job: &str, flags: &str, code: i32, told: &[&str]) 
     trial.write("test.sh", &test);
     let mut words = vec!["sim", "--strict", "--no-shrink", "--test", "sh test.sh"];
     words.extend(flags.split(' '));
-    assert_prints(&printed(&trial, &words), code, told);
+    assert_prints(&printed(&trial, &words), code, expected);
 }

@@ -15,7 +15,7 @@ use super::usage;
 
 /// Those of the demonstration bank.
 pub(crate) fn bank() -> Services {
-    super::bank().map(|code| -> Arc<dyn ServiceCode> { Arc::new(Viewed(code)) }).into()
+    super::bank().map(|code| -> Arc<dyn ServiceCode> { Arc::new(ViewerCode(code)) }).into()
 }
 
 /// The scripts of a directory, or `bank:`.
@@ -28,16 +28,16 @@ pub(crate) fn read(directory: &Path) -> anyhow::Result<Services> {
         match LuaService::load(&script, &LuaSettings::default()) {
             // A workload or a module.
             Err(ScriptError::Nameless(_)) => {}
-            loaded => services.push(Arc::new(Viewed(loaded.map_err(usage)?.into_code()))),
+            loaded => services.push(Arc::new(ViewerCode(loaded.map_err(usage)?.into_code()))),
         }
     }
     if services.is_empty() { Err(usage(LuaScenarioError::NoServices(directory.to_owned()))) } else { Ok(services) }
 }
 
 #[derive(Debug)]
-struct Viewed(Code);
+struct ViewerCode(Code);
 
-impl ServiceCode for Viewed {
+impl ServiceCode for ViewerCode {
     fn name(&self) -> &str {
         self.0.name().as_str()
     }

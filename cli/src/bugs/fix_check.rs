@@ -1,4 +1,4 @@
-//! Whether a bug is mended whose plan passes now. What is run may have changed in a way that only moved its timing.
+//! Whether a bug is fixed whose plan passes now. What is run may have changed in a way that only moved its timing.
 
 use std::{
     env, fmt, fs,
@@ -174,7 +174,7 @@ impl Changes {
             (false, true) => "the code of dacapo has changed since it was found",
             (false, false) => "its scripts or programs and the code of dacapo have changed since it was found",
         };
-        // Only where it is the bus, too, can another build of dacapo have mended anything.
+        // Only where it is the bus, too, can another build of dacapo have fixed anything.
         let is_only_simulator = subject.is_programs() && !subject.is_programs_on_bus() && saved.is_some();
         let is_any = !(same.1 && (same.0 || is_only_simulator));
         let is_same_code = same.1 && (same.0 || !matches!(subject, Subject::BuiltIn(_)));

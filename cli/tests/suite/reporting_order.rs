@@ -1,4 +1,4 @@
-//! When a failure is told, and which runs come before that.
+//! When a failure is reported, and which runs come before that.
 
 use std::fs;
 
@@ -51,7 +51,7 @@ fn failing(shop: &Scratch, line: &str) -> (String, String) {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn programs_are_told_first_and_shrunk_for_a_few_runs_from_which_shrink_goes_on() {
+fn programs_are_reported_first_and_shrunk_for_a_few_runs_from_which_shrink_goes_on() {
     let shop = shop(crate::support::scratch_for_programs("telling-programs"));
     let sim = "sim --with-bus --services services --program idle=sleep\t1000 --workload workload.lua --profile calm --lasting 2s --seeds 1";
     let (progress, report) = failing(&shop, sim);

@@ -10,9 +10,9 @@ use dacapo_harness::finding::Occurrence;
 
 /// Text in the words of the manual. Its only control characters are line breaks.
 #[derive(Debug, Clone)]
-pub(crate) struct Shown(String);
+pub(crate) struct Wording(String);
 
-impl Shown {
+impl Wording {
     /// A sentence about a property. Only those of trials are reworded, since any other may be the user's own text.
     pub(crate) fn about(property: &str, sentence: &str) -> Self {
         if Verdict::named(property).is_some() { Self::of_trials(sentence) } else { Self::verbatim(sentence) }
@@ -55,13 +55,13 @@ fn with_expected_values(summary: &str) -> String {
     const BUT: &str = ", but ";
     let Some((done, differences)) = summary.split_once("; ") else { return summary.to_owned() };
     let mut parts = differences.split(BUT);
-    let mut told = parts.next().unwrap_or_default().to_owned();
+    let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let is_value = !ends_in_quotation(&told) && !part.starts_with("never ") && !part.starts_with("not ");
-        told.push_str(if is_value { ", expected " } else { BUT });
-        told.push_str(part);
+        let is_value = !ends_in_quotation(&text) && !part.starts_with("never ") && !part.starts_with("not ");
+        text.push_str(if is_value { ", expected " } else { BUT });
+        text.push_str(part);
     }
-    format!("{done}; {told}")
+    format!("{done}; {text}")
 }
 
 fn ends_in_quotation(text: &str) -> bool {
@@ -78,7 +78,7 @@ fn ends_in_quotation(text: &str) -> bool {
     open.is_some()
 }
 
-impl Deref for Shown {
+impl Deref for Wording {
     type Target = str;
 
     fn deref(&self) -> &str {
@@ -86,7 +86,7 @@ impl Deref for Shown {
     }
 }
 
-impl fmt::Display for Shown {
+impl fmt::Display for Wording {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn the_message_of_a_users_property_keeps_its_words() {
-        assert_eq!(&*Shown::about("queue_is_fair", "2 if they come in turn"), "2 if they come in turn");
-        assert_eq!(&*Shown::about("as_if_in_turn", "2 if they come in turn"), "2 if they come one after the other");
+        assert_eq!(&*Wording::about("queue_is_fair", "2 if they come in turn"), "2 if they come in turn");
+        assert_eq!(&*Wording::about("as_if_in_turn", "2 if they come in turn"), "2 if they come one after the other");
     }
 }

@@ -7,9 +7,9 @@ use std::{
 };
 
 /// Its patterns, each with whether it is an exception.
-pub(super) struct Ignored(Vec<(String, bool)>);
+pub(super) struct IgnoreFile(Vec<(String, bool)>);
 
-impl Ignored {
+impl IgnoreFile {
     pub(super) fn of(text: &str) -> Self {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.starts_with('#'));
         let pattern = |line: &str| line.trim_start_matches('!').trim_start_matches("./").trim_matches('/').to_owned();
@@ -25,20 +25,20 @@ impl Ignored {
 
 /// The `.gitignore` of each folder that was asked about.
 #[derive(Default)]
-pub(super) struct IgnoredByGit(BTreeMap<PathBuf, Ignored>);
+pub(super) struct GitIgnoreFiles(BTreeMap<PathBuf, IgnoreFile>);
 
-impl IgnoredByGit {
+impl GitIgnoreFiles {
     /// Whether that of any folder above a path excludes it.
     pub(super) fn has(&mut self, path: &Path) -> bool {
         let path = std::path::absolute(path).unwrap_or_default();
         path.ancestors().skip(1).any(|folder| {
-            let read = || Ignored::of(&fs::read_to_string(folder.join(".gitignore")).unwrap_or_default());
-            let ignored = self.0.entry(folder.to_owned()).or_insert_with(read);
+            let read = || IgnoreFile::of(&fs::read_to_string(folder.join(".gitignore")).unwrap_or_default());
+            let file = self.0.entry(folder.to_owned()).or_insert_with(read);
             // A pattern without a slash holds at any depth.
             [path.strip_prefix(folder).ok(), path.file_name().map(Path::new)]
                 .into_iter()
                 .flatten()
-                .any(|it| ignored.has(it))
+                .any(|it| file.has(it))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! `sim --test`: calm runs are calm, and true to the test.
+//! `sim --test`: baselines are calm, and true to the test.
 
 #![cfg(target_os = "linux")]
 

@@ -21,7 +21,7 @@ pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, bound_entries,
 use dacapo_properties::Scenario;
 use dacapo_service::lua::Script;
 
-use super::{Composed, ProgramArguments, Programs, hosted::OnBus};
+use super::{ComposeSettings, ProgramArguments, Programs, hosted::OnBus};
 use crate::{arguments::duration, exit::Usage, sim_command::ShapeArguments};
 
 /// What programs do by themselves when all is over has this long.
@@ -33,7 +33,7 @@ const INSTANCES_MAX: usize = 100;
 /// Where the recording of a test is saved.
 const RECORDING: &str = ".dacapo/test.har";
 
-pub(super) type Kept = Arc<Once>;
+pub(super) type Cache = Arc<Once>;
 
 /// What is made once, so that no seed reads files or records the test again.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ pub(super) struct Once {
     suite: OnceLock<Suite>,
 }
 
-struct Made {
+struct Setup {
     scenario: ProgramScenario,
     programs: Vec<Program>,
     settling: Duration,
@@ -55,12 +55,12 @@ struct Made {
 
 /// Their scenario.
 pub(crate) fn scenario(named: &Programs) -> anyhow::Result<Box<dyn Scenario>> {
-    Ok(Box::new(made(named)?.scenario))
+    Ok(Box::new(setup(named)?.scenario))
 }
 
 /// Carries out its plans.
 pub(crate) fn runner(named: &Programs) -> anyhow::Result<Box<dyn Runner>> {
-    let Made { scenario, programs, settling, recovery, .. } = made(named)?;
+    let Setup { scenario, programs, settling, recovery, .. } = setup(named)?;
     let runner = ProgramRunner::start_recovering(scenario, &programs, settling, recovery)?;
     Ok(Box::new(if named.has_test() { runner.sharing(runs(named)?) } else { runner }))
 }
@@ -86,9 +86,9 @@ pub(crate) fn try_one() -> anyhow::Result<bool> {
 pub(crate) fn suite<'a>(
     named: &'a Programs,
     profile: &Profile,
-    tell: &dyn Fn(&str, &str),
+    report: &dyn Fn(&str, &str),
 ) -> anyhow::Result<&'a Suite> {
-    if let Some(suite) = named.made.suite.get() {
+    if let Some(suite) = named.cache.suite.get() {
         return Ok(suite);
     }
     let save = |har: &str| {
@@ -98,8 +98,8 @@ pub(crate) fn suite<'a>(
             .and_then(open)
             .and_then(|mut file| file.write_all(har.as_bytes()))
         {
-            Ok(()) => tell("recorded", RECORDING),
-            Err(error) => tell("note", &format!("cannot save the recording as {RECORDING}: {error}")),
+            Ok(()) => report("recorded", RECORDING),
+            Err(error) => report("note", &format!("cannot save the recording as {RECORDING}: {error}")),
         }
     };
     // What is wrong with those flags is told when a plan is drawn.
@@ -108,13 +108,13 @@ pub(crate) fn suite<'a>(
         drop(named.arguments.set_waiting(plan));
         plan.pin_images(&named.images());
     };
-    let suite = Suite::learn(runs(named)?, &named.name, profile, &change, tell, &save).map_err(Usage::error)?;
-    Ok(named.made.suite.get_or_init(|| suite))
+    let suite = Suite::learn(runs(named)?, &named.name, profile, &change, report, &save).map_err(Usage::error)?;
+    Ok(named.cache.suite.get_or_init(|| suite))
 }
 
 /// Says how far [`suite`] is, once it has begun to run programs.
 pub(crate) fn learning_progress(named: &Programs) -> Option<String> {
-    named.made.runs.get().map(|runs| runs.progress())
+    named.cache.runs.get().map(|runs| runs.progress())
 }
 
 /// Has every branch of their test compared with its cold run.
@@ -124,12 +124,12 @@ pub(crate) fn verify_branches(named: &Programs) -> anyhow::Result<()> {
 }
 
 fn runs(named: &Programs) -> anyhow::Result<Arc<TrialRuns>> {
-    if let Some(runs) = named.made.runs.get() {
+    if let Some(runs) = named.cache.runs.get() {
         return Ok(Arc::clone(runs));
     }
-    let Made { programs, recovery, test, .. } = made(named)?;
+    let Setup { programs, recovery, test, .. } = setup(named)?;
     let runs = TrialRuns::of(&programs, recovery, test)?;
-    Ok(Arc::clone(named.made.runs.get_or_init(|| runs)))
+    Ok(Arc::clone(named.cache.runs.get_or_init(|| runs)))
 }
 
 /// The places at which the trial of a plan can find a violation.
@@ -139,7 +139,7 @@ pub(crate) fn visible(named: &Programs, plan: &Plan) -> anyhow::Result<BTreeSet<
 
 /// A kind of fault that a saved plan has, and that their campaign with this profile leaves out.
 pub(crate) fn left_out_of(named: &Programs, plan: &Plan, profile: &Profile) -> anyhow::Result<Option<Family>> {
-    Ok(dacapo_programs::left_out_of(plan, &made(named)?.programs, profile))
+    Ok(dacapo_programs::left_out_of(plan, &setup(named)?.programs, profile))
 }
 
 /// What trials judge: names and sentences.
@@ -152,10 +152,10 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
     if named.has_test() {
         return suite(named, profile, &|_, _| {})?.plan(seed).map_err(Usage::error);
     }
-    if named.made.programs.get().is_none() {
-        made(named)?;
+    if named.cache.programs.get().is_none() {
+        setup(named)?;
     }
-    let programs = named.made.programs.get().map_or(&[][..], Vec::as_slice);
+    let programs = named.cache.programs.get().map_or(&[][..], Vec::as_slice);
     let drawn = dacapo_programs::try_draw(scenario, programs, seed, profile).ok_or_else(|| {
         if profile.families.keys().all(|kind| kind.is_of_outsides()) {
             return Usage::error(
@@ -179,7 +179,7 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
 /// Gives a new plan the date of the compose files. A saved one keeps its own.
 fn set_date(named: &Programs, plan: &mut Plan) {
     let mut details = plan.details();
-    details.date_us = *named.made.date_us.get_or_init(|| named.composed().date_us);
+    details.date_us = *named.cache.date_us.get_or_init(|| named.compose_settings().date_us);
     plan.set_details(&details);
 }
 
@@ -194,10 +194,10 @@ pub(crate) fn properties() -> &'static [(&'static str, &'static str)] {
 }
 
 /// What compose files say besides their programs.
-pub(super) fn composed(named: &Programs) -> Composed {
+pub(super) fn compose_settings(named: &Programs) -> ComposeSettings {
     let compose = match named.outline() {
         Ok(compose) => compose,
-        Err(error) => return Composed { mistake: Some(error.to_string()), ..Composed::default() },
+        Err(error) => return ComposeSettings { mistake: Some(error.to_string()), ..ComposeSettings::default() },
     };
     let shape = ShapeArguments {
         customers: None,
@@ -205,7 +205,7 @@ pub(super) fn composed(named: &Programs) -> Composed {
         lasting: compose.lasting(),
         faults: compose.faults().iter().map(ToString::to_string).collect(),
     };
-    Composed {
+    ComposeSettings {
         shape,
         has_test: compose.test().is_named(),
         has_own_keys: compose.has_own_keys(),
@@ -230,7 +230,7 @@ pub(super) fn places(named: &Programs) -> (Vec<PathBuf>, Vec<PathBuf>) {
     (files.into_iter().flatten().chain(servers).collect(), folders.into_iter().flatten().collect())
 }
 
-fn made(named: &Programs) -> anyhow::Result<Made> {
+fn setup(named: &Programs) -> anyhow::Result<Setup> {
     let Programs { name, arguments, workload, .. } = named;
     let compose = named.compose()?.cloned();
     let mut programs = programs(arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
@@ -259,7 +259,7 @@ fn made(named: &Programs) -> anyhow::Result<Made> {
     arguments.leave_out(&mut programs).map_err(Usage::error)?;
     let without = compose.iter().flat_map(Compose::without).copied();
     let programs: Vec<Program> = programs.into_iter().map(|program| program.without(without.clone())).collect();
-    named.made.programs.get_or_init(|| programs.clone());
+    named.cache.programs.get_or_init(|| programs.clone());
     let lua = |file: &Path| -> anyhow::Result<Box<dyn Scenario>> {
         let workload = Script::read(file).map_err(|error| Usage::error(error.to_string()))?;
         Ok(Box::new(LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
@@ -284,7 +284,7 @@ fn made(named: &Programs) -> anyhow::Result<Made> {
     let settling = time("--settling", &arguments.settling)?.unwrap_or(SETTLING);
     let recovery = time("--recover-within", &arguments.recover_within)?.or_else(|| compose?.recover_within());
     let scenario = scenario.forbidding(forbidden.into_iter().collect());
-    Ok(Made { scenario, programs, settling, recovery: recovery.unwrap_or_default(), test })
+    Ok(Setup { scenario, programs, settling, recovery: recovery.unwrap_or_default(), test })
 }
 
 /// The test as compose files and flags together describe it.
