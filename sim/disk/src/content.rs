@@ -32,7 +32,7 @@ pub enum SectorLeft {
     Old,
     /// Neither: noise that depends on this number.
     Noise(u64),
-    /// The same, but the bytes beside those that were written are as they were.
+    /// Noise, but the bytes beside those that were written are as they were.
     NoiseWithin(u64),
 }
 
@@ -321,7 +321,7 @@ fn fill(bytes: &mut [u8], mut seed: u64) {
 mod tests {
     use super::*;
 
-    /// The same fate for everything.
+    /// One fate for everything.
     struct All(Left, SectorLeft);
 
     impl Fate for All {
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_sync_is_not_mended_by_the_next_one() {
+    fn a_failed_sync_is_not_repaired_by_the_next_one() {
         let mut file = Content::durable(vec![1; 2 * PAGE]);
         file.write(0, &[2; 100]);
         file.write(PAGE, &[3; 100]);
