@@ -166,10 +166,10 @@ impl Acceptance {
     pub(crate) fn faults_in(&self, plan: &Plan) -> Vec<u32> {
         let Some((kind, name)) = self.cause() else { return Vec::new() };
         let is_named = |fault: &&Fault| {
-            let strikes =
+            let hits =
                 |name| fault.what.hosts().iter().any(|it| [it.as_str(), service_of(it.as_str())].contains(&name));
             (fault.family.name() == kind || (kind == Family::PowerCut.name() && cuts_power(fault)))
-                && name.is_none_or(strikes)
+                && name.is_none_or(hits)
         };
         plan.faults.iter().filter(is_named).map(|fault| fault.id).collect()
     }

@@ -150,7 +150,7 @@ impl KnownBug {
         Occurrence::new(&self.plan, &self.property, &self.message, finding)
     }
 
-    /// The same bug with the plan that shows it today. An edit may have moved the steps of its former plans.
+    /// This bug with the plan that shows it today. An edit may have moved the steps of its former plans.
     fn with_plan(self, plan: Plan, message: &str, provenance: Provenance) -> Self {
         let (scenario, seed) = (plan.scenario.clone(), plan.seed);
         Self { scenario, seed, plan, small: None, message: message.to_owned(), provenance, ..self }

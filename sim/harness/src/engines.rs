@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_seed_alone_tells_the_engine() {
+    fn the_seed_alone_decides_the_engine() {
         let on = |engine| (1..=130).filter(|seed| Engines::Both.of(*seed) == engine).collect::<Vec<_>>();
         assert_eq!(on(Engine::Stack), [10, 20, 30, 40, 50, 60, 70, 80, 90, 100, 110, 120, 130]);
         assert_eq!(on(Engine::Turmoil), [25, 125]);

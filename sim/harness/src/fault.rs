@@ -141,12 +141,12 @@ pub enum Harm {
         /// The host.
         host: NodeName,
     },
-    /// An instance dies, and its next life plays the whole past before it takes deliveries.
+    /// An instance dies, and its next incarnation plays the whole past before it takes deliveries.
     StateDestroyed {
         /// The host.
         host: NodeName,
     },
-    /// Several instances die, and each one's next life plays the whole past before it takes deliveries.
+    /// Several instances die, and each one's next incarnation plays the whole past before it takes deliveries.
     StatesDestroyed {
         /// Their hosts.
         hosts: Vec<NodeName>,
@@ -261,7 +261,7 @@ pub enum Harm {
         /// For how long, in microseconds.
         stall_us: u64,
     },
-    /// Parcels between two hosts are lost and sent again after a wait that doubles; what is behind them waits too.
+    /// Packets between two hosts are lost and sent again after a wait that doubles; what is behind them waits too.
     PacketLoss {
         /// One host.
         a: NodeName,

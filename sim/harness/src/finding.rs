@@ -1,6 +1,6 @@
 //! What makes two violations one finding. This is the whole policy.
 //!
-//! A finding of trials is known by its route, its property, and the *places* that differ from calm runs, such as
+//! A finding of trials is known by its route, its property, and the *places* that differ from baselines, such as
 //! `likes of GET /stats`, `total of table orders` or `calls of POST /charges to bank`. Seeds, steps, values, words and
 //! secrets have no part in it.
 //!

@@ -104,7 +104,7 @@ impl LogProgress {
         Self { may_be_skipped: may_be_skipped.into_iter().collect(), ..Self::default() }
     }
 
-    /// The same, where these types are to be given up in the end.
+    /// This progress, where these types are to be given up in the end.
     #[must_use]
     pub fn giving_up(self, obsolete: Vec<(ServiceName, EventType)>) -> Self {
         Self { obsolete, ..self }

@@ -1,7 +1,7 @@
 //! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
 
 mod actions;
-mod gathered;
+mod end_inputs;
 mod invariant;
 mod mocks;
 
@@ -152,7 +152,7 @@ pub fn answer(answer: &Answer) -> Value {
     })
 }
 
-/// The same with its headers, its times in seconds, and the attempts before it.
+/// An answer with its headers, its times in seconds, and the attempts before it.
 pub fn exchange(exchange: &Exchange) -> Value {
     let attempt = |Attempt { began, ended, status, error }: &Attempt| json!({ "began": began.as_secs_f64(), "ended": ended.as_secs_f64(), "status": status, "error": error });
     let mut headers = serde_json::Map::new();

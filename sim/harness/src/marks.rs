@@ -109,7 +109,7 @@ pub const DISK_WAS_FULL: &str = "disk was full";
 pub const DOUBT_PROVED: &str = "doubtful commit kept";
 /// Recorded by the engine when a commit of unknown outcome turned out not to be in the log.
 pub const DOUBT_DISPROVED: &str = "doubtful commit gone";
-/// Recorded by the event engine when a parcel was lost on its way and sent again.
+/// Recorded by the event engine when a packet was lost on its way and sent again.
 pub const PARCEL_LOST: &str = "parcel lost";
 /// Recorded by the event engine when an end of a connection was forgotten and the other did not hear of it.
 pub const HALF_OPEN: &str = "half-open connection";

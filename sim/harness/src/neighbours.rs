@@ -101,7 +101,7 @@ impl Nearby {
         Self::among(runner, neighbours(plan), engine_of, counts)
     }
 
-    /// The same for some of them.
+    /// Like [`matching`](Self::matching), for some of the neighbours.
     pub fn among(
         runner: &dyn Runner,
         neighbours: impl Iterator<Item = Plan>,

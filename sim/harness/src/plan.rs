@@ -100,7 +100,7 @@ pub enum Survivors {
 /// In so many runs the bus demands tokens.
 const GUARDED_PERMILLE: u32 = 125;
 
-/// The same where a stranger comes who means it no good.
+/// In so many runs with a hostile client the bus demands tokens.
 const GUARDED_FOR_STRANGER_PERMILLE: u32 = 400;
 
 /// In so many runs on a disk the store's file is of a former schema.
@@ -137,7 +137,7 @@ pub struct Settings {
     pub reconnect_first_us: u64,
     /// An instance's longest wait before it connects again.
     pub reconnect_max_us: u64,
-    /// How often an instance's life begins with a rebuild, in thousandths.
+    /// How often an instance's incarnation begins with a rebuild, in thousandths.
     pub rebuild_permille: u32,
     /// How often an instance compares all heads with its states.
     pub reconcile_every_us: u64,
@@ -243,7 +243,7 @@ impl Settings {
         }
     }
 
-    /// The same with room for everything: each size that is drawn is at its default, and what is done every so often is
+    /// These settings with room for everything: each size that is drawn is at its default, and what is done every so often is
     /// done less often, since the run is longer.
     fn roomy(self) -> Self {
         let limits = Self::limits();
@@ -261,7 +261,7 @@ impl Settings {
         }
     }
 
-    /// The same with caches that hold next to nothing of what a day brings, and what is done every so often done as
+    /// These settings with caches that hold next to nothing of what a day brings, and what is done every so often done as
     /// seldom as in production.
     fn tight(self) -> Self {
         let limits = Limits {
@@ -375,7 +375,7 @@ impl Plan {
         Self::try_draw(scenario, seed, profile).unwrap_or_else(|mistake| panic!("{mistake}"))
     }
 
-    /// The same, with an error if the script of the workload fails.
+    /// Draws the plan of a seed, or returns an error if the script of the workload fails.
     #[doc(hidden)]
     pub fn try_draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Self, String> {
         let mut plan = Self::draw_workload(scenario, seed, profile)?;
@@ -463,21 +463,21 @@ impl Plan {
         any(|harm| matches!(harm, Harm::BitRot { .. })) && !any(|harm| matches!(harm, Harm::FsyncLies { .. }))
     }
 
-    /// The same plan with a planted bug.
+    /// This plan with a planted bug.
     #[must_use]
     pub fn with_bug(mut self, bug: Bug) -> Self {
         self.bug = Some(bug);
         self
     }
 
-    /// The same plan without one fault.
+    /// This plan without one fault.
     #[must_use]
     pub fn without_fault(mut self, id: u32) -> Self {
         self.faults.retain(|fault| fault.id != id);
         self
     }
 
-    /// The same plan without one operation. Those that depend on it will be skipped.
+    /// This plan without one operation. Those that depend on it will be skipped.
     #[must_use]
     pub fn without_operation(mut self, id: u64) -> Self {
         self.operations.retain(|operation| operation.id != id);

@@ -125,7 +125,7 @@ impl Recorder {
         underway::reach(self.step, at);
         let record = Record { step: self.step, at, node: node.clone(), what };
         self.fingerprint = match &self.directory {
-            Some(directory) => self.fingerprint.then(&portable::Portable { record: &record, directory }),
+            Some(directory) => self.fingerprint.then(&portable::PortableRecord { record: &record, directory }),
             None => self.fingerprint.then(&record),
         };
         if self.step.is_multiple_of(CHECKPOINT_RECORDS) {

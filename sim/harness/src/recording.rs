@@ -27,7 +27,7 @@ pub fn run_in_detail(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result
     Ok((outcome, detail))
 }
 
-/// The same, without a look at its violation.
+/// Runs a plan in detail, without a look at its violation.
 pub(crate) fn observed(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Outcome, Detail), PlanError> {
     let (outcome, calls) = detailed(runner, plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?;
     Ok((outcome, calls.detail.unwrap_or_default()))
@@ -66,8 +66,8 @@ fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outc
     explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
     let actions = detail.actions.len();
     explain::add_undone(detail, &outcome.records, || {
-        let calm = (!plan.faults.is_empty()).then(|| Plan { faults: Vec::new(), ..plan.clone() })?;
-        observed(runner, &calm, engine).ok().map(|(outcome, detail)| (outcome.records, detail))
+        let baseline = (!plan.faults.is_empty()).then(|| Plan { faults: Vec::new(), ..plan.clone() })?;
+        observed(runner, &baseline, engine).ok().map(|(outcome, detail)| (outcome.records, detail))
     });
     // What was left undone may complete a pattern.
     if detail.actions.len() > actions {
@@ -81,7 +81,7 @@ pub fn explain_in(manifest: &mut Manifest, scenario: &dyn Scenario, plan: &Plan,
     explain_in_detail(manifest, scenario, plan, outcome, Detail::NONE);
 }
 
-/// The same for a run [in detail](run_in_detail).
+/// Adds to the violation of a manifest what led to it, for a run [in detail](run_in_detail).
 #[doc(hidden)]
 pub fn explain_in_detail(
     manifest: &mut Manifest,

@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_seed_is_told_what_is_one() {
+    fn the_error_for_what_is_no_seed_says_what_is_one() {
         for text in ["", "x", "-1", "+1", "0x", "0x+1", "18446744073709551616", "abc123", "1.5"] {
             let error = parse(text).expect_err(text);
             assert!(error.to_string().contains("hexadecimal"), "{error}");

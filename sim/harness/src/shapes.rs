@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn powers_of_two_tell_counts_apart() {
+    fn powers_of_two_distinguish_counts() {
         assert_eq!([0, 1, 2, 3, 4, 7, 8].map(power), [0, 1, 2, 2, 3, 3, 4]);
         assert_eq!(power(u64::MAX), FULL);
     }

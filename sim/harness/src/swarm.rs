@@ -47,8 +47,13 @@ pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &S
     let mut faults = Vec::new();
     let mut extra = 0;
     for (family, count) in mask {
-        let mut drawing =
-            Drawing { seed, stream: Stream::new(seed, &format!("faults {family}")), cast, settings, extra: &mut extra };
+        let mut drawing = FaultGenerator {
+            seed,
+            stream: Stream::new(seed, &format!("faults {family}")),
+            cast,
+            settings,
+            extra: &mut extra,
+        };
         for n in 0..*count {
             let (trigger, duration_us, what) = drawing.fault(*family);
             faults.push(Fault { id: *family as u32 * 100 + n + 1, family: *family, trigger, duration_us, what });
@@ -57,7 +62,7 @@ pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &S
     faults
 }
 
-struct Drawing<'a> {
+struct FaultGenerator<'a> {
     seed: u64,
     stream: Stream,
     cast: &'a Cast,
@@ -66,7 +71,7 @@ struct Drawing<'a> {
     extra: &'a mut usize,
 }
 
-impl Drawing<'_> {
+impl FaultGenerator<'_> {
     /// Any time but the very beginning and end.
     fn at(&mut self) -> Trigger {
         let duration_us = self.settings.duration_us;

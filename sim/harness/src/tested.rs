@@ -340,7 +340,7 @@ impl Tested {
         self.traffic.print_exits(out);
     }
 
-    /// The same figures for programs.
+    /// The figures of the traffic, for programs to read.
     #[doc(hidden)]
     pub fn traffic(&self) -> &impl Serialize {
         &self.traffic

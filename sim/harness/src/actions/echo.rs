@@ -33,7 +33,7 @@ impl Echoes {
         place: usize,
         draw: &mut dyn Draw,
     ) -> Result<Draft, String> {
-        let mut echoing = Echoing { draw, earlier: self.numbers.clone(), fresh: &mut self.numbers };
+        let mut echoing = EchoingDraw { draw, earlier: self.numbers.clone(), fresh: &mut self.numbers };
         let draft = catalogue.draft(place, &mut echoing, &self.integers)?;
         self.note(&draft.body);
         Ok(draft)
@@ -56,14 +56,14 @@ struct Number {
 }
 
 /// Draws the numbers of one body.
-struct Echoing<'a> {
+struct EchoingDraw<'a> {
     draw: &'a mut dyn Draw,
     /// The numbers of earlier bodies that this one has not taken yet.
     earlier: Vec<Number>,
     fresh: &'a mut Vec<Number>,
 }
 
-impl Draw for Echoing<'_> {
+impl Draw for EchoingDraw<'_> {
     fn below(&mut self, n: u64) -> u64 {
         let value = self.draw.below(n);
         if n <= FEW || n == u64::MAX {

@@ -71,7 +71,7 @@ pub(super) fn draw_all(
             catalogue,
             shape,
             first_id: first_id + operations.len() as u64,
-            temper: Temper::draw(&catalogue.actions.list, draw),
+            rates: DrawRates::draw(&catalogue.actions.list, draw),
             moment: Moment { customer: shape.customer(draw), ..Moment::default() },
             draw,
             counters: &mut counters,
@@ -91,7 +91,7 @@ pub(super) fn draw_all(
 }
 
 /// How one sequence draws. All figures are in percent.
-struct Temper {
+struct DrawRates {
     weights: Vec<u64>,
     /// It takes the next action of the list.
     orderly: u64,
@@ -103,7 +103,7 @@ struct Temper {
     patient: u64,
 }
 
-impl Temper {
+impl DrawRates {
     fn draw(list: &[Definition], draw: &mut dyn Draw) -> Self {
         let mut weights = Vec::new();
         for (place, action) in list.iter().enumerate() {
@@ -169,7 +169,7 @@ struct Sequence<'a> {
     first_id: u64,
     /// How many ids of each pool the whole run has.
     counters: &'a mut BTreeMap<String, u64>,
-    temper: Temper,
+    rates: DrawRates,
     /// How many ids of a pool this sequence may have.
     limits: BTreeMap<&'a str, usize>,
     ids: Vec<Id>,
@@ -319,7 +319,7 @@ impl Sequence<'_> {
     fn choose(&mut self, among: &[usize], recent: Option<usize>) -> Option<usize> {
         match recent {
             _ if among.is_empty() => None,
-            Some(recent) if among.contains(&recent) && self.draw.chance(self.temper.sticky) => Some(recent),
+            Some(recent) if among.contains(&recent) && self.draw.chance(self.rates.sticky) => Some(recent),
             _ => Some(*self.draw.pick(among)),
         }
     }
@@ -363,8 +363,8 @@ impl Sequence<'_> {
     }
 
     fn next_moment(&mut self, action: usize, after: &BTreeSet<usize>) -> Moment {
-        let Self { draw, moment, temper, steps, .. } = self;
-        if !draw.chance(temper.hurried) {
+        let Self { draw, moment, rates, steps, .. } = self;
+        if !draw.chance(rates.hurried) {
             let longest_us = *draw.pick(&PAUSES_US);
             moment.at_us += draw.below(longest_us);
         } else if draw.chance(RACE_IF_HURRIED) {
@@ -372,7 +372,7 @@ impl Sequence<'_> {
             moment.at_us += draw.below(longest_us + 1);
             moment.customer = (moment.customer + 1) % self.shape.customers;
         }
-        if !steps.is_empty() && moment.timers < TIMERS_MAX && draw.chance(temper.patient) {
+        if !steps.is_empty() && moment.timers < TIMERS_MAX && draw.chance(rates.patient) {
             moment.timers += 1;
             // The request races with the timer's handler, or comes after it.
             moment.last_timer_us = moment.at_us;

@@ -23,14 +23,14 @@ pub(super) type Curve = BTreeMap<u64, Share>;
 
 /// How closely a step is looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Look {
+pub(super) enum Precision {
     /// For the first time.
     First,
     /// Again, with more continuations and others than before.
     Again,
 }
 
-impl Look {
+impl Precision {
     /// Which of a step's continuations these are, where `first` are tried at first.
     pub(super) fn samples(self, first: u64) -> Range<u64> {
         match self {
@@ -48,13 +48,13 @@ impl Look {
 pub(super) fn locate<E>(
     curve: &mut Curve,
     last: u64,
-    estimate: &mut dyn FnMut(u64, Look) -> Result<Share, E>,
+    estimate: &mut dyn FnMut(u64, Precision) -> Result<Share, E>,
 ) -> Result<(u64, u64), E> {
     assert!(curve.contains_key(&last), "the end is known");
     for index in 0..GRID {
         let step = last * index / GRID;
         if let std::collections::btree_map::Entry::Vacant(e) = curve.entry(step) {
-            e.insert(estimate(step, Look::First)?);
+            e.insert(estimate(step, Precision::First)?);
         }
     }
     let (mut candidates, mut looked_again) = (Vec::new(), BTreeSet::new());
@@ -65,12 +65,12 @@ pub(super) fn locate<E>(
         }
         while high - low > 1 {
             let middle = low + (high - low) / 2;
-            curve.insert(middle, estimate(middle, Look::First)?);
+            curve.insert(middle, estimate(middle, Precision::First)?);
             (low, high) = steepest_of(curve, [(low, middle), (middle, high)]);
         }
         for step in [low, high] {
             if looked_again.insert(step) {
-                let again = estimate(step, Look::Again)?;
+                let again = estimate(step, Precision::Again)?;
                 curve.entry(step).and_modify(|share| *share = share.and(again));
             }
         }
@@ -101,14 +101,14 @@ mod tests {
     use crate::blame::SAMPLES;
 
     /// Samples a share in thousandths, by hashes.
-    fn sampled(permille: u64, salt: u64, step: u64, look: Look) -> Share {
+    fn sampled(permille: u64, salt: u64, step: u64, look: Precision) -> Share {
         let samples = look.samples(SAMPLES);
         let of = samples.end - samples.start;
         let failing = samples.filter(|n| digest_of(salt, &(step, *n)) % 1_000 < permille).count() as u64;
         Share { failing, of }
     }
 
-    fn located(last: u64, share: impl Fn(u64, Look) -> Share) -> (u64, u64, usize) {
+    fn located(last: u64, share: impl Fn(u64, Precision) -> Share) -> (u64, u64, usize) {
         let mut curve = Curve::from([(last, Share::CERTAIN)]);
         let mut estimates = 0;
         let Ok((low, high)) = locate::<Infallible>(&mut curve, last, &mut |step, look| {
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn second_looks_that_come_out_higher_are_not_followed_back_step_by_step() {
         // The same continuation passes from every step, and none of those of the second look does.
-        let share = |_, look: Look| {
+        let share = |_, look: Precision| {
             let samples = look.samples(SAMPLES);
             Share { of: samples.end - samples.start, failing: samples.filter(|sample| *sample != 0).count() as u64 }
         };

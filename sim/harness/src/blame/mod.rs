@@ -133,7 +133,7 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
         plan,
         cast: Cast::of(runner.scenario(), plan.settings.customers),
         options,
-        sought: (kinds, failing),
+        target: (kinds, failing),
         records: &trunk.records,
         checkpoints: &trunk.checkpoints,
         deadline,
@@ -182,7 +182,7 @@ struct Estimates<'a> {
     plan: &'a Plan,
     cast: Cast,
     options: &'a BlameOptions,
-    sought: (Kinds, Failing),
+    target: (Kinds, Failing),
     records: &'a [Record],
     checkpoints: &'a [Fingerprint],
     deadline: Option<Deadline>,
@@ -192,7 +192,7 @@ struct Estimates<'a> {
 }
 
 /// What came of a future.
-struct Tried {
+struct FutureOutcome {
     /// None if it did not share the past.
     fails: Option<bool>,
     left_out: u64,
@@ -211,14 +211,14 @@ impl Estimates<'_> {
                 deadline.check()?;
             }
             let this = &*self;
-            let tried: Vec<Tried> = match batch {
+            let tried: Vec<FutureOutcome> = match batch {
                 [only] => vec![this.try_future(&past, fingerprint, *only)],
                 several => thread::scope(|scope| {
                     let threads: Vec<_> = several
                         .iter()
                         .map(|sample| scope.spawn(|| this.try_future(&past, fingerprint, *sample)))
                         .collect();
-                    let strayed = || Tried { fails: None, left_out: 0, runs: 1 };
+                    let strayed = || FutureOutcome { fails: None, left_out: 0, runs: 1 };
                     threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| strayed())).collect()
                 }),
             };
@@ -245,12 +245,12 @@ impl Estimates<'_> {
         past.fold(Fingerprint::default(), dacapo_core::trace::Fingerprint::then)
     }
 
-    fn try_future(&self, past: &Past, fingerprint: Fingerprint, sample: u64) -> Tried {
+    fn try_future(&self, past: &Past, fingerprint: Fingerprint, sample: u64) -> FutureOutcome {
         let seed = digest_of(digest_of(self.plan.seed, "blame"), &sample);
         let mut future = continuation::draw(self.plan, &self.cast, past, seed);
         let branch = Some(Branch { after_step: past.step, seed });
         let options = RunOptions { keep: Keep::None, branch, ..self.options.run.clone() };
-        let mut tried = Tried { fails: None, left_out: future.left_out, runs: 1 };
+        let mut tried = FutureOutcome { fails: None, left_out: future.left_out, runs: 1 };
         // A fault that begins at a point may have reached it in the past: then it is left out as well. Without it
         // another one may reach its point.
         loop {
@@ -276,7 +276,7 @@ impl Estimates<'_> {
         if shared.into_iter().any(|(one, other)| one != other) {
             return tried;
         }
-        let (kinds, failing) = &self.sought;
+        let (kinds, failing) = &self.target;
         tried.fails = Some(outcome.violation.is_some_and(|violation| kinds.is(failing, &violation)));
         tried
     }

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_told_with_its_sample() {
+    fn a_share_is_reported_with_its_sample() {
         assert_eq!(Share { failing: 3, of: 24 }.to_string(), "13 % (3 of 24; 4 to 31 %)");
     }
 

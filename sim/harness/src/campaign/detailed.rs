@@ -53,18 +53,18 @@ pub struct DetailedRun {
 
 impl DetailedRun {
     pub fn of(runner: &dyn Runner, plan: &Plan, engine: Engine, depth: Depth) -> Result<Self, PlanError> {
-        let metered = Metered { runner, depth, has_begun: AtomicBool::new(false), took: OnceLock::new() };
+        let timed = TimedRunner { runner, depth, has_begun: AtomicBool::new(false), took: OnceLock::new() };
         let telling = if depth == Depth::EachFault { Telling::Attributed } else { Telling::Story };
         let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
         let is_violation = |result: &SeedResult| result.violated().is_some();
         let examination = Examination { telling, ..Examination::PLAIN };
-        let run = examination.run_explaining(&metered, plan, &options, &is_violation)?;
+        let run = examination.run_explaining(&timed, plan, &options, &is_violation)?;
         Ok(Self {
             plan: plan.clone(),
             result: run.result,
             outcome: run.outcome,
             detail: run.calls.detail.unwrap_or_default(),
-            took: metered.took.into_inner().unwrap_or_default(),
+            took: timed.took.into_inner().unwrap_or_default(),
         })
     }
 }
@@ -94,14 +94,14 @@ impl DetailedRuns {
 }
 
 /// Times the first run, and refuses further ones that are too deep. A story leaves out what those would have shown.
-struct Metered<'a> {
+struct TimedRunner<'a> {
     runner: &'a dyn Runner,
     depth: Depth,
     has_begun: AtomicBool,
     took: OnceLock<Duration>,
 }
 
-impl Metered<'_> {
+impl TimedRunner<'_> {
     fn meter(&self, run: impl FnOnce() -> Result<Outcome, PlanError>) -> Result<Outcome, PlanError> {
         if self.has_begun.swap(true, Ordering::Relaxed) && self.depth == Depth::OneRun {
             return Err(PlanError::Malformed("the story waits for no further run".to_owned()));
@@ -114,7 +114,7 @@ impl Metered<'_> {
     }
 }
 
-impl Runner for Metered<'_> {
+impl Runner for TimedRunner<'_> {
     fn scenario(&self) -> &dyn Scenario {
         self.runner.scenario()
     }

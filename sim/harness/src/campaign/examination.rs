@@ -21,7 +21,7 @@ use crate::{
     recorder::Keep,
     report::{Telling, Violated, difference},
     run::{Outcome, RunOptions, Runner},
-    verify::{Audited, Calls, Compared, compare},
+    verify::{AuditedRun, Calls, RunComparison, compare},
 };
 
 /// How a plan is run and judged.
@@ -39,7 +39,7 @@ pub struct Examination<'a> {
 
 /// The first run of a plan, before it is judged.
 struct FirstRun {
-    run: Audited,
+    run: AuditedRun,
     /// The records of faults that began or ended.
     of_faults: Vec<Record>,
     tap: FindingTap,
@@ -156,8 +156,8 @@ impl Examination<'_> {
                 (self.seen)(&result);
             }
         }
-        let compared = if self.twice { compare(runner, plan, options, &first)? } else { Compared::Equal };
-        if let Compared::Calls(warning) = &compared {
+        let compared = if self.twice { compare(runner, plan, options, &first)? } else { RunComparison::Equal };
+        if let RunComparison::Calls(warning) = &compared {
             result.tested.calls_differ = Some(warning.clone());
         }
         let difference = compared.into_difference();
@@ -219,11 +219,11 @@ impl Examination<'_> {
         });
         let first = if options.keep == Keep::All && self.telling != Telling::Brief {
             let (outcome, calls) = crate::recording::detailed(runner, plan, &options)?;
-            Audited { outcome, calls }
+            AuditedRun { outcome, calls }
         } else if self.twice {
-            Audited::run(runner, plan, &options)?
+            AuditedRun::run(runner, plan, &options)?
         } else {
-            Audited { outcome: runner.run(plan, &options)?, calls: Calls::default() }
+            AuditedRun { outcome: runner.run(plan, &options)?, calls: Calls::default() }
         };
         Ok(FirstRun { run: first, of_faults: of_faults.try_iter().collect(), tap })
     }

@@ -34,11 +34,11 @@ pub struct Pulse {
 }
 
 impl Pulse {
-    /// Calls `run` with options that follow its records. Until it returns, another thread calls `tell` in this interval.
+    /// Calls `run` with options that follow its records. Until it returns, another thread calls `report` in this interval.
     pub fn during<T>(
         seed: u64,
         options: &RunOptions,
-        (every, tell): (Duration, &(dyn Fn(Self) + Sync)),
+        (every, report): (Duration, &(dyn Fn(Self) + Sync)),
         run: impl FnOnce(&RunOptions) -> T,
     ) -> T {
         let last = Arc::new((AtomicU64::new(0), AtomicU64::new(0)));
@@ -54,7 +54,7 @@ impl Pulse {
                 let mut seconds = 0;
                 while ended.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
                     seconds += every.as_secs();
-                    tell(Self { seed, seconds, step: last.0.load(Relaxed), at_us: last.1.load(Relaxed) });
+                    report(Self { seed, seconds, step: last.0.load(Relaxed), at_us: last.1.load(Relaxed) });
                 }
             });
             run(&options)
@@ -66,11 +66,11 @@ impl Pulse {
     pub fn during_runs<T>(
         seed: u64,
         runner: &dyn Runner,
-        telling: (Duration, &(dyn Fn(Self) + Sync)),
+        reporting: (Duration, &(dyn Fn(Self) + Sync)),
         work: impl FnOnce(&dyn Runner) -> T,
     ) -> T {
-        Self::during(seed, &RunOptions::default(), telling, |options| {
-            work(&Followed { runner, tap: options.tap.clone() })
+        Self::during(seed, &RunOptions::default(), reporting, |options| {
+            work(&TappedRunner { runner, tap: options.tap.clone() })
         })
     }
 
@@ -89,19 +89,19 @@ impl fmt::Display for Pulse {
 }
 
 /// A runner whose runs have one more observer.
-struct Followed<'a> {
+struct TappedRunner<'a> {
     runner: &'a dyn Runner,
     tap: Option<Tap>,
 }
 
-impl Followed<'_> {
+impl TappedRunner<'_> {
     fn following(&self, options: &RunOptions) -> RunOptions {
         let Some(tap) = self.tap.clone() else { return options.clone() };
         tapped(options, move |record| tap(record))
     }
 }
 
-impl Runner for Followed<'_> {
+impl Runner for TappedRunner<'_> {
     fn scenario(&self) -> &dyn Scenario {
         self.runner.scenario()
     }
@@ -119,7 +119,7 @@ impl Runner for Followed<'_> {
     }
 }
 
-/// The same options with one more observer of the records.
+/// These options with one more observer of the records.
 pub(crate) fn tapped(options: &RunOptions, see: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
     let former = options.tap.clone();
     let tap = move |record: &Record| {

@@ -88,12 +88,12 @@ pub struct SeedResult {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also_violated: Vec<(String, String)>,
     #[serde(skip)]
-    pub(crate) local: Local,
+    pub(crate) local: LocalResult,
 }
 
 /// The part of a result that stays in the process of its run, for the reports of the library.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Local {
+pub(crate) struct LocalResult {
     /// Whether a lying or rotting disk lost something, and that was noticed.
     pub(crate) noticed: bool,
     /// Operations that succeeded, were refused, were skipped.
@@ -361,13 +361,13 @@ impl SeedResult {
             is_saved: false,
             left_out: Vec::new(),
             also_violated: Vec::new(),
-            local: Local {
+            local: LocalResult {
                 noticed: outcome.noticed.is_some(),
                 answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
                 families,
                 judged: outcome.judged.clone(),
                 trial_kind: plan.trial_outline().map(|trial| trial.kind().into()),
-                ..Local::default()
+                ..LocalResult::default()
             },
         }
     }

@@ -17,7 +17,7 @@ const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
 /// What a first run has had.
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub(super) struct Facts {
+pub(super) struct RunFeatures {
     pub(super) programs: bool,
     pub(super) timers: bool,
     pub(super) calls: bool,
@@ -27,7 +27,7 @@ pub(super) struct Facts {
 
 /// When a seed runs again with the plan that a strict campaign draws.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Again {
+pub(super) enum RerunRule {
     Never,
     /// If that plan has a new fault of an external service.
     ForProviders,
@@ -43,18 +43,18 @@ pub(super) enum Baselines {
     Thorough,
 }
 
-pub(super) fn further_runs(seed: u64, policy: &Policy, facts: Facts) -> (Again, Baselines) {
+pub(super) fn further_runs(seed: u64, policy: &Policy, facts: RunFeatures) -> (RerunRule, Baselines) {
     let tries_time = !facts.programs || seed.is_multiple_of(PROGRAMS_AGAIN_EVERY);
-    let again = match facts {
-        _ if policy.draws_new_faults => Again::Never,
-        Facts { update: true, failed_handlers: true, programs: false, .. } => Again::Always,
-        Facts { timers: true, .. } if tries_time => Again::Always,
-        Facts { calls: true, .. } if tries_time => Again::ForNewFaults,
-        _ => Again::ForProviders,
+    let rerun = match facts {
+        _ if policy.draws_new_faults => RerunRule::Never,
+        RunFeatures { update: true, failed_handlers: true, programs: false, .. } => RerunRule::Always,
+        RunFeatures { timers: true, .. } if tries_time => RerunRule::Always,
+        RunFeatures { calls: true, .. } if tries_time => RerunRule::ForNewFaults,
+        _ => RerunRule::ForProviders,
     };
     let every = if facts.programs { THOROUGH_OF_PROGRAMS_EVERY } else { THOROUGH_EVERY };
     let baselines = if seed % every == 1 { Baselines::Thorough } else { Baselines::Plain };
-    (again, if policy.fails(Needs::BASELINES) { baselines } else { Baselines::None })
+    (rerun, if policy.fails(Needs::BASELINES) { baselines } else { Baselines::None })
 }
 
 #[cfg(test)]
@@ -63,18 +63,18 @@ mod tests {
 
     #[test]
     fn a_strict_seed_has_one_run() {
-        let facts = Facts { timers: true, calls: true, ..Facts::default() };
+        let facts = RunFeatures { timers: true, calls: true, ..RunFeatures::default() };
         for seed in 0..20 {
-            assert_eq!(further_runs(seed, &Policy::strict_if(true), facts), (Again::Never, Baselines::None));
+            assert_eq!(further_runs(seed, &Policy::strict_if(true), facts), (RerunRule::Never, Baselines::None));
         }
     }
 
     #[test]
     fn timers_give_each_seed_of_services_a_second_run_and_each_tenth_of_programs() {
         let second_runs = |programs| {
-            let facts = Facts { programs, timers: true, ..Facts::default() };
+            let facts = RunFeatures { programs, timers: true, ..RunFeatures::default() };
             let runs = (1..=20).map(|seed| further_runs(seed, &Policy::default(), facts));
-            runs.filter(|runs| *runs == (Again::Always, Baselines::None)).count()
+            runs.filter(|runs| *runs == (RerunRule::Always, Baselines::None)).count()
         };
         assert_eq!([false, true].map(second_runs), [20, 2]);
     }

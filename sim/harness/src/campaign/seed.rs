@@ -13,7 +13,7 @@ use super::{
     examination::Examination,
     policy::{Needs, Policy},
     result::{FinishedRun, SeedFailure, SeedResult},
-    sampling::{self, Again, Baselines, Facts},
+    sampling::{self, Baselines, RerunRule, RunFeatures},
 };
 use crate::{
     Family, Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
@@ -78,7 +78,7 @@ impl SeedRuns<'_> {
         run.result = run.result.watched_by(self.tester);
         let result = &mut run.result;
         if let Some(lies) = lies.filter(|_| result.has_passed()) {
-            result.tested.invariants.lies = lies.tell(self.runner.scenario(), result.judged_plan(plan));
+            result.tested.invariants.lies = lies.try_out(self.runner.scenario(), result.judged_plan(plan));
         }
         result.tested.changed_keys.excuse_for(plan, self.examination.accepted);
         let declared = WorkflowSummary::of_declared(result, plan);
@@ -93,9 +93,9 @@ impl SeedRuns<'_> {
         let (scenario, options) =
             (self.runner.scenario(), RunOptions { engine: options.engine, ..RunOptions::default() });
         let update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
-        let facts = Facts { update, programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
-        let (again, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
-        let second = self.as_if_strict(again, result, &options)?.filter(|second| second.plan != *plan);
+        let facts = RunFeatures { update, programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
+        let (rerun, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
+        let second = self.as_if_strict(rerun, result, &options)?.filter(|second| second.plan != *plan);
         for passed in first.iter().chain(&second) {
             passed.count_variants(result);
         }
@@ -142,12 +142,12 @@ impl SeedRuns<'_> {
 
     fn as_if_strict(
         &self,
-        again: Again,
+        rerun: RerunRule,
         result: &mut SeedResult,
         options: &RunOptions,
     ) -> Result<Option<PassedRun>, PlanError> {
         let Some(repeat) = self.repeat_strictly else { return Ok(None) };
-        let Some(plan) = self.second_plan(result.seed, again)? else { return Ok(None) };
+        let Some(plan) = self.second_plan(result.seed, rerun)? else { return Ok(None) };
         let examination =
             Examination { telling: Telling::Story, accepted: self.examination.accepted, ..Examination::PLAIN };
         let (tried, passed) = match self.examine(&examination, &plan, options, None) {
@@ -163,17 +163,18 @@ impl SeedRuns<'_> {
     }
 
     /// The plan with the new kinds of faults and the longer run; none if it can show nothing new.
-    fn second_plan(&self, seed: u64, again: Again) -> Result<Option<Plan>, PlanError> {
+    fn second_plan(&self, seed: u64, rerun: RerunRule) -> Result<Option<Plan>, PlanError> {
         let scenario = self.runner.scenario();
-        if again == Again::Never || (again == Again::ForProviders && scenario.calls().is_empty()) {
+        if rerun == RerunRule::Never || (rerun == RerunRule::ForProviders && scenario.calls().is_empty()) {
             return Ok(None);
         }
         let strict = Policy::strict_if(true);
         let profile = strict.profile(self.profile, scenario);
         let plan = strict.mark_update((self.draw)(seed, &profile)?).with_strict_end(scenario);
-        let counts = |kind: Family| kind.is_of_outsides() || (again == Again::ForNewFaults && kind.is_of_deadlines());
+        let counts =
+            |kind: Family| kind.is_of_outsides() || (rerun == RerunRule::ForNewFaults && kind.is_of_deadlines());
         let has_fault = plan.new_faults().any(|fault| counts(fault.family));
-        Ok((again == Again::Always || has_fault).then_some(plan))
+        Ok((rerun == RerunRule::Always || has_fault).then_some(plan))
     }
 
     fn fail_with(&self, plan: Plan, options: &RunOptions, mut result: SeedResult) -> Result<FinishedRun, PlanError> {

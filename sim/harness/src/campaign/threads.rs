@@ -15,13 +15,13 @@ use super::{
 };
 use crate::{partition::JournalError, plan::PlanError, run::Outcome, verify::Difference};
 
-type Ran = Result<FinishedRun, PlanError>;
+type RunResult = Result<FinishedRun, PlanError>;
 
 /// Runs each seed with `one`. Of the report it fills what a tally does not keep: the seeds, and the runs that failed.
 pub(super) fn run(
     seeds: &[u64],
     campaign: &Campaign,
-    one: &(dyn Fn(u64) -> Ran + Sync),
+    one: &(dyn Fn(u64) -> RunResult + Sync),
     progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     tally: &mut Tally,
 ) -> Result<Report, PlanError> {
@@ -66,7 +66,7 @@ pub(super) fn run(
 struct Threads<'a> {
     jobs: usize,
     orders: mpsc::Sender<u64>,
-    results: mpsc::Receiver<thread::Result<Ran>>,
+    results: mpsc::Receiver<thread::Result<RunResult>>,
     progress: &'a mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     done: usize,
     of: usize,

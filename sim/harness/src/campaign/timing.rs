@@ -19,7 +19,7 @@ use dacapo_core::{
     wire::ToBus,
 };
 
-use super::{pulse::tapped, sampling::Facts};
+use super::{pulse::tapped, sampling::RunFeatures};
 use crate::{
     engine::Engine,
     fault::Fault,
@@ -30,7 +30,7 @@ use crate::{
 /// What a run has to do with time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Timing {
-    pub(super) facts: Facts,
+    pub(super) facts: RunFeatures,
     has_jumped: bool,
     /// The operations that got 401 or 403; since the first jump, if there was one.
     unauthorized: BTreeSet<u64>,

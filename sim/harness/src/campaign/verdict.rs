@@ -11,7 +11,7 @@ use crate::{fault::Family, marks::Mark};
 /// From so many seeds on, a campaign should call each handler. Nobody expects everything of a single seed.
 const SEEDS_OF_CAMPAIGN: u64 = 2;
 
-/// The same for a check. Many tests run a few seeds, for one purpose.
+/// From so many seeds on, a check should call each handler. Many tests run a few seeds, for one purpose.
 const SEEDS_OF_CHECK: u64 = 10;
 
 /// Why a campaign proves nothing whose findings are all accepted.

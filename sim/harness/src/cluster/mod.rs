@@ -94,7 +94,7 @@ impl Profile {
         }
     }
 
-    /// The same on a database that does not.
+    /// Three buses on a database that may lose what it has acknowledged.
     pub fn cluster_loss() -> Self {
         let mut profile = Self {
             name: "cluster-loss".to_owned(),
@@ -133,7 +133,7 @@ fn needs_file(family: Family) -> bool {
     family.is_of_disk() || family == Family::Restore
 }
 
-/// The same harm with this host in the place of `bus`. It goes through JSON, so that new kinds work too.
+/// The harm with this host in the place of `bus`. It goes through JSON, so that new kinds work too.
 pub(crate) fn aimed(harm: &Harm, bus: &NodeName) -> Harm {
     fn replace(value: &mut Value, bus: &NodeName) {
         match value {

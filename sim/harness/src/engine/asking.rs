@@ -54,7 +54,7 @@ pub fn administering(chance: &Chance, faults: &FaultTable, progress: &LogProgres
 /// and then passes over what may be passed over. After an update, they give up the types of the former release. They
 /// leave alone what the bus retries by itself.
 pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
-    let mend = |ParkedLane { service, key, skippable }: ParkedLane| {
+    let repair = |ParkedLane { service, key, skippable }: ParkedLane| {
         let skips = skippable.is_some_and(|first| {
             chance.happens("administrator skips", &(service.as_str(), key.as_str(), first.0), SKIPS_PERMILLE)
         });
@@ -64,7 +64,7 @@ pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
         service,
         edit: TypesEdit { give_up: vec![event_type], ..TypesEdit::default() },
     });
-    progress.parked().into_iter().filter(|lane| !progress.is_probed(lane)).map(mend).chain(give_up).collect()
+    progress.parked().into_iter().filter(|lane| !progress.is_probed(lane)).map(repair).chain(give_up).collect()
 }
 
 /// The key under which an operation takes effect once.

@@ -138,7 +138,7 @@ impl FaultTable {
         }
     }
 
-    /// The same with the time that the plan lets pass. Wall clocks begin at `epoch_us`.
+    /// The faults of a plan, with the time that it lets pass. Wall clocks begin at `epoch_us`.
     pub fn of_plan(chance: Chance, plan: &Plan, epoch_us: u64) -> Self {
         Self {
             wall_clocks: WallClocks::of(plan, epoch_us),
@@ -317,7 +317,7 @@ impl FaultTable {
         })
     }
 
-    /// How many in a thousand parcels are lost at a time on their way, and sent again later.
+    /// How many in a thousand packets are lost at a time on their way, and sent again later.
     pub fn loss_permille(&self, from: &NodeName, to: &NodeName) -> u32 {
         let lost = |(fault, _): (&Fault, u64)| match &fault.what {
             Harm::PacketLoss { a, b, share_permille } if is_pair(a, b, from, to) => *share_permille,
@@ -431,7 +431,7 @@ impl FaultTable {
         self.active().any(|(fault, _)| matches!(&fault.what, Harm::ScaleOut { host, .. } if host == name))
     }
 
-    /// Whether the host's next life begins by playing the past.
+    /// Whether the host's next incarnation begins by playing the past.
     pub fn destroys_state(&self, name: &NodeName) -> bool {
         self.active().any(|(fault, _)| match &fault.what {
             Harm::StateDestroyed { host } => host == name,

@@ -28,14 +28,14 @@ const UNNAMED_BYTES_MAX: usize = 16 * 1024;
 /// What operations may name, by operation.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
-    responses: BTreeMap<u64, Kept>,
+    responses: BTreeMap<u64, StoredAnswer>,
     /// The awaited events of those that have begun.
     events: BTreeMap<u64, Arc<Event>>,
 }
 
 /// An answer; empty until there is one.
 #[derive(Debug, Default)]
-struct Kept {
+struct StoredAnswer {
     body: Option<String>,
     headers: Vec<(String, String)>,
 }
@@ -120,7 +120,7 @@ impl Answers {
                 [place, place.saturating_add(INSPECTIONS_FROM - 1)].into_iter().find(|id| after.contains(id))?
             }
         };
-        let Kept { body, headers } = self.responses.get(&id)?;
+        let StoredAnswer { body, headers } = self.responses.get(&id)?;
         let body = body.as_deref().map(|text| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text)));
         let headers = serde_json::json!({ "headers": headers.iter().cloned().collect::<Value>() });
         let of_response = body.iter().flat_map(|body| [body, &headers]).find_map(|whole| below(whole, parts.clone()));

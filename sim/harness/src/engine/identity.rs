@@ -8,15 +8,15 @@ use dacapo_core::{digest::digest_of, hooks::Identity, store::Commit};
 
 /// What a commit is about: its first event, else the first event that it completes, else what it says of services.
 pub fn of_commit(commit: &Commit) -> u64 {
-    let life = commit.term;
+    let term = commit.term;
     if let Some(event) = commit.events.first() {
-        return digest_of(0, &("event", life, event.id.as_str()));
+        return digest_of(0, &("event", term, event.id.as_str()));
     }
     if let Some(done) = commit.completions.first() {
-        return digest_of(0, &("completion", life, &done.service, &done.key, done.version));
+        return digest_of(0, &("completion", term, &done.service, &done.key, done.version));
     }
     let services: Vec<&str> = commit.frontiers.iter().map(|(service, _)| service.as_str()).collect();
-    digest_of(0, &("services", life, services, &commit.lanes))
+    digest_of(0, &("services", term, services, &commit.lanes))
 }
 
 /// The ids of the log's events, by position.

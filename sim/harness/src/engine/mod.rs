@@ -67,7 +67,7 @@ pub enum Engine {
     Stack,
     /// The full stack in the crate `turmoil`.
     Turmoil,
-    /// The same machines in a loop that jumps from event to event.
+    /// The machines of bus and services in a loop that jumps from event to event.
     Event,
 }
 

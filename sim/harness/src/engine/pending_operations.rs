@@ -290,19 +290,19 @@ impl PendingOperations {
     /// been answered, with the customer.
     pub fn begin_again_from(&mut self, ended: &BTreeSet<u64>) -> Vec<(u32, u64, u32)> {
         self.waits.search_anew();
-        let mut told = Vec::new();
+        let mut affected = Vec::new();
         for (id, entry) in self.entries.iter_mut().filter(|(id, entry)| is_ended(entry.status) && !ended.contains(id)) {
             let customer = entry.operation.customer;
             if entry.status != Status::Skipped {
-                told.push((customer, *id, entry.attempts));
+                affected.push((customer, *id, entry.attempts));
             }
             entry.status = Status::Waiting;
             enqueue(self.queues.entry(customer).or_default(), &entry.operation);
         }
-        told
+        affected
     }
 
-    /// The attempts that a customer's former life left under way.
+    /// The attempts that a customer's former incarnation left under way.
     pub fn take_in_flight(&mut self, customer: u32) -> Vec<(u64, u32)> {
         let mut left = Vec::new();
         for entry in self.entries.values_mut() {

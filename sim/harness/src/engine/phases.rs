@@ -62,7 +62,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// The same phase with another end.
+    /// This phase with another end.
     #[must_use]
     pub fn until(self, until_us: u64) -> Self {
         match self {

@@ -23,6 +23,6 @@ pub fn read_us<I: Hash>(settings: &Settings, chance: &Chance, kind: &str, identi
 }
 
 /// How long a process that ended by itself stays down.
-pub fn restart_us(settings: &Settings, chance: &Chance, host: &NodeName, life: u64) -> u64 {
-    chance.between("restart", &(host.as_str(), life), settings.restart_us)
+pub fn restart_us(settings: &Settings, chance: &Chance, host: &NodeName, incarnation: u64) -> u64 {
+    chance.between("restart", &(host.as_str(), incarnation), settings.restart_us)
 }

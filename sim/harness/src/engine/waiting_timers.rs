@@ -22,7 +22,7 @@ const REST_WITHIN_US: u64 = 120_000_000;
 /// The timers that wait, by the log.
 #[derive(Debug, Clone, Default)]
 pub struct WaitingTimers {
-    waiting: BTreeMap<TimerId, Waiting>,
+    waiting: BTreeMap<TimerId, WaitingTimer>,
     position: Position,
     /// The bus's time and the end of the log when the faults ended, or at the last timer that was awaited.
     healed: Option<(WallTime, Position)>,
@@ -35,7 +35,7 @@ pub struct WaitingTimers {
 }
 
 #[derive(Debug, Clone)]
-struct Waiting {
+struct WaitingTimer {
     due: WallTime,
     set_at: Position,
     correlation: CorrelationId,
@@ -57,7 +57,7 @@ impl WaitingTimers {
                 *self.renewals.entry(timer.clone()).or_default() += 1;
             }
             let (correlation, is_postponed) = (event.correlation.clone(), self.waiting.contains_key(&timer));
-            self.waiting.insert(timer, Waiting { due, set_at: event.position, correlation, is_postponed });
+            self.waiting.insert(timer, WaitingTimer { due, set_at: event.position, correlation, is_postponed });
         } else if let Some(ended) = self.waiting.remove(&timer)
             && event.id.as_str().starts_with(ID_PREFIX)
         {
@@ -108,7 +108,7 @@ impl WaitingTimers {
         self.waiting.iter().filter(|(_, waiting)| self.is_owed(waiting)).map(|(timer, _)| timer)
     }
 
-    fn is_owed(&self, waiting: &Waiting) -> bool {
+    fn is_owed(&self, waiting: &WaitingTimer) -> bool {
         let Some((healed_at, healed_end)) = self.healed else { return false };
         waiting.due <= healed_at && (waiting.set_at <= healed_end || !self.is_stopped)
     }

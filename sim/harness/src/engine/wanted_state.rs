@@ -7,7 +7,7 @@ use crate::{
     plan::Survivors,
 };
 
-/// What a host is for, as far as its lives depend on it.
+/// What a host is for, as far as its incarnations depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// The bus.

@@ -27,14 +27,14 @@ const VALUE_CHARS_MAX: (usize, usize) = (160, 80);
 
 /// The events that a brief story tells.
 #[derive(Default)]
-pub(super) struct ToldEvents<'a> {
+pub(super) struct ShownEvents<'a> {
     pub(super) all: Vec<&'a Event>,
     /// Those that are told with their request.
     pub(super) with_request: Vec<&'a Event>,
 }
 
 /// A request in the list at the beginning of a story.
-pub(super) struct Listed {
+pub(super) struct ListedRequest {
     pub(super) operation: u64,
     /// Its first attempt has succeeded or is still open, and the violation does not name it.
     pub(super) is_plain: bool,
@@ -86,8 +86,8 @@ pub(super) fn shorten_value(line: &mut Line) {
         return;
     };
     let end = last + text[last..].chars().next().map_or(0, char::len_utf8);
-    let is_telling = line.role.is_some() || end + ".".len() >= text.len();
-    let chars_max = if is_telling { VALUE_CHARS_MAX.0 } else { VALUE_CHARS_MAX.1 };
+    let is_relevant = line.role.is_some() || end + ".".len() >= text.len();
+    let chars_max = if is_relevant { VALUE_CHARS_MAX.0 } else { VALUE_CHARS_MAX.1 };
     if text[first..end].chars().count() > chars_max {
         line.brief = Some([&text[..first], &clipped(&text[first..end], chars_max), &text[end..]].concat());
     }
@@ -102,19 +102,19 @@ pub(super) fn left_out(mut line: Line) -> Line {
 /// The list of requests below its heading. In a brief story, the requests that set things up take the heading's place.
 pub(super) fn requests(
     mut heading: Line,
-    listed: Vec<Listed>,
+    listed: Vec<ListedRequest>,
     origins: &Origins<'_>,
-    told: &ToldEvents<'_>,
+    shown: &ShownEvents<'_>,
 ) -> Vec<Line> {
     let behind = |events: &[&Event]| -> BTreeSet<u64> {
         events.iter().filter_map(|event| Some(origins.of_event(event)?.operation.id)).collect()
     };
-    let (leading, beside_event) = (behind(&told.all), behind(&told.with_request));
+    let (leading, beside_event) = (behind(&shown.all), behind(&shown.with_request));
     // A story that is not about an id does not know which requests matter.
-    let sets_up = |operation| !told.all.is_empty() && !leading.contains(&operation) && origins.has_events(operation);
+    let sets_up = |operation| !shown.all.is_empty() && !leading.contains(&operation) && origins.has_events(operation);
     let (mut lines, mut set_up) = (Vec::new(), Vec::new());
-    for Listed { operation, is_plain, is_harmless, target, line } in listed {
-        if (is_plain && beside_event.contains(&operation)) || (is_harmless && !told.all.is_empty()) {
+    for ListedRequest { operation, is_plain, is_harmless, target, line } in listed {
+        if (is_plain && beside_event.contains(&operation)) || (is_harmless && !shown.all.is_empty()) {
             lines.push(left_out(line));
         } else if is_plain && sets_up(operation) {
             set_up.push(target);

@@ -3,7 +3,7 @@
 use dacapo_core::{Event, Key, Version, timer, trace::What};
 use dacapo_picture::{run::Knew, words::span};
 
-use super::{Past, calls, writes::Sending};
+use super::{Past, calls, writes::SendRecord};
 
 /// Events of a key that are told one by one, the last ones before the violation.
 const EVENTS_MAX: usize = 4;
@@ -94,14 +94,14 @@ impl<'a> History<'a> {
     }
 
     /// The events that its sentences name.
-    pub(super) fn told(&self) -> Vec<&'a Event> {
+    pub(super) fn shown(&self) -> Vec<&'a Event> {
         let first = self.overtaken().map_or(0, |(first, ..)| first);
         self.events[first.max(self.events.len().saturating_sub(EVENTS_MAX))..].to_vec()
     }
 
     pub(super) fn sentences(&self) -> Vec<String> {
-        let (key, told, race) = (&self.key, self.told(), self.race());
-        let first = self.events.len() - told.len();
+        let (key, shown, race) = (&self.key, self.shown(), self.race());
+        let first = self.events.len() - shown.len();
         let mut sentences = Vec::new();
         if first > 0 {
             let version = self.events[first - 1].version;
@@ -111,7 +111,7 @@ impl<'a> History<'a> {
             });
         }
         if let (Some(Race { decisions: [one, other], .. }), Some((_, earlier, later)), 2) =
-            (&race, self.overtaken(), told.len())
+            (&race, self.overtaken(), shown.len())
         {
             let when = match earlier.at.0.abs_diff(later.at.0) {
                 0..1_000 => "At the same moment".to_owned(),
@@ -160,7 +160,7 @@ impl<'a> History<'a> {
     }
 
     /// If the last event was decided without knowing an earlier one: the place of the first such, and both sendings.
-    fn overtaken(&self) -> Option<(usize, Sending<'a>, Sending<'a>)> {
+    fn overtaken(&self) -> Option<(usize, SendRecord<'a>, SendRecord<'a>)> {
         let later = self.past.writes.sending(self.events.last()?).filter(|later| later.demanded.is_none())?;
         let ground = later.ground()?;
         // No state is folded from the requests of timers, so nobody misses those.
@@ -178,13 +178,13 @@ impl<'a> History<'a> {
             Some(sending) if index > 0 && sending.holds(self.events[index - 1]) => {
                 format!("{what}, in the same write.")
             }
-            Some(Sending { node, demanded: Some(version), .. }) => {
+            Some(SendRecord { node, demanded: Some(version), .. }) => {
                 format!("{what} ({node} demanded version {version}).")
             }
-            Some(Sending { node, known: Some(version), .. }) => {
+            Some(SendRecord { node, known: Some(version), .. }) => {
                 format!("{what} ({node} knew version {version}, and demanded none).")
             }
-            Some(Sending { node, .. }) => {
+            Some(SendRecord { node, .. }) => {
                 format!("{what} ({node} knew no event of this key, and demanded no version).")
             }
         }

@@ -41,21 +41,21 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     }
     own.extend(past.at(past.violation.step).and_then(|answer| request_of(past, answer)));
     own.extend(answers(past, &own));
-    let mut course = Course::of(past, plan, subjects);
+    let mut course = MessageStory::of(past, plan, subjects);
     // A message is told once, when it is sent.
     let own: BTreeSet<u64> =
         own.into_iter().map(|step| course.messages.get(&step).map_or(step, |it| it.sent)).collect();
-    let mut told: Vec<&Record> =
+    let mut shown: Vec<&Record> =
         past.records.iter().filter(|record| own.contains(&record.step) || course.belongs(record)).collect();
     // Only those count that there are words for.
-    told.retain(|record| course.words(record).is_some());
+    shown.retain(|record| course.words(record).is_some());
     course.introduced.clear();
-    if told.len() <= SENTENCES_MAX + 1 {
-        return course.tell(&told);
+    if shown.len() <= SENTENCES_MAX + 1 {
+        return course.describe(&shown);
     }
     let (mut sentences, mut left_out) = (Vec::new(), 0);
-    for (index, record) in told.iter().enumerate() {
-        let is_middle = (SENTENCES_MAX / 3..told.len() - SENTENCES_MAX * 2 / 3).contains(&index);
+    for (index, record) in shown.iter().enumerate() {
+        let is_middle = (SENTENCES_MAX / 3..shown.len() - SENTENCES_MAX * 2 / 3).contains(&index);
         if is_middle && !(course.with_faults && matches!(record.what, What::FaultBegun { .. })) {
             left_out += 1;
             continue;
@@ -63,7 +63,7 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
         if left_out > 0 {
             sentences.push(format!("({} more in between.)", std::mem::take(&mut left_out)));
         }
-        sentences.extend(course.tell(&[record]));
+        sentences.extend(course.describe(&[record]));
     }
     sentences
 }
@@ -72,15 +72,15 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
 pub(super) fn mishaps(past: &Past<'_>, plan: &Plan, events: &[&Event]) -> Vec<String> {
     let is_cause = |cause: &&&Event| events.iter().any(|event| event.causation.as_ref() == Some(&cause.id));
     let subjects = past.writes.log.values().filter(is_cause).chain(events).map(|event| event.position).collect();
-    let mut course = Course::of(past, plan, subjects);
+    let mut course = MessageStory::of(past, plan, subjects);
     course.services = events.iter().map(|event| event.source.to_string()).collect();
-    let is_told = |record: &&Record| match record.what {
+    let is_shown = |record: &&Record| match record.what {
         What::OperationAnswered { .. } => record.step == past.violation.step || course.belongs(record),
         What::FaultBegun { .. } | What::OperationSent { .. } | What::OperationUnknown { .. } => course.belongs(record),
         _ => course.is_lost(record) && course.belongs(record),
     };
-    let told: Vec<&Record> = past.records.iter().filter(is_told).collect();
-    course.tell(&told[told.len().saturating_sub(SENTENCES_MAX / 2)..])
+    let shown: Vec<&Record> = past.records.iter().filter(is_shown).collect();
+    course.describe(&shown[shown.len().saturating_sub(SENTENCES_MAX / 2)..])
 }
 
 /// The events that the message of the violation names.
@@ -156,7 +156,7 @@ fn position_of(record: &Record) -> Option<Position> {
     }
 }
 
-struct Course<'a> {
+struct MessageStory<'a> {
     past: &'a Past<'a>,
     plan: &'a Plan,
     subjects: BTreeSet<Position>,
@@ -169,7 +169,7 @@ struct Course<'a> {
     introduced: BTreeSet<Position>,
 }
 
-impl<'a> Course<'a> {
+impl<'a> MessageStory<'a> {
     fn of(past: &'a Past<'a>, plan: &'a Plan, subjects: BTreeSet<Position>) -> Self {
         let mut by_step = BTreeMap::new();
         for message in messages(past.records) {
@@ -258,7 +258,7 @@ impl<'a> Course<'a> {
         }
     }
 
-    fn tell(&mut self, records: &[&Record]) -> Vec<String> {
+    fn describe(&mut self, records: &[&Record]) -> Vec<String> {
         let mut sentences = Vec::new();
         for record in records {
             let again = if self.is_repeated(record) { ", as it did before" } else { "" };

@@ -63,7 +63,7 @@ pub(crate) use self::{
     handlings::{callers::choose as choose_lines, sources::complete as complete_sources},
     needs::Needs,
 };
-use self::{brief::ToldEvents, origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
+use self::{brief::ShownEvents, origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
 pub use self::{
     key::{Decision, Race},
     steps::steps,
@@ -192,8 +192,8 @@ pub(crate) fn explain_knowing(
         return made_readable(story);
     }
     let subject = if past.is_of_service() { Subject::of(&past, plan) } else { None };
-    let mut told = ToldEvents::default();
-    let of_handlings = handlings::story::of(&past, plan, subject.as_ref(), needs, &mut told);
+    let mut shown = ShownEvents::default();
+    let of_handlings = handlings::story::of(&past, plan, subject.as_ref(), needs, &mut shown);
     let mut story = of_handlings.unwrap_or_else(|| {
         let sentences = messages::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text));
         sentences.chain(handlings::story::of_fold(&past)).collect()
@@ -205,7 +205,7 @@ pub(crate) fn explain_knowing(
     story.extend(rule::lines(&past, plan));
     story.extend(pattern);
     if past.is_of_invariant() && !plan.has_trial() {
-        story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref(), &told)].concat());
+        story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref(), &shown)].concat());
         entitle_by_message(&mut story, violation);
     }
     if !detail.secrets.is_empty() {
@@ -218,7 +218,7 @@ pub(crate) fn explain_knowing(
     made_readable(story)
 }
 
-fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, told: &ToldEvents<'_>) -> Vec<Line> {
+fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, shown: &ShownEvents<'_>) -> Vec<Line> {
     // Of a large plan, a race needs only its two decisions.
     let is_race = key::History::of(past).is_some_and(|history| history.is_violating_race());
     if is_race && plan.operations.len() > timeline::IN_ORDER_MAX {
@@ -227,7 +227,7 @@ fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, told
     let (origins, keys) = (Origins::of(past, plan), subject.map(Subject::keys).unwrap_or_default());
     let wanted = origins.of_keys(&keys).iter().map(|origin| origin.operation.id).collect();
     let Some((heading, listed)) = timeline::requests_in_order(past, &wanted) else { return Vec::new() };
-    brief::requests(heading, listed, &origins, told)
+    brief::requests(heading, listed, &origins, shown)
 }
 
 /// A story that has shown no mistake gets the invariant's message as its title.
@@ -248,14 +248,14 @@ pub(crate) fn mark_actions(
     violation: &Violation,
 ) {
     let past = Past { detail, ..Past::of(scenario, records, violation) };
-    let (told, deciding) = if let Some(cause) = trial::cause(&past, plan) {
-        (cause.told, cause.deciding)
+    let (shown, deciding) = if let Some(cause) = trial::cause(&past, plan) {
+        (cause.shown, cause.deciding)
     } else {
         let timeline = Timeline::of(&past, plan);
-        (timeline.told, timeline.deciding)
+        (timeline.shown, timeline.deciding)
     };
     for action in &mut detail.actions {
-        (action.is_told, action.is_deciding) = (told.contains(&action.id), deciding.contains(&action.id));
+        (action.is_told, action.is_deciding) = (shown.contains(&action.id), deciding.contains(&action.id));
     }
 }
 

@@ -61,7 +61,7 @@ impl Needs {
             }
         }
 
-        if plan.tell_time_jumps(past.records.last().map_or(0, |record| record.at.0)).is_some() {
+        if plan.describe_time_jumps(past.records.last().map_or(0, |record| record.at.0)).is_some() {
             let mut steady = plan.clone();
             steady.set_details(&PlanDetails { time_jumps: Vec::new(), ..plan.details() });
             needs.has_needed_jumps = passes(&steady);

@@ -55,7 +55,7 @@ pub(super) fn lines(past: &Past<'_>, exits_max: usize, cause: &Cause<'_>) -> Vec
         _ => None,
     }));
     // A switch after the last step that is told has not led to it.
-    let ends = cause.told.iter().filter_map(|id| past.detail.action(*id)).map(|action| action.step);
+    let ends = cause.shown.iter().filter_map(|id| past.detail.action(*id)).map(|action| action.step);
     let most = if cause.lines.is_empty() { VARIATIONS_MAX } else { VARIATIONS_MAX / 2 };
     lines.extend(variations(past, ends.max().unwrap_or(u64::MAX)).into_iter().take(most));
     lines
@@ -87,8 +87,8 @@ fn last_words(past: &Past<'_>) -> Option<Line> {
 /// What a host wrote at the last moment at which it wrote anything, up to this step.
 fn last_output(past: &Past<'_>, host: &NodeName, step: u64) -> Vec<String> {
     let own = past.records.iter().rev().filter(|record| record.node == *host && record.step <= step);
-    let life = own.take_while(|record| !matches!(record.what, What::Started { .. }));
-    let mut said = life.filter_map(|record| Some((record.at, written(record)?))).peekable();
+    let since_start = own.take_while(|record| !matches!(record.what, What::Started { .. }));
+    let mut said = since_start.filter_map(|record| Some((record.at, written(record)?))).peekable();
     let moment = said.peek().map(|(at, _)| *at);
     let said = said.take_while(|(at, _)| Some(*at) == moment).map(|(_, text)| text);
     // An error may stand above a long backtrace.

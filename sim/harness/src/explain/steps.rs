@@ -20,7 +20,7 @@ pub fn steps(violation: &Violation, records: &[Record]) -> Vec<u64> {
         let before: Vec<&Record> = records.iter().take_while(before).collect();
         steps = naming(&names(&violation.message), &before);
         if steps.is_empty() {
-            steps = before.iter().filter(|record| is_telling(&record.what)).map(|record| record.step).collect();
+            steps = before.iter().filter(|record| is_relevant(&record.what)).map(|record| record.step).collect();
         }
     }
     steps.extend(Some(violation.step).filter(|step| *step > 0));
@@ -39,8 +39,8 @@ fn naming(names: &BTreeSet<&str>, records: &[&Record]) -> Vec<u64> {
             && words(&line(record).text).any(|word| names.contains(word))
     };
     let Some(last) = records.iter().rposition(names_it) else { return Vec::new() };
-    let told = records[..=last].iter().filter(|record| (with_faults && is_fault(record)) || names_it(record));
-    told.map(|record| record.step).collect()
+    let shown = records[..=last].iter().filter(|record| (with_faults && is_fault(record)) || names_it(record));
+    shown.map(|record| record.step).collect()
 }
 
 /// What a message names: words with a digit. Plain numbers may be amounts, so that they count only if there is nothing
@@ -56,7 +56,7 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '-' | '_')).filter(|word| !word.is_empty())
 }
 
-fn is_telling(what: &What) -> bool {
+fn is_relevant(what: &What) -> bool {
     match what {
         What::OperationSent { .. }
         | What::OperationAnswered { .. }
@@ -74,7 +74,7 @@ mod tests {
 
     use super::*;
 
-    fn told(message: &str) -> Vec<u64> {
+    fn shown(message: &str) -> Vec<u64> {
         let said = |text: &str| What::Said { text: text.to_owned() };
         let happened = [
             said("order 17-3 is taken"),
@@ -93,8 +93,8 @@ mod tests {
 
     #[test]
     fn a_story_is_about_what_the_message_names() {
-        assert_eq!(told("/charges/17-3 has 2 charges of 500"), [1, 3, 4]);
-        assert_eq!(told("900 were taken"), [3, 4], "numbers, if there are no names");
-        assert_eq!(told("2 are left"), [3, 5, 6], "what customers and the log saw, if there is nothing");
+        assert_eq!(shown("/charges/17-3 has 2 charges of 500"), [1, 3, 4]);
+        assert_eq!(shown("900 were taken"), [3, 4], "numbers, if there are no names");
+        assert_eq!(shown("2 are left"), [3, 5, 6], "what customers and the log saw, if there is nothing");
     }
 }

@@ -16,12 +16,12 @@ use crate::{
 };
 
 /// So many jumps are told, and so many timers.
-const TOLD_MAX: usize = 3;
+const SHOWN_MAX: usize = 3;
 
 pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let end_us = past.records.last().map_or(0, |record| record.at.0);
     let mut sentences = jumps(past, plan);
-    sentences.extend(plan.tell_time_jumps(end_us));
+    sentences.extend(plan.describe_time_jumps(end_us));
     // Otherwise the story begins with them.
     if !past.may_lack_timer() {
         sentences.extend(waiting_timers(past));
@@ -53,8 +53,8 @@ fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let is_named = |words: &str| words.split([' ', ',']).filter(is_key).any(|key| past.names(key));
     let is_of_fault = |at: &Timestamp| at.0 < plan.settings.duration_us;
     jumps.sort_by_cached_key(|(at, words)| Reverse((is_named(words), is_of_fault(at), *at)));
-    let telling = jumps.iter().filter(|(at, words)| is_named(words) || is_of_fault(at)).count();
-    let others = jumps.split_off(TOLD_MAX.min(if telling > 0 { telling } else { jumps.len() })).len() as u64;
+    let relevant = jumps.iter().filter(|(at, words)| is_named(words) || is_of_fault(at)).count();
+    let others = jumps.split_off(SHOWN_MAX.min(if relevant > 0 { relevant } else { jumps.len() })).len() as u64;
     jumps.sort_unstable();
     let mut sentences: Vec<String> =
         jumps.iter().map(|(at, words)| format!("At {at} the simulator {words}.")).collect();
@@ -88,11 +88,11 @@ pub(super) fn waiting_timers(past: &Past<'_>) -> Option<String> {
     }
     waiting.sort_by_cached_key(|(timer, due)| (!is_named(&timer.key), *due));
     let (now, mut named) = (log.last()?.time, Vec::new());
-    for (timer, due) in waiting.iter().take(TOLD_MAX) {
+    for (timer, due) in waiting.iter().take(SHOWN_MAX) {
         let left = time_jump::length(due.0.saturating_sub(now.0));
         named.push(format!("{} of {} (due in {left})", timer.name, timer.key));
     }
-    let more = if waiting.len() > TOLD_MAX { ", and others" } else { "" };
+    let more = if waiting.len() > SHOWN_MAX { ", and others" } else { "" };
     let all = count(waiting.len() as u64, "timer still waits", "timers still wait");
     Some(format!("At the end {all}: {}{more}.", named.join(", ")))
 }
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_jump_is_told_once_and_at_its_time() {
+    fn a_jump_is_reported_once_and_at_its_time() {
         let [held, expired, jump] =
             [2, 10, 9].map(|seconds| format!("At {} it happens.", Timestamp(seconds * 1_000_000)));
         let (detail, waiting) = ("It emits Held.", "At the end 2 timers still wait.");
@@ -111,7 +111,7 @@ mod tests {
         for sentence in [&jump, &jump, waiting] {
             insert(&mut story, sentence.to_owned());
         }
-        let told: Vec<&str> = story.iter().map(|line| line.text.as_str()).collect();
-        assert_eq!(told, [&held, detail, &jump, &expired, waiting]);
+        let shown: Vec<&str> = story.iter().map(|line| line.text.as_str()).collect();
+        assert_eq!(shown, [&held, detail, &jump, &expired, waiting]);
     }
 }

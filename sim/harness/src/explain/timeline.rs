@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::{
     Past,
-    brief::Listed,
+    brief::ListedRequest,
     cause::{Cause, ERROR_CHARS_MAX},
     missed_write::MissedWrite,
     output,
@@ -63,7 +63,7 @@ pub(super) struct Timeline {
     left_out: (usize, usize),
     /// The lines about the cause, and the actions behind them.
     cause: Vec<finding::Line>,
-    pub(super) told: BTreeSet<u64>,
+    pub(super) shown: BTreeSet<u64>,
     pub(super) deciding: BTreeSet<u64>,
 }
 
@@ -110,7 +110,7 @@ impl Timeline {
         lines.sort_by_key(|line| line.steps[0]);
         let mut of_cause = missed.map(|missed| missed.story(past)).unwrap_or_default();
         of_cause.extend(cause.lines);
-        Self { lines, left_out, cause: of_cause, told: cause.told, deciding: cause.deciding }
+        Self { lines, left_out, cause: of_cause, shown: cause.shown, deciding: cause.deciding }
     }
 
     pub(super) fn story(self) -> Vec<finding::Line> {
@@ -138,7 +138,10 @@ impl Timeline {
 }
 
 /// The requests of a run in their order, and their heading. Of many, it has the last of those that are `wanted`.
-pub(super) fn requests_in_order(past: &Past<'_>, wanted: &BTreeSet<u64>) -> Option<(finding::Line, Vec<Listed>)> {
+pub(super) fn requests_in_order(
+    past: &Past<'_>,
+    wanted: &BTreeSet<u64>,
+) -> Option<(finding::Line, Vec<ListedRequest>)> {
     let mut listed = requests(past);
     let all = listed.len();
     if all > IN_ORDER_MAX {
@@ -270,7 +273,7 @@ impl Request<'_> {
         line
     }
 
-    fn listed(&self, past: &Past<'_>) -> Listed {
+    fn listed(&self, past: &Past<'_>) -> ListedRequest {
         let target = format!("{} {}", self.method, self.path);
         let success = match self.outcomes[..] {
             [Record { what: What::OperationAnswered { status: status @ 200..300, .. }, .. }] => Some(status),
@@ -282,11 +285,11 @@ impl Request<'_> {
         let mut line = LineKind::Detail.line(self.line(past, past.scenario.cast().len() > 1).text);
         line.brief = Some(format!("At {} {target}{} → {outcomes}", self.sent.at, spaced(self.body)));
         let is_plain = success.is_some() || (self.outcomes.is_empty() && !past.names(self.path));
-        Listed { operation: self.operation, is_plain, is_harmless, target, line }
+        ListedRequest { operation: self.operation, is_plain, is_harmless, target, line }
     }
 
     fn outcomes(&self) -> String {
-        let mut told: Vec<(String, usize)> = Vec::new();
+        let mut shown: Vec<(String, usize)> = Vec::new();
         for record in &self.outcomes {
             let words = match &record.what {
                 What::OperationAnswered { status, body, .. } => format!("{status}{} at {}", spaced(body), record.at),
@@ -294,21 +297,21 @@ impl Request<'_> {
                     .map_or_else(|| "no response".to_owned(), |status| status.to_string()),
                 _ => continue,
             };
-            match told.last_mut().filter(|(last, _)| *last == words) {
+            match shown.last_mut().filter(|(last, _)| *last == words) {
                 Some((_, times)) => *times += 1,
-                None => told.push((words, 1)),
+                None => shown.push((words, 1)),
             }
         }
-        if told.is_empty() {
+        if shown.is_empty() {
             return "no response yet".to_owned();
         }
-        if told.len() > 3 {
-            told.splice(1..told.len() - 1, [("…".to_owned(), 1)]);
+        if shown.len() > 3 {
+            shown.splice(1..shown.len() - 1, [("…".to_owned(), 1)]);
         }
         let times =
             |(words, times): (String, usize)| if times > 1 { format!("{words} ({times} times)") } else { words };
-        let told = told.into_iter().map(times).collect::<Vec<_>>().join(", again → ");
-        if self.is_under_way { told + ", again" } else { told }
+        let shown = shown.into_iter().map(times).collect::<Vec<_>>().join(", again → ");
+        if self.is_under_way { shown + ", again" } else { shown }
     }
 }
 

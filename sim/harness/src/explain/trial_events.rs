@@ -32,18 +32,18 @@ pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
     if let Some(last) = events.iter().rposition(|event| differs(event)) {
         events.truncate(last + 1);
     }
-    let told = chosen(&events, &differs);
+    let shown = chosen(&events, &differs);
     let secrets = plan.details().trial.map(|trial| trial.secrets).unwrap_or_default();
     let mut lines = vec![LineKind::Heading.line("The log from that request on:")];
-    for (event, source) in told.iter().zip(handlings::story::lines_of(past, &told)) {
+    for (event, source) in shown.iter().zip(handlings::story::lines_of(past, &shown)) {
         let mut line = LineKind::Detail.line(in_words(past, event, &secrets));
         line.is_deciding = differs(event);
         line.role = (line.is_deciding && source.is_some()).then_some(Role::Emit);
         line.source = source.map(Box::new);
         lines.push(line);
     }
-    if told.len() < events.len() {
-        let others = count((events.len() - told.len()) as u64, "other event", "other events");
+    if shown.len() < events.len() {
+        let others = count((events.len() - shown.len()) as u64, "other event", "other events");
         lines.push(LineKind::Detail.line(format!("and {others}")));
     }
     lines
@@ -80,11 +80,11 @@ fn chosen<'a>(events: &[&'a Event], differs: &dyn Fn(&Event) -> bool) -> Vec<&'a
             wanted.extend(&event.causation);
         }
     }
-    let mut told = events.to_vec();
-    told.sort_by_key(|event| !wanted.contains(&event.id));
-    told.truncate(EVENTS_MAX);
-    told.sort_by_key(|event| event.position);
-    told
+    let mut shown = events.to_vec();
+    shown.sort_by_key(|event| !wanted.contains(&event.id));
+    shown.truncate(EVENTS_MAX);
+    shown.sort_by_key(|event| event.position);
+    shown
 }
 
 /// Such as `#7 Taken {"count":1} on pen, by shop-0 for #5`.

@@ -15,7 +15,7 @@ const DATA_CHARS_MAX: usize = 60;
 
 /// How an event was sent to the bus.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sending<'a> {
+pub(super) struct SendRecord<'a> {
     pub(super) node: &'a NodeName,
     /// When it was decided.
     pub(super) at: Timestamp,
@@ -38,7 +38,7 @@ pub(super) struct Writes<'a> {
     /// Also what was only delivered, or is gone since.
     shown: BTreeMap<Position, &'a Event>,
     /// The sending that the bus received last before the event was durable.
-    sendings: BTreeMap<&'a EventId, Sending<'a>>,
+    sendings: BTreeMap<&'a EventId, SendRecord<'a>>,
 }
 
 /// What a frame wants to be written.
@@ -85,8 +85,8 @@ impl<'a> Writes<'a> {
         // A completion may be sent long after its handler has looked.
         let mut handled = BTreeMap::new();
         // Until an event is durable: each of its sendings, with the frame.
-        let mut sent: BTreeMap<&EventId, Vec<(&ToBus, Sending<'_>)>> = BTreeMap::new();
-        let mut received: BTreeMap<&EventId, Sending<'_>> = BTreeMap::new();
+        let mut sent: BTreeMap<&EventId, Vec<(&ToBus, SendRecord<'_>)>> = BTreeMap::new();
+        let mut received: BTreeMap<&EventId, SendRecord<'_>> = BTreeMap::new();
         for Record { node, at, what, .. } in records {
             match what {
                 What::Applied { key, version, .. } => drop(known.entry(node).or_default().insert(key, *version)),
@@ -116,7 +116,7 @@ impl<'a> Writes<'a> {
                         let (demanded, known) =
                             (demanded(events, guards, &event.key), known.and_then(|it| it.get(&event.key)));
                         let sending =
-                            Sending { node, at, known: known.copied(), demanded, given_up: None, events, guards };
+                            SendRecord { node, at, known: known.copied(), demanded, given_up: None, events, guards };
                         let all = sent.entry(&event.id).or_default();
                         let former = all.iter().rev().map(|(_, former)| *former).find(|former| former.node == node);
                         all.push((
@@ -156,7 +156,7 @@ impl<'a> Writes<'a> {
         self.shown.get(&position).copied()
     }
 
-    pub(super) fn sending(&self, event: &Event) -> Option<Sending<'a>> {
+    pub(super) fn sending(&self, event: &Event) -> Option<SendRecord<'a>> {
         self.sendings.get(&event.id).copied()
     }
 
@@ -176,8 +176,8 @@ impl<'a> Writes<'a> {
     }
 }
 
-impl Sending<'_> {
-    /// The same instance has sent this event before. What is only sent again was decided then.
+impl SendRecord<'_> {
+    /// Joins an earlier send of this event by the same instance. What is only sent again was decided then.
     fn after(self, former: Self) -> Self {
         if self.events == former.events && self.guards == former.guards {
             return former;

@@ -225,7 +225,7 @@ impl Family {
         )
     }
 
-    /// Whether only the event engine can do it: the network of the full stack knows no single parcel, and its
+    /// Whether only the event engine can do it: the network of the full stack knows no single packet, and its
     /// connections no end that is gone without the other hearing of it. Elsewhere such a fault begins and does nothing.
     pub const fn needs_event_engine(self) -> bool {
         matches!(self, Self::PacketLoss | Self::HalfOpen | Self::SlowReader)

@@ -66,7 +66,7 @@ pub fn last_line(values: &BTreeSet<BTreeSet<Place>>) -> String {
 
 /// The message of a violation without the line that names what differs.
 pub fn told(message: &str) -> &str {
-    message.rsplit_once(LAST_LINE).map_or(message, |(told, _)| told)
+    message.rsplit_once(LAST_LINE).map_or(message, |(before, _)| before)
 }
 
 /// The summary in a message, if that is of a finding of this route.

@@ -23,7 +23,7 @@ use crate::{
 };
 
 const PROPERTY: &str = "as_if_in_turn";
-const TOLD: &str = "POST /likes was sent twice at once; GET /stats: likes is 1, but 2";
+const MESSAGE: &str = "POST /likes was sent twice at once; GET /stats: likes is 1, but 2";
 const LIKES: &str = "likes of GET /stats";
 
 fn plan_with(reads: &[&str], revision: u32) -> Plan {
@@ -39,7 +39,7 @@ fn plan_with(reads: &[&str], revision: u32) -> Plan {
 }
 
 fn identity(reads: &[&str], differs: &str) -> Identity {
-    Identity::of(&plan_with(reads, 1), PROPERTY, &[TOLD, LAST_LINE, differs].concat())
+    Identity::of(&plan_with(reads, 1), PROPERTY, &[MESSAGE, LAST_LINE, differs].concat())
 }
 
 fn finding_at(locations: &[Location]) -> Finding {
@@ -208,10 +208,10 @@ fn a_finding_outlasts_edits_and_its_acceptance_covers_no_other_value() {
         (both, "likes of GET /stats · money of GET /all", true, false),
         (&["GET /all"], "likes of table other", false, false),
     ] {
-        let (plan, message) = (plan_with(reads, 1), [TOLD, LAST_LINE, differs].concat());
+        let (plan, message) = (plan_with(reads, 1), [MESSAGE, LAST_LINE, differs].concat());
         assert_eq!(first.is_like(&identity(reads, differs)), is_same, "{differs}");
         assert_eq!(offered.fits(&plan, PROPERTY, &message), is_covered, "{differs}");
-        for released in ["POST /likes **", TOLD] {
+        for released in ["POST /likes **", MESSAGE] {
             assert!(Acceptance::new(PROPERTY, released, "known").fits(&plan, PROPERTY, &message), "{released}");
         }
     }
@@ -234,7 +234,7 @@ fn each_wrong_value_must_still_be_seen_somewhere() {
     for visible in [&["ann of GET /a"][..], &["ann of GET /a", "bob of GET /a"]] {
         assert_eq!(found.unseen(&places(visible)).as_deref(), Some("bob of GET /b"));
     }
-    let released = Identity::of(&plan_with(&[""], 0), PROPERTY, TOLD);
+    let released = Identity::of(&plan_with(&[""], 0), PROPERTY, MESSAGE);
     assert_eq!(released.unseen(&places(&[LIKES])), None);
     assert_eq!(released.unseen(&places(&["views of GET /stats"])).as_deref(), Some("likes"));
 }
@@ -242,7 +242,7 @@ fn each_wrong_value_must_still_be_seen_somewhere() {
 #[test]
 fn a_name_of_the_application_stays_one_place() {
     let line = last_line(&[[Place::in_response("a · b = c\nof d", "GET /e")].into()].into());
-    let found = Identity::of(&plan_with(&[], 1), PROPERTY, &[TOLD, &line].concat());
+    let found = Identity::of(&plan_with(&[], 1), PROPERTY, &[MESSAGE, &line].concat());
     assert_eq!(found.differs(), ["a . b= c of d of GET /e"]);
 }
 

@@ -100,8 +100,8 @@ impl Row {
         Self { name: declaration.name.clone(), types, ends, aliases, rules, ..Self::default() }
     }
 
-    pub(super) fn count(&mut self, ruling: &Ruling) {
-        self.rules[ruling.rule].tally.count(ruling);
+    pub(super) fn count(&mut self, outcome: &Ruling) {
+        self.rules[outcome.rule].tally.count(outcome);
     }
 
     /// How many events and requests its rules have judged.

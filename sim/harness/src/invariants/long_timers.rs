@@ -53,7 +53,7 @@ pub(super) struct RunTimers {
     /// Those that may count, by the rules that need no id.
     candidates: Vec<Timer>,
     /// It is empty if there is no candidate.
-    log: Vec<Logged>,
+    log: Vec<LoggedEvent>,
 }
 
 /// One timer, from the event that sets it.
@@ -73,7 +73,7 @@ enum Ending {
     Replaced,
 }
 
-struct Logged {
+struct LoggedEvent {
     event: Arc<Event>,
     /// The step of the run in which it became durable.
     commit: u64,
@@ -119,7 +119,7 @@ impl RunTimers {
         }
         for Entry { event, durable } in log.entries() {
             let cause = event.causation.as_ref().and_then(|id| log.position_of(id));
-            self.log.push(Logged { event: Arc::clone(event), commit: durable.step, cause });
+            self.log.push(LoggedEvent { event: Arc::clone(event), commit: durable.step, cause });
         }
     }
 
@@ -169,7 +169,7 @@ impl RunTimers {
         let mut unsatisfied = BTreeMap::<String, (WallTime, u64)>::new();
         for events in self.log.chunk_by(|one, next| one.commit == next.commit) {
             let (commit, mut changed) = (events[0].commit, BTreeSet::new());
-            for Logged { event, .. } in events {
+            for LoggedEvent { event, .. } in events {
                 for notice in quietly(|| evaluator.observe(&mut memory, event)) {
                     let unsatisfied_from = unsatisfied.get(&notice.id).map(|(_, from)| *from);
                     let step = Step { position: event.position, commit, unsatisfied_from };
@@ -196,7 +196,7 @@ impl RunTimers {
     }
 
     fn step_cancels(&self, declaration: &Declaration, timer: &Timer, cancelled: Position, steps: &[Step]) -> bool {
-        let Logged { commit, cause, .. } = self.at(cancelled);
+        let LoggedEvent { commit, cause, .. } = self.at(cancelled);
         let can_rest_midway = declaration.steps().is_some_and(|it| !it.waits_after.is_empty());
         for step in steps.iter().filter(|step| step.commit == *commit || Some(step.position) == *cause) {
             let has_rested = step.unsatisfied_from > Some(steps[0].commit);
@@ -213,7 +213,7 @@ impl RunTimers {
         step.unsatisfied_from.is_some_and(|from| (from..step.commit).contains(&set_in))
     }
 
-    fn at(&self, position: Position) -> &Logged {
+    fn at(&self, position: Position) -> &LoggedEvent {
         &self.log[position.0 as usize - 1]
     }
 }

@@ -8,12 +8,12 @@ use dacapo_properties::log::Log;
 use crate::engine::waiting_timers::WaitingTimers;
 
 #[derive(Default)]
-pub(super) struct Pending {
+pub(super) struct PendingWork {
     keys: BTreeSet<Key>,
     correlations: BTreeSet<CorrelationId>,
 }
 
-impl Pending {
+impl PendingWork {
     pub(super) fn of(log: &Log) -> Self {
         let (mut pending, mut timers) = (Self::default(), WaitingTimers::default());
         for event in log.entries().iter().map(|entry| &*entry.event) {

@@ -37,7 +37,7 @@ pub(super) struct Requests {
     /// By idempotency key.
     sent: BTreeMap<String, SentRequest>,
     /// What the present log has of each.
-    written: BTreeMap<String, Writing>,
+    written: BTreeMap<String, RequestWrites>,
     /// The positions of all those events.
     claimed: BTreeSet<Position>,
     has_programs: bool,
@@ -59,7 +59,7 @@ struct SentRequest {
 }
 
 #[derive(Default)]
-struct Writing {
+struct RequestWrites {
     first: Position,
     events: Vec<Arc<Event>>,
     record: Option<AnsweredRequest>,
@@ -154,7 +154,7 @@ impl Requests {
         for event in events.iter().filter(|event| is_of_request(event)) {
             // The clients for Python and TypeScript name an event of a decision SERVICE/ID/NUMBER.
             if let Some(key) = event.id.as_str().rsplit('/').nth(1).filter(|key| self.sent.contains_key(*key)) {
-                let new = || Writing { first: event.position, is_brought_back, ..Writing::default() };
+                let new = || RequestWrites { first: event.position, is_brought_back, ..RequestWrites::default() };
                 self.written.entry(key.to_owned()).or_insert_with(new).events.push(Arc::clone(event));
                 self.claimed.insert(event.position);
             }
@@ -164,7 +164,7 @@ impl Requests {
             let Some(recorded) = record.request.take_if(|recorded| sent.is_recorded_as(recorded)) else { continue };
             self.claimed.extend(recorded.events.iter().map(|event| event.position));
             let (first, events) = (record.first, recorded.events.clone());
-            let writing = Writing { first, events, record: Some(recorded), is_brought_back };
+            let writing = RequestWrites { first, events, record: Some(recorded), is_brought_back };
             self.written.insert(record.idempotency_key.clone(), writing);
         }
     }
@@ -174,7 +174,7 @@ impl Requests {
         &self,
         mut request: AnsweredRequest,
         sent: &SentRequest,
-        writing: &Writing,
+        writing: &RequestWrites,
         log: &Log,
     ) -> Vec<AnsweredRequest> {
         (request.events, request.window) = (writing.events.clone(), Window::before(writing.first));

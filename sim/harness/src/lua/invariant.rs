@@ -11,7 +11,7 @@ use dacapo_service::{
 };
 use serde_json::{Value, json};
 
-use super::gathered::{self, SharedGathering};
+use super::end_inputs::{self, SharedGathering};
 use crate::{
     engine::EPOCH_US,
     intern,
@@ -33,7 +33,7 @@ const SEEN_CHARS_MAX: usize = 400;
 
 /// When a function of a workload is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asked {
+enum CallTime {
     /// About each thing that is seen: `bus:invariant`.
     OfEach,
     /// Once, about all of them: `bus:at_the_end`.
@@ -48,7 +48,7 @@ enum Asked {
 pub struct Invariant {
     name: &'static str,
     sentence: &'static str,
-    asked: Asked,
+    asked: CallTime,
     has_bus: bool,
     /// Those of [`TYPES`] that it names, or whose fields it reads. With a bus it gets only these besides events, since a function that is
     /// written for events may fail on anything else.
@@ -59,20 +59,20 @@ pub struct Invariant {
 impl Invariant {
     /// All of a workload, in runs with a bus or without one.
     pub fn all(workload: &LuaWorkload, has_bus: bool) -> Vec<Self> {
-        let of = |name: String, asked: Asked| {
-            let about = if asked == Asked::InTheEnd { Vec::new() } else { about(workload, &name, has_bus) };
+        let of = |name: String, asked: CallTime| {
+            let about = if asked == CallTime::InTheEnd { Vec::new() } else { about(workload, &name, has_bus) };
             let invariant = |when: &str| intern(&format!("the workload's invariant {name}, asked {when}"));
             let sentence = match asked {
-                Asked::OfEach if has_bus && about.is_empty() => invariant("of every event"),
-                Asked::OfEach => invariant("of all that is seen"),
-                Asked::InTheEnd => invariant("when a run is over"),
-                Asked::Sometimes => "a situation that should be met now and then",
+                CallTime::OfEach if has_bus && about.is_empty() => invariant("of every event"),
+                CallTime::OfEach => invariant("of all that is seen"),
+                CallTime::InTheEnd => invariant("when a run is over"),
+                CallTime::Sometimes => "a situation that should be met now and then",
             };
             Self { name: intern(&name), sentence, asked, has_bus, about }
         };
-        let each = workload.names().into_iter().map(|name| of(name, Asked::OfEach));
-        let endings = workload.endings().into_iter().map(|name| of(name, Asked::InTheEnd));
-        each.chain(endings).chain(workload.situations().into_iter().map(|name| of(name, Asked::Sometimes))).collect()
+        let each = workload.names().into_iter().map(|name| of(name, CallTime::OfEach));
+        let endings = workload.endings().into_iter().map(|name| of(name, CallTime::InTheEnd));
+        each.chain(endings).chain(workload.situations().into_iter().map(|name| of(name, CallTime::Sometimes))).collect()
     }
 
     /// Its property for one run, which has variables of its own.
@@ -89,16 +89,16 @@ impl Invariant {
     fn sharing(&self, workload: &LuaWorkload, gathering: &SharedGathering) -> Box<dyn Property> {
         let (eye, position, time) = Default::default();
         let (invariant, function) = (self.clone(), workload.audited(self.name));
-        let gathering = (self.asked == Asked::InTheEnd).then(|| gathering.clone());
-        Box::new(Judging { invariant, function, eye, gathering, position, time, checks: 0, had_subject: false })
+        let gathering = (self.asked == CallTime::InTheEnd).then(|| gathering.clone());
+        Box::new(RunInvariant { invariant, function, eye, gathering, position, time, checks: 0, had_subject: false })
     }
 
     /// Whether its function can object to a response.
     pub fn sees_responses(&self, workload: &LuaWorkload) -> bool {
         match self.asked {
-            Asked::OfEach => self.about.contains(&"answer"),
-            Asked::InTheEnd => workload.takes_responses(self.name),
-            Asked::Sometimes => false,
+            CallTime::OfEach => self.about.contains(&"answer"),
+            CallTime::InTheEnd => workload.takes_responses(self.name),
+            CallTime::Sometimes => false,
         }
     }
 
@@ -157,7 +157,7 @@ fn about(workload: &LuaWorkload, name: &str, has_bus: bool) -> Vec<&'static str>
 }
 
 /// An invariant in one run.
-struct Judging {
+struct RunInvariant {
     invariant: Invariant,
     function: AuditedFunction,
     eye: Eye,
@@ -172,13 +172,13 @@ struct Judging {
     had_subject: bool,
 }
 
-impl Judging {
+impl RunInvariant {
     fn see(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>, now: WallTime) -> Verdict {
         let seen = match (observation, exchange) {
             (Observation::Event(event), _) => return self.see_event(event),
             (_, Some(exchange)) if self.takes("answer") => Some(super::exchange(exchange)),
-            (Observation::Said(..), _) if self.takes("said") => gathered::of_program(observation),
-            (Observation::Message(..), _) if self.takes("message") => gathered::of_program(observation),
+            (Observation::Said(..), _) if self.takes("said") => end_inputs::of_program(observation),
+            (Observation::Message(..), _) if self.takes("message") => end_inputs::of_program(observation),
             _ => None,
         };
         seen.map_or(Ok(()), |seen| self.ask(&seen, now))
@@ -220,12 +220,12 @@ impl Judging {
         *had_subject |= invariant.about.iter().all(|kind| *kind == "end")
             || invariant.about.iter().any(|kind| seen["type"] == *kind);
         match invariant.asked {
-            Asked::OfEach => {
+            CallTime::OfEach => {
                 *checks += 1;
                 function.ask(seen, time).map_err(|objection| invariant.objects(objection, Some(seen)))
             }
-            Asked::InTheEnd => Ok(()),
-            Asked::Sometimes => {
+            CallTime::InTheEnd => Ok(()),
+            CallTime::Sometimes => {
                 let is_met = function
                     .workload()
                     .met(invariant.name, seen, time)
@@ -237,7 +237,7 @@ impl Judging {
     }
 }
 
-impl Property for Judging {
+impl Property for RunInvariant {
     fn name(&self) -> &'static str {
         self.invariant.name
     }
@@ -283,12 +283,12 @@ impl Property for Judging {
         let (asked, end) = (self.invariant.asked, json!({ "type": "end" }));
         let judged = match self.gathering.clone() {
             Some(gathering) => self.ask_at_the_end(&gathering),
-            None if asked == Asked::OfEach && self.takes("end") => self.function.ask(&end, self.time),
+            None if asked == CallTime::OfEach && self.takes("end") => self.function.ask(&end, self.time),
             None => return Ok(()),
         };
         self.checks += 1;
         self.had_subject |= judged.is_err();
-        judged.map_err(|objection| self.invariant.objects(objection, (asked == Asked::OfEach).then_some(&end)))
+        judged.map_err(|objection| self.invariant.objects(objection, (asked == CallTime::OfEach).then_some(&end)))
     }
 
     fn checks(&self) -> u64 {
@@ -300,6 +300,9 @@ impl Property for Judging {
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
-        (self.invariant.asked == Asked::Sometimes).then_some((self.invariant.name, self.checks)).into_iter().collect()
+        (self.invariant.asked == CallTime::Sometimes)
+            .then_some((self.invariant.name, self.checks))
+            .into_iter()
+            .collect()
     }
 }

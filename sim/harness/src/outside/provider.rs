@@ -22,7 +22,7 @@ pub struct Provider {
     /// The requests whose work runs, each with its end.
     running: Vec<(Timestamp, Request)>,
     /// At most one for each caller and event key, besides those that are overtaken.
-    queued: Vec<Queued>,
+    queued: Vec<QueuedRequest>,
 }
 
 /// An attempt that has reached a provider.
@@ -75,7 +75,7 @@ enum KeyState {
 }
 
 #[derive(Debug)]
-struct Queued {
+struct QueuedRequest {
     request: Request,
     is_overtaken: bool,
 }
@@ -88,14 +88,14 @@ impl Provider {
             let header = if retry_after.is_zero() { "" } else { " with Retry-After" };
             return Decision::without_work(Some(reply), &format!("the caller gets a 429{header}"));
         }
-        let is_of_lane = |it: &&mut Queued| it.request.caller == request.caller && it.request.key == request.key;
+        let is_of_lane = |it: &&mut QueuedRequest| it.request.caller == request.caller && it.request.key == request.key;
         match self.queued.iter_mut().find(is_of_lane) {
             Some(earlier) if earlier.request.http.idempotency_key != request.http.idempotency_key => {
                 earlier.is_overtaken = true;
             }
             earlier if matches!(fault, Some(ProviderFault::Late)) => {
                 if earlier.is_none() {
-                    self.queued.push(Queued { request: request.clone(), is_overtaken: false });
+                    self.queued.push(QueuedRequest { request: request.clone(), is_overtaken: false });
                 }
                 return Decision::without_work(Some(reply(504)), "it is stuck in a queue, and the caller gets a 504");
             }
@@ -112,7 +112,7 @@ impl Provider {
             let decision = self.work(&request).unheard("this is the slow attempt, which ends only now, unheard");
             return Some((request, decision));
         }
-        let is_free = |it: &Queued| it.request.caller == *caller && (it.is_overtaken || now.is_none());
+        let is_free = |it: &QueuedRequest| it.request.caller == *caller && (it.is_overtaken || now.is_none());
         let place = self.queued.iter().position(is_free)?;
         let request = self.queued.remove(place).request;
         let decision = self.look_up_key(now.unwrap_or_default(), &request, None);

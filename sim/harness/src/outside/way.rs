@@ -100,21 +100,21 @@ impl CallFaults<'_> {
         let identity = (&attempt.key, attempt.version, attempt.number);
         let (mut way_us, mut fates) = (0_u64, vec![Fate::Answered]);
         for Fault { id, what, .. } in self.meeting(attempt) {
-            let strikes = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
+            let happens = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
             match *what {
                 Harm::OutsideSlow { extra_us } => way_us = way_us.saturating_add(extra_us / 2),
-                Harm::OutsideFails { share_permille, applied } if strikes(share_permille) => {
+                Harm::OutsideFails { share_permille, applied } if happens(share_permille) => {
                     fates[0] = Fate::Fails { applied };
                 }
                 Harm::DeadlinePasses { waits: Waits::Outside(_), .. } => {
-                    fates[0] = Fate::Fails { applied: strikes(500) }
+                    fates[0] = Fate::Fails { applied: happens(500) }
                 }
-                Harm::OutsideAnswerLost { share_permille } if strikes(share_permille) => fates[0] = Fate::Lost,
-                Harm::OutsideTwice { share_permille } if may_be_copied && strikes(share_permille) => {
+                Harm::OutsideAnswerLost { share_permille } if happens(share_permille) => fates[0] = Fate::Lost,
+                Harm::OutsideTwice { share_permille } if may_be_copied && happens(share_permille) => {
                     fates.push(Fate::Copy);
                 }
                 Harm::OutsideBreaksOff { share_permille }
-                    if may_break_off && fates[0] == Fate::Answered && strikes(share_permille) =>
+                    if may_break_off && fates[0] == Fate::Answered && happens(share_permille) =>
                 {
                     fates[0] = Fate::BreaksOff;
                 }

@@ -87,7 +87,8 @@ impl Journal {
         ran_in: Option<u64>,
     ) -> Result<Self, JournalError> {
         let (path, campaign) = (directory.join(format!("{name}{ENDING}")), plain(campaign));
-        let former = Scanned::of(&path).ok().flatten().filter(|it| it.head.campaign == campaign && it.end.is_none());
+        let former =
+            JournalIndex::of(&path).ok().flatten().filter(|it| it.head.campaign == campaign && it.end.is_none());
         let lost = former.map(|former| &former.head.lost | &former.in_flight).unwrap_or_default();
         let file = fs::create_dir_all(directory).and_then(|()| File::create(&path)).map_err(io_at(&path))?;
         let mut journal = Self { path, file };
@@ -145,7 +146,7 @@ pub fn journals_below(directory: &Path) -> Result<Vec<PathBuf>, JournalError> {
 
 /// A finished seed. Its result stays in the file: those of a hundred machines need not fit into the memory of one.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Done {
+pub(super) struct FinishedSeed {
     pub(super) seed: u64,
     pub(super) fingerprint: u64,
     offset: u64,
@@ -153,16 +154,16 @@ pub(super) struct Done {
 
 /// A journal that was read.
 #[derive(Debug)]
-pub(super) struct Scanned {
+pub(super) struct JournalIndex {
     pub(super) path: PathBuf,
     pub(super) head: Head,
     /// By place.
-    pub(super) done: BTreeMap<u64, Done>,
+    pub(super) done: BTreeMap<u64, FinishedSeed>,
     pub(super) in_flight: BTreeSet<u64>,
     pub(super) end: Option<Value>,
 }
 
-impl Scanned {
+impl JournalIndex {
     /// None if it breaks off in its first line.
     pub(super) fn of(path: &Path) -> Result<Option<Self>, JournalError> {
         let mut reader = BufReader::new(File::open(path).map_err(io_at(path))?);
@@ -179,7 +180,7 @@ impl Scanned {
                 Some(Line::Begun(seed)) => drop(in_flight.insert(seed)),
                 Some(Line::Done { place, seed, fingerprint, .. }) => {
                     in_flight.remove(&seed);
-                    done.insert(place, Done { seed, fingerprint, offset });
+                    done.insert(place, FinishedSeed { seed, fingerprint, offset });
                 }
                 Some(Line::Ended(value)) => end = Some(value),
                 None => return Ok(Some(Self { path: path.to_owned(), head, done, in_flight, end })),
@@ -187,7 +188,7 @@ impl Scanned {
         }
     }
 
-    pub(super) fn result<R: DeserializeOwned>(&self, done: Done) -> Result<R, JournalError> {
+    pub(super) fn result<R: DeserializeOwned>(&self, done: FinishedSeed) -> Result<R, JournalError> {
         let mut file = File::open(&self.path).map_err(io_at(&self.path))?;
         file.seek(SeekFrom::Start(done.offset)).map_err(io_at(&self.path))?;
         match line(&mut BufReader::new(file), &self.path)? {

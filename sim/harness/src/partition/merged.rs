@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::journal::{Done, JournalError, Scanned};
+use super::journal::{FinishedSeed, JournalError, JournalIndex};
 
 /// The partitions of one campaign.
 #[derive(Debug, Default, Serialize)]
@@ -27,20 +27,20 @@ pub struct Merged {
     /// Seeds that were run twice, with different fingerprints.
     pub differing: BTreeSet<u64>,
     #[serde(skip)]
-    journals: Vec<Scanned>,
+    journals: Vec<JournalIndex>,
     /// By place, with the index of its journal.
     #[serde(skip)]
-    done: BTreeMap<u64, (usize, Done)>,
+    done: BTreeMap<u64, (usize, FinishedSeed)>,
     /// By seed, the further runs from other working directories. Programs print their paths, so these may differ.
     #[serde(skip)]
-    elsewhere: BTreeMap<u64, Vec<(usize, Done)>>,
+    elsewhere: BTreeMap<u64, Vec<(usize, FinishedSeed)>>,
 }
 
 /// Merges journals, by the names of their campaigns.
 pub fn merge(journals: &[PathBuf]) -> Result<Vec<Merged>, JournalError> {
-    let mut by_name: BTreeMap<String, Vec<Scanned>> = BTreeMap::new();
+    let mut by_name: BTreeMap<String, Vec<JournalIndex>> = BTreeMap::new();
     for path in journals {
-        if let Some(journal) = Scanned::of(path)? {
+        if let Some(journal) = JournalIndex::of(path)? {
             by_name.entry(journal.head.name.clone()).or_default().push(journal);
         }
     }
@@ -78,15 +78,15 @@ impl Merged {
 
     /// Why this is not the whole campaign, in sentences.
     pub fn gaps(&self) -> Vec<String> {
-        let told = |numbers: &[u32], what| {
+        let describe = |numbers: &[u32], what| {
             let list = numbers.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
             let (noun, verb) = if numbers.len() == 1 { ("partition", "is") } else { ("partitions", "are") };
             (!numbers.is_empty()).then(|| format!("{noun} {list} of {} {verb} {what}", self.of))
         };
-        told(&self.missing, "missing").into_iter().chain(told(&self.unfinished, "unfinished")).collect()
+        describe(&self.missing, "missing").into_iter().chain(describe(&self.unfinished, "unfinished")).collect()
     }
 
-    fn of(name: String, mut journals: Vec<Scanned>) -> Result<Self, JournalError> {
+    fn of(name: String, mut journals: Vec<JournalIndex>) -> Result<Self, JournalError> {
         journals.sort_by_key(|journal| journal.head.partition.number);
         refuse_foreign(&journals)?;
         let mut merged = Self { name, of: journals[0].head.partition.of, ..Self::default() };
@@ -130,13 +130,13 @@ impl Merged {
 }
 
 /// Names each journal that differs from most of the others.
-fn refuse_foreign(journals: &[Scanned]) -> Result<(), JournalError> {
-    let settings = |journal: &Scanned| -> BTreeMap<String, String> {
+fn refuse_foreign(journals: &[JournalIndex]) -> Result<(), JournalError> {
+    let settings = |journal: &JournalIndex| -> BTreeMap<String, String> {
         let fields = journal.head.campaign.as_object().into_iter().flatten();
         let fields = fields.map(|(name, value)| (name.clone(), value.to_string()));
         fields.chain([("partitions".to_owned(), journal.head.partition.of.to_string())]).collect()
     };
-    let mut kinds: BTreeMap<_, Vec<&Scanned>> = BTreeMap::new();
+    let mut kinds: BTreeMap<_, Vec<&JournalIndex>> = BTreeMap::new();
     for journal in journals {
         kinds.entry(settings(journal)).or_default().push(journal);
     }

@@ -184,7 +184,7 @@ impl Plan {
         details.write(&mut self.profile);
     }
 
-    /// The same plan, whose calls are judged as in a strict campaign, or as in any other.
+    /// This plan, whose calls are judged as in a strict campaign, or as in any other.
     pub(crate) fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
         let (details, strict_keys) = (self.details(), is_strict && self.restores() > 0 && !scenario.calls().is_empty());
         if (details.strict_keys, details.strict_own_keys) != (strict_keys, strict_keys) {
@@ -193,14 +193,14 @@ impl Plan {
         self
     }
 
-    /// The same plan, for which all promises of the bus are judged.
+    /// This plan, for which all promises of the bus are judged.
     #[must_use]
     pub(crate) fn doubting_bus(mut self) -> Self {
         self.set_details(&PlanDetails { trusts_bus: false, ..self.details() });
         self
     }
 
-    /// The same plan without the numbers of its actions.
+    /// This plan without the numbers of its actions.
     #[must_use]
     pub(crate) fn without_actions(mut self) -> Self {
         self.set_details(&PlanDetails { actions: Vec::new(), ..self.details() });

@@ -32,7 +32,7 @@ impl Plan {
         self.set_details(&details);
     }
 
-    /// The same plan, whose run goes on from timer to timer after its faults.
+    /// This plan, whose run goes on from timer to timer after its faults.
     #[doc(hidden)]
     #[must_use]
     pub fn until_rest(self) -> Self {
@@ -40,7 +40,7 @@ impl Plan {
         self.with_rest(Some(rest))
     }
 
-    /// The same plan with the end that a strict campaign gives it.
+    /// This plan with the end that a strict campaign gives it.
     pub(crate) fn with_strict_end(self, scenario: &dyn Scenario) -> Self {
         if has_bus(scenario) && !self.has_trial() { self.with_rest(Some(Rest::Strict)) } else { self }
     }
@@ -51,7 +51,7 @@ impl Plan {
         self.details().until_rest == Some(Rest::Strict)
     }
 
-    /// The same plan with another end.
+    /// This plan with another end.
     #[doc(hidden)]
     #[must_use]
     pub fn with_rest(mut self, until_rest: Option<Rest>) -> Self {

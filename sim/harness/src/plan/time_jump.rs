@@ -64,7 +64,7 @@ impl PlanDetails {
 
 impl Plan {
     /// A sentence on the jumps up to a time of the run, if there were any.
-    pub(crate) fn tell_time_jumps(&self, until_us: u64) -> Option<String> {
+    pub(crate) fn describe_time_jumps(&self, until_us: u64) -> Option<String> {
         let at_us = |jump: &TimeJump| jump.at_us.unwrap_or(self.settings.duration_us);
         let mut made = self.details().time_jumps;
         made.retain(|jump| at_us(jump) <= until_us);

@@ -297,7 +297,7 @@ impl Piece {
 }
 
 impl Plan {
-    /// The same plan, whose trial is judged as in a strict campaign.
+    /// This plan, whose trial is judged as in a strict campaign.
     #[doc(hidden)]
     #[must_use]
     pub fn with_strict_trial(self) -> Self {
@@ -305,7 +305,7 @@ impl Plan {
         self.with_trial(Trial { is_strict: true, ..trial })
     }
 
-    /// The same plan with another trial.
+    /// This plan with another trial.
     pub(crate) fn with_trial(&self, mut trial: Trial) -> Self {
         let (mut plan, mut details) = (self.clone(), self.details());
         trial.tidy();

@@ -4,14 +4,14 @@ use std::hash::{Hash, Hasher};
 
 use dacapo_core::trace::{InProgram, Record, What};
 
-pub(super) struct Portable<'a> {
+pub(super) struct PortableRecord<'a> {
     pub(super) record: &'a Record,
     pub(super) directory: &'a str,
 }
 
-impl Hash for Portable<'_> {
+impl Hash for PortableRecord<'_> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let hasher = &mut Without { hasher, directory: self.directory };
+        let hasher = &mut PortableHasher { hasher, directory: self.directory };
         let Record { step, at, node, what } = self.record;
         match what {
             // How many bytes are lost does not count. Python's bytecode holds its source's path, and PostgreSQL's caches
@@ -26,12 +26,12 @@ impl Hash for Portable<'_> {
 }
 
 /// Passes each text on with `.` in the place of the directory.
-struct Without<'a> {
+struct PortableHasher<'a> {
     hasher: &'a mut dyn Hasher,
     directory: &'a str,
 }
 
-impl Hasher for Without<'_> {
+impl Hasher for PortableHasher<'_> {
     fn write(&mut self, bytes: &[u8]) {
         match str::from_utf8(bytes) {
             Ok(text) if self.directory.len() > 1 && text.contains(self.directory) => {
@@ -69,7 +69,7 @@ mod tests {
     fn digest(directory: &str, text: &str) -> u64 {
         let what = What::Said { text: text.to_owned() };
         let record = Record { step: 1, at: Timestamp(0), node: NodeName::of("app-0"), what };
-        digest_of(0, &Portable { record: &record, directory })
+        digest_of(0, &PortableRecord { record: &record, directory })
     }
 
     #[test]

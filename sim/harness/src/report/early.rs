@@ -31,10 +31,10 @@ pub fn patience(plan: &Plan, took: Duration) -> Duration {
     if is_slow { Duration::ZERO } else { MOMENT }
 }
 
-/// Does the work, and calls `tell` meanwhile if that takes longer than the patience.
-pub fn unless_done<T>(patience: Duration, tell: &(dyn Fn() + Sync), work: impl FnOnce() -> T) -> T {
+/// Does the work, and calls `report` meanwhile if that takes longer than the patience.
+pub fn unless_done<T>(patience: Duration, report: &(dyn Fn() + Sync), work: impl FnOnce() -> T) -> T {
     if patience.is_zero() {
-        tell();
+        report();
         return work();
     }
     thread::scope(|scope| {
@@ -42,7 +42,7 @@ pub fn unless_done<T>(patience: Duration, tell: &(dyn Fn() + Sync), work: impl F
         // Without the thread, the story comes with the report.
         let _ = thread::Builder::new().spawn_scoped(scope, move || {
             if ended.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
-                tell();
+                report();
             }
         });
         work()
@@ -67,9 +67,9 @@ pub fn print_glimpse(out: &dyn Printer, result: &SeedResult) {
     let Some(violated) = result.violated() else { return };
     let (finding, diagnosis) = (result.finding(), result.diagnosis());
     let message = finding.as_ref().map_or_else(|| violated.message.clone(), |it| reworded(&it.to_string()));
-    let is_sentence_told = says_more(&violated.sentence, &violated.property);
+    let is_sentence_shown = says_more(&violated.sentence, &violated.property);
     let title = diagnosis.title.filter(|title| !message.starts_with(title.trim_end_matches('…')));
-    let headline = if is_sentence_told && finding.is_some() { reworded(&violated.sentence) } else { message };
+    let headline = if is_sentence_shown && finding.is_some() { reworded(&violated.sentence) } else { message };
     let headline = format!("{}: {}", violated.property, headline.lines().next().unwrap_or_default());
 
     // The blank line, the headline and the last sentence are always there.
@@ -100,10 +100,10 @@ pub fn print_glimpse(out: &dyn Printer, result: &SeedResult) {
 /// At most so many lines of the sentences that lead to the failure of a property. The earliest may lose its first details.
 fn last_sentences(story: &[String], property: &str, lines_max: usize) -> Vec<String> {
     let failure = story.iter().rposition(|line| line.starts_with(property)).unwrap_or(story.len());
-    let told: Vec<&String> = story[..failure].iter().filter(|line| !line.starts_with("(Not listed")).collect();
-    let first = told.len().saturating_sub(lines_max);
-    let mut last: Vec<String> = told[first..].iter().map(|line| (*line).clone()).collect();
-    if let Some(sentence) = told.iter().take(first + 1).rfind(|line| !line.starts_with(' ')) {
+    let shown: Vec<&String> = story[..failure].iter().filter(|line| !line.starts_with("(Not listed")).collect();
+    let first = shown.len().saturating_sub(lines_max);
+    let mut last: Vec<String> = shown[first..].iter().map(|line| (*line).clone()).collect();
+    if let Some(sentence) = shown.iter().take(first + 1).rfind(|line| !line.starts_with(' ')) {
         last[0].clone_from(sentence);
     }
     last
@@ -117,13 +117,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_story_is_told_before_slow_work_ends_and_never_for_quick_work() {
-        let (sender, told) = mpsc::sync_channel(1);
-        let tell = || sender.send(()).unwrap();
-        assert!(unless_done(Duration::ZERO, &tell, || told.try_recv().is_ok()));
-        unless_done(Duration::from_millis(1), &tell, || told.recv().unwrap());
-        unless_done(Duration::from_secs(86_400), &tell, || ());
-        assert!(told.try_recv().is_err());
+    fn a_story_is_reported_before_slow_work_ends_and_never_for_quick_work() {
+        let (sender, receiver) = mpsc::sync_channel(1);
+        let report = || sender.send(()).unwrap();
+        assert!(unless_done(Duration::ZERO, &report, || receiver.try_recv().is_ok()));
+        unless_done(Duration::from_millis(1), &report, || receiver.recv().unwrap());
+        unless_done(Duration::from_secs(86_400), &report, || ());
+        assert!(receiver.try_recv().is_err());
     }
 
     #[test]

@@ -144,7 +144,7 @@ impl<'a> FailureReport<'a> {
     fn print_facts(&self, out: &dyn Printer, finding: Option<&Finding>) {
         let faults = self
             .faults_of
-            .filter(|_| !tells_trial(finding))
+            .filter(|_| !is_trial_story(finding))
             .map(|violated| faults::lines(violated, out))
             .unwrap_or_default();
         for (index, line) in faults.iter().enumerate() {
@@ -177,7 +177,7 @@ impl<'a> FailureReport<'a> {
     ) {
         self.print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, remark);
-        self.print_told(out, finding);
+        self.print_sentences(out, finding);
         if let Some(seen) = seen {
             out.print(Layout::Item, &format!("  {seen}"));
         }
@@ -201,7 +201,7 @@ impl<'a> FailureReport<'a> {
         let seen = self.print_headline(out, finding, "");
         out.blank();
         if !told.is_empty() {
-            self.print_told(out, finding);
+            self.print_sentences(out, finding);
             print_suspects(out, diagnosis);
             out.blank();
         }
@@ -241,10 +241,10 @@ impl<'a> FailureReport<'a> {
             let again = format!("this bug was fixed before: the regression {} fails again", file.display());
             out.print(Layout::Sentence, &again);
         }
-        seen.filter(|_| !tells_trial(finding))
+        seen.filter(|_| !is_trial_story(finding))
     }
 
-    fn print_told(&self, out: &dyn Printer, finding: Option<&Finding>) {
+    fn print_sentences(&self, out: &dyn Printer, finding: Option<&Finding>) {
         let of_finding = finding.map(|finding| as_text(&whole_sentences(&finding.story)));
         for sentence in of_finding.as_ref().unwrap_or(&self.violated.told) {
             out.print(Layout::Item, &format!("  {sentence}"));
@@ -282,7 +282,7 @@ fn print_suspects(out: &dyn Printer, diagnosis: &Diagnosis) {
 }
 
 /// Whether the story is that of a trial, and no timeline. It has the message and the fault in itself.
-fn tells_trial(finding: Option<&Finding>) -> bool {
+fn is_trial_story(finding: Option<&Finding>) -> bool {
     finding.is_some_and(|finding| !finding.story.is_empty())
 }
 

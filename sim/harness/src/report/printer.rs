@@ -11,7 +11,7 @@ pub enum Layout<'a> {
     Item,
     /// A text behind a label. An empty label continues the line above.
     Status(&'a str),
-    /// The same, but never broken, so that it can be copied.
+    /// A text behind a label that is never broken, so that it can be copied.
     Command(&'a str),
 }
 

@@ -80,7 +80,7 @@ pub fn is_secret(name: &str) -> bool {
     PARTS.iter().any(|part| name.contains(part)) || name.rsplit('[').next().is_some_and(|last| WHOLE.contains(&last))
 }
 
-/// The same for a column or a key. One such as `tokens_left` only counts.
+/// Whether a column or a key of this name holds a secret. One such as `tokens_left` only counts.
 pub fn is_secret_column(name: &str) -> bool {
     is_secret(&name.to_ascii_lowercase().replace("tokens", ""))
 }

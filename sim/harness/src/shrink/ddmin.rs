@@ -5,10 +5,11 @@
 //! failing is not monotone, the result is minimal item by item, but perhaps not the smallest.
 
 /// Tries candidates in order: the index of the first that still fails; none if all pass. An error ends the search.
-pub(super) type First<'a, T, E> = &'a mut dyn FnMut(&mut dyn Iterator<Item = Vec<T>>) -> Result<Option<usize>, E>;
+pub(super) type FirstFailing<'a, T, E> =
+    &'a mut dyn FnMut(&mut dyn Iterator<Item = Vec<T>>) -> Result<Option<usize>, E>;
 
 /// Takes items out of a failing list until none can go. If the test gives up, `items` is what was reached by then.
-pub(super) fn ddmin<T: Clone, E>(items: &mut Vec<T>, first: First<'_, T, E>) -> Result<(), E> {
+pub(super) fn ddmin<T: Clone, E>(items: &mut Vec<T>, first: FirstFailing<'_, T, E>) -> Result<(), E> {
     if items.is_empty() {
         return Ok(());
     }
@@ -29,7 +30,7 @@ pub(super) fn ddmin<T: Clone, E>(items: &mut Vec<T>, first: First<'_, T, E>) -> 
 }
 
 /// One pass over the list: each chunk of this size is tried once, the later ones first.
-fn take_chunks_out<T: Clone, E>(items: &mut Vec<T>, size: usize, first: First<'_, T, E>) -> Result<(), E> {
+fn take_chunks_out<T: Clone, E>(items: &mut Vec<T>, size: usize, first: FirstFailing<'_, T, E>) -> Result<(), E> {
     assert!(size > 0, "a chunk holds something");
     // Whatever begins at or after this index was tried.
     let mut end = items.len();

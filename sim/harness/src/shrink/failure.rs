@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn types_of_events_tell_failures_of_services_apart_but_not_those_of_the_bus() {
+    fn types_of_events_distinguish_failures_of_services_but_not_those_of_the_bus() {
         assert!(!same("TookOut leaves -1", "PaidOut leaves -1"));
         assert!(same("TookOut leaves -1; sent at a.lua:4", "PaidOut leaves -1; sent at a.lua:4"));
         assert!(

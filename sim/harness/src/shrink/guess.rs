@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use dacapo_core::trace::{Record, What};
 
-use super::strike::struck;
+use super::one_fault::with_only_fault;
 use crate::plan::Plan;
 
 /// So many faults are tried, the nearest first.
@@ -31,8 +31,8 @@ pub(super) fn candidates(plan: &Plan, records: &[Record], named: &[u64]) -> Vec<
         What::FaultBegun { fault } if takes_down(fault) => Some((fault, record.at.0.checked_sub(sent_us)?)),
         _ => None,
     });
-    let alone = later.take(FAULTS_MAX).map(|fault| struck(plan, &[(operation, 0)], Some(fault)));
-    [struck(plan, &met, None)].into_iter().chain(alone).collect()
+    let alone = later.take(FAULTS_MAX).map(|fault| with_only_fault(plan, &[(operation, 0)], Some(fault)));
+    [with_only_fault(plan, &met, None)].into_iter().chain(alone).collect()
 }
 
 /// When the last attempt of each operation began and ended.

@@ -64,7 +64,7 @@ pub(super) fn with_only_operations(plan: &Plan, mut wanted: Vec<u64>) -> Plan {
 }
 
 impl Plan {
-    /// The same plan without these operations, and without those that wait for them.
+    /// This plan without these operations, and without those that wait for them.
     pub(crate) fn without_operations(&self, ids: &BTreeSet<u64>) -> Self {
         let mut plan = self.clone();
         plan.operations.retain(|operation| !ids.contains(&operation.id));

@@ -14,8 +14,8 @@ use crate::{
     plan::Plan,
 };
 
-/// How long the lives of a crash loop, and the times between them, are at least.
-const LIFE_MIN_US: u64 = 1_000;
+/// How long the incarnations of a crash loop, and the times between them, are at least.
+const UPTIME_MIN_US: u64 = 1_000;
 
 /// The field of a fault that says how many in 1,000 it hits.
 const SHARE: &str = "share_permille";
@@ -87,9 +87,9 @@ fn lower_harms(what: &Harm) -> Vec<Harm> {
     lower.filter(|harm| !flickers(harm)).collect()
 }
 
-/// Whether a host would come and go so quickly that a run of a few seconds has a million lives.
+/// Whether a host would come and go so quickly that a run of a few seconds has a million incarnations.
 fn flickers(what: &Harm) -> bool {
-    matches!(what, Harm::CrashLoop { down_us, up_us, .. } if *down_us.min(up_us) < LIFE_MIN_US)
+    matches!(what, Harm::CrashLoop { down_us, up_us, .. } if *down_us.min(up_us) < UPTIME_MIN_US)
 }
 
 fn lower_triggers(trigger: &Trigger) -> Vec<Trigger> {

@@ -11,7 +11,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `failure` | when two failures are the same |
-//! | `sought` | what else a smaller plan must keep, so that it passes after a fix |
+//! | `target` | what else a smaller plan must keep, so that it passes after a fix |
 //! | `one_id` | the shorter way where the failing id is known |
 //! | `sequences` | only the requests that hang together with a suspect |
 //! | `trials` | trying candidates, each once, on several threads |
@@ -22,7 +22,7 @@
 //! | `lower` | earlier, shorter, weaker, less |
 //! | `sendable` | what must stay, so that the workload could send the plan |
 //! | `recorded` | fewer requests of a recorded test |
-//! | `strike` | one fault that strikes one request at the right moment |
+//! | `one_fault` | one fault that hits one request at the right moment |
 //! | `settings` | plain settings, fewer customers |
 //! | `variations` | fewer switches of threads, slow calls and pieces of streams |
 //! | `watch` | the default budget, and progress |
@@ -33,13 +33,13 @@ pub(crate) mod failure;
 mod guess;
 mod items;
 mod lower;
+mod one_fault;
 mod one_id;
 mod recorded;
 mod sendable;
 mod sequences;
 mod settings;
-mod sought;
-mod strike;
+mod target;
 mod trials;
 mod variations;
 mod watch;
@@ -56,7 +56,7 @@ pub use self::watch::{Watch, budget_for, default_budget};
 use self::{
     items::Item,
     sendable::FixedNumbers,
-    sought::{Fate, Sought},
+    target::{CandidateOutcome, TargetFailure},
     trials::{Limits, Trials, size},
     watch::Progress,
 };
@@ -71,7 +71,7 @@ use crate::{
 };
 
 /// With so few items, taking them out one by one costs less than a search for the moment of a fault.
-const STRUCK_ITEMS_MIN: usize = 8;
+const OVERLAP_ITEMS_MIN: usize = 8;
 
 /// Up to how many items are lowered one by one; more are taken to be a plan that resists.
 const LOWERED_ITEMS_MAX: usize = 40;
@@ -154,7 +154,7 @@ pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Resu
     Ok(shrink_until(runner, (plan, &first), options, &mut limits, Watch::NOBODY)?.0)
 }
 
-/// The same. If a still smaller plan was met that breaks the property in another way, that is shrunk as well, within the
+/// Shrinks a plan. If a still smaller plan was met that breaks the property in another way, that is shrunk as well, within the
 /// same budget: it may be another mistake.
 pub fn shrink_both(
     runner: &dyn Runner,
@@ -164,7 +164,7 @@ pub fn shrink_both(
     shrink_watched(runner, plan, options, Watch::NOBODY)
 }
 
-/// The same, and tells how it is getting on.
+/// Shrinks like [`shrink_both`], and reports its progress.
 #[doc(hidden)]
 pub fn shrink_watched(
     runner: &dyn Runner,
@@ -248,7 +248,7 @@ fn shrink_until(
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
     let records = &first.records;
     let named = explain::named_operations(runner.scenario(), records, violation);
-    let is_costly = plan.behaviour().costly_runs && size(plan) > STRUCK_ITEMS_MIN;
+    let is_costly = plan.behaviour().costly_runs && size(plan) > OVERLAP_ITEMS_MIN;
     let mut guesses = if is_costly { guess::candidates(plan, records, &named) } else { Vec::new() };
     let id = explain::FailingId::of(runner.scenario(), plan, records, violation);
     guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, &id.circles)));
@@ -261,7 +261,7 @@ fn shrink_until(
     let (of_id, judgement) = (id.as_ref().map(|id| id.circles[1].clone()), &first.reached.invariants);
     let has_workflow = runner.scenario().declarations().list().iter().any(|it| it.steps().is_some());
     let goes_on = judgement.first.is_some() || violation.step == 0;
-    let sought = Sought {
+    let target = TargetFailure {
         kinds: kinds.clone(),
         failing: failing.clone(),
         resting: id.filter(|_| violation.step == 0),
@@ -269,9 +269,9 @@ fn shrink_until(
     };
     let progress = Progress::of(watch, plan);
     let cheap = on_event_engine(runner, plan, &|other| kinds.is(&failing, other), options, watch);
-    let trials = Trials::new(runner, &plain_run, sought, options.jobs, limits, progress);
+    let trials = Trials::new(runner, &plain_run, target, options.jobs, limits, progress);
     let fixed = FixedNumbers::of(&plan.operations);
-    let mut shrinking = Shrinking { plan: plan.clone(), trials, fixed: &fixed };
+    let mut shrinking = Shrinker { plan: plan.clone(), trials, fixed: &fixed };
     shrinking.bound(violation.step);
     if cheap.is_some_and(|cheap| shrinking.adopt(cheap)) {
         guesses.clear();
@@ -284,7 +284,7 @@ fn shrink_until(
         Ok(()) => Minimality::Minimal,
         Err(OutOfTime) => Minimality::TimeRanOut,
     };
-    let Shrinking { plan, trials, .. } = shrinking;
+    let Shrinker { plan, trials, .. } = shrinking;
     let outcome = runner.run(&plan, &plain_run)?;
     let violation = outcome.violation.as_deref().filter(|violation| kinds.is(&failing, violation)).cloned();
     let violation = violation.unwrap_or_else(|| panic!("only plans that break {} were taken", failing.property));
@@ -293,13 +293,13 @@ fn shrink_until(
 }
 
 /// The smallest plan so far.
-struct Shrinking<'a> {
+struct Shrinker<'a> {
     plan: Plan,
     trials: Trials<'a>,
     fixed: &'a FixedNumbers,
 }
 
-impl Shrinking<'_> {
+impl Shrinker<'_> {
     /// `guesses` rest on what the violation names. `of_id` are the requests of its id, if it has one.
     fn go(&mut self, first: &Outcome, guesses: Vec<Plan>, of_id: Option<Vec<u64>>) -> Result<(), OutOfTime> {
         self.try_these(guesses)?;
@@ -314,7 +314,7 @@ impl Shrinking<'_> {
         }
         self.cut_groups()?;
         self.take_kinds_of_variations_out()?;
-        self.let_one_fault_strike()?;
+        self.keep_one_fault()?;
         loop {
             let before = self.plan.clone();
             self.try_these(settings::plain(&self.plan).into_iter().chain(settings::without_spread(&self.plan)))?;
@@ -335,7 +335,7 @@ impl Shrinking<'_> {
     /// Takes what another engine has found if it fails here too, even if the time is over.
     fn adopt(&mut self, Shrunk { plan, runs, .. }: Shrunk) -> bool {
         self.trials.runs += runs + 1;
-        let Fate::Fails(step) = self.trials.fate(&plan) else { return false };
+        let CandidateOutcome::Fails(step) = self.trials.fate(&plan) else { return false };
         self.trials.progress.found(&plan);
         self.plan = plan;
         self.bound(step);
@@ -345,7 +345,7 @@ impl Shrinking<'_> {
     /// A failing run of fewer things has fewer records; one that goes on for much longer is taken to pass. What fails
     /// at its end may take any number, and only the end shows which workflows are stuck.
     fn bound(&mut self, step: u64) {
-        self.trials.steps_max = (step > 0 && self.trials.sought.stuck.is_none()).then_some(step * 2 + 1_000);
+        self.trials.steps_max = (step > 0 && self.trials.target.stuck.is_none()).then_some(step * 2 + 1_000);
     }
 
     /// Takes the first of these that still fails, if any does.
@@ -355,7 +355,7 @@ impl Shrinking<'_> {
         Ok(self.take_first(candidates.into_iter().filter(|it| *it != whole && fixed.are_kept_in(it)))?.is_some())
     }
 
-    /// The same, and says which that was.
+    /// Takes the first candidate that still fails, and returns its index.
     fn take_first(&mut self, mut candidates: impl Iterator<Item = Plan>) -> Result<Option<usize>, OutOfTime> {
         let Some((index, plan, step)) = self.trials.first(&mut candidates)? else { return Ok(None) };
         self.plan = plan;
@@ -397,14 +397,14 @@ impl Shrinking<'_> {
     }
 
     /// Takes faults out, since few of them are needed. If one is, it may need only the request that it meets.
-    fn let_one_fault_strike(&mut self) -> Result<(), OutOfTime> {
+    fn keep_one_fault(&mut self) -> Result<(), OutOfTime> {
         self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
         let whole = self.plan.clone();
-        if whole.faults.is_empty() || size(&whole) <= STRUCK_ITEMS_MIN {
+        if whole.faults.is_empty() || size(&whole) <= OVERLAP_ITEMS_MIN {
             return Ok(());
         }
         let records = self.trials.records(&whole);
-        self.try_these(strike::candidates(&whole, &records)).map(drop)
+        self.try_these(one_fault::candidates(&whole, &records)).map(drop)
     }
 
     /// Faults, then operations, then all together, until no single item can go.

@@ -7,7 +7,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use dacapo_core::trace::{Record, What};
 
-use super::{Shrinking, clients, items, lower, settings};
+use super::{Shrinker, clients, items, lower, settings};
 use crate::{deadline::OutOfTime, plan::Plan};
 
 /// Up to so many requests are tried to meet without any fault.
@@ -45,7 +45,7 @@ fn as_sent(mut plan: Plan, sent_us: &BTreeMap<u64, u64>) -> Plan {
     plan
 }
 
-impl Shrinking<'_> {
+impl Shrinker<'_> {
     pub(super) fn go_for_one_id(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
         if self.plan.behaviour().costly_runs {
             self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
@@ -53,7 +53,7 @@ impl Shrinking<'_> {
         }
         self.take_kinds_of_variations_out()?;
         if self.plan.behaviour().costly_runs {
-            self.let_one_fault_strike()?;
+            self.keep_one_fault()?;
         }
         loop {
             let before = self.plan.clone();

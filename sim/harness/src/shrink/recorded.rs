@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::trace::{Record, What};
 use dacapo_properties::Violation;
 
-use super::{Shrinking, ddmin::ddmin};
+use super::{Shrinker, ddmin::ddmin};
 use crate::{
     deadline::OutOfTime,
     plan::{Piece, Plan, Trial, TrialRequest},
@@ -20,7 +20,7 @@ pub(super) fn named(records: &[Record], violation: &Violation) -> Vec<u32> {
     records.iter().filter(|record| violation.steps.contains(&record.step)).filter_map(id).collect()
 }
 
-impl Shrinking<'_> {
+impl Shrinker<'_> {
     pub(super) fn shrink_trial(&mut self, trial: &Trial, named: &[u32]) -> Result<(), OutOfTime> {
         let whole = self.plan.clone();
         // A trial is judged at its end.

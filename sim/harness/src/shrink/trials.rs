@@ -12,7 +12,7 @@ use dacapo_core::{digest::digest_of, trace::Record};
 
 use super::{
     ShrinkOptions,
-    sought::{Fate, Sought},
+    target::{CandidateOutcome, TargetFailure},
     watch::Progress,
 };
 use crate::{
@@ -53,12 +53,12 @@ pub(super) struct Trials<'a> {
     runner: &'a dyn Runner,
     options: RunOptions,
     /// What candidates must break, and how.
-    pub(super) sought: Sought,
+    pub(super) target: TargetFailure,
     jobs: usize,
     limits: &'a mut Limits,
     pub(super) progress: Progress<'a>,
     /// By the plan's digest, what came of it and up to which step it was looked at.
-    seen: BTreeMap<u64, (Fate, u64)>,
+    seen: BTreeMap<u64, (CandidateOutcome, u64)>,
     /// Runs that were made.
     pub(super) runs: u64,
     /// Candidates that had been tried before.
@@ -73,7 +73,7 @@ impl<'a> Trials<'a> {
     pub(super) fn new(
         runner: &'a dyn Runner,
         options: &RunOptions,
-        sought: Sought,
+        target: TargetFailure,
         jobs: usize,
         limits: &'a mut Limits,
         progress: Progress<'a>,
@@ -84,7 +84,7 @@ impl<'a> Trials<'a> {
         Self {
             runner,
             options,
-            sought,
+            target,
             jobs,
             limits,
             progress,
@@ -116,17 +116,21 @@ impl<'a> Trials<'a> {
             }
             let allowed = self.limits.allowed(&digests);
             let fates = self.fates(&batch[..allowed], &digests[..allowed])?;
-            let failing = fates.iter().position(|fate| matches!(fate, Fate::Fails(_)));
+            let failing = fates.iter().position(|fate| matches!(fate, CandidateOutcome::Fails(_)));
             self.limits.counted.extend(&digests[..failing.map_or(allowed, |index| index + 1)]);
             // What stands behind the first that fails is tried only with several jobs, and must change nothing.
-            for (plan, fate) in batch.iter().zip(&fates).take_while(|(_, fate)| !matches!(fate, Fate::Fails(_))) {
-                if *fate == Fate::FailsOtherwise && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than)) {
+            for (plan, fate) in
+                batch.iter().zip(&fates).take_while(|(_, fate)| !matches!(fate, CandidateOutcome::Fails(_)))
+            {
+                if *fate == CandidateOutcome::FailsOtherwise
+                    && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than))
+                {
                     self.otherwise = Some(plan.clone());
                 }
             }
             let found = batch.into_iter().zip(fates).enumerate().find_map(|(index, (plan, fate))| {
                 // Fates of later ones may be known too, but the first counts.
-                let Fate::Fails(step) = fate else { return None };
+                let CandidateOutcome::Fails(step) = fate else { return None };
                 Some((tried + index, plan, step))
             });
             if let Some((_, plan, _)) = &found {
@@ -149,8 +153,8 @@ impl<'a> Trials<'a> {
             let digest = digest_of(0, &plan.to_json());
             match self.known(digest) {
                 None => free -= 1,
-                Some(Fate::Fails(_)) => free = 0,
-                Some(Fate::Passes | Fate::FailsOtherwise) => {}
+                Some(CandidateOutcome::Fails(_)) => free = 0,
+                Some(CandidateOutcome::Passes | CandidateOutcome::FailsOtherwise) => {}
             }
             batch.push(plan);
             digests.push(digest);
@@ -159,14 +163,14 @@ impl<'a> Trials<'a> {
     }
 
     /// A failure stands; a plan that passed up to a step may fail later.
-    fn known(&self, digest: u64) -> Option<Fate> {
+    fn known(&self, digest: u64) -> Option<CandidateOutcome> {
         let (fate, looked) = *self.seen.get(&digest)?;
-        (fate != Fate::Passes || looked >= self.steps_max.unwrap_or(u64::MAX)).then_some(fate)
+        (fate != CandidateOutcome::Passes || looked >= self.steps_max.unwrap_or(u64::MAX)).then_some(fate)
     }
 
-    fn fates(&mut self, batch: &[Plan], digests: &[u64]) -> Result<Vec<Fate>, OutOfTime> {
+    fn fates(&mut self, batch: &[Plan], digests: &[u64]) -> Result<Vec<CandidateOutcome>, OutOfTime> {
         let bound = self.steps_max.unwrap_or(u64::MAX);
-        let mut fates: Vec<Option<Fate>> = digests.iter().map(|digest| self.known(*digest)).collect();
+        let mut fates: Vec<Option<CandidateOutcome>> = digests.iter().map(|digest| self.known(*digest)).collect();
         self.known += fates.iter().flatten().count() as u64;
         let new: Vec<usize> = (0..batch.len()).filter(|index| fates[*index].is_none()).collect();
         if new.is_empty() {
@@ -176,11 +180,11 @@ impl<'a> Trials<'a> {
             deadline.check()?;
         }
         let this = &*self;
-        let tried: Vec<Fate> = match &new[..] {
+        let tried: Vec<CandidateOutcome> = match &new[..] {
             [only] => vec![this.fate(&batch[*only])],
             several => thread::scope(|scope| {
                 let threads: Vec<_> = several.iter().map(|index| scope.spawn(|| this.fate(&batch[*index]))).collect();
-                threads.into_iter().map(|thread| thread.join().unwrap_or(Fate::Passes)).collect()
+                threads.into_iter().map(|thread| thread.join().unwrap_or(CandidateOutcome::Passes)).collect()
             }),
         };
         self.runs += new.len() as u64;
@@ -192,10 +196,10 @@ impl<'a> Trials<'a> {
         Ok(fates.into_iter().flatten().collect())
     }
 
-    pub(super) fn fate(&self, plan: &Plan) -> Fate {
-        let outcome = self.runner.run(plan, &self.sought.options(&self.options, self.steps_max));
+    pub(super) fn fate(&self, plan: &Plan) -> CandidateOutcome {
+        let outcome = self.runner.run(plan, &self.target.options(&self.options, self.steps_max));
         // A candidate that cannot be carried out is none.
-        outcome.map_or(Fate::Passes, |outcome| self.sought.fate(self.runner.scenario(), plan, &outcome))
+        outcome.map_or(CandidateOutcome::Passes, |outcome| self.target.fate(self.runner.scenario(), plan, &outcome))
     }
 }
 

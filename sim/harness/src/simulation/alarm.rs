@@ -9,7 +9,7 @@ use std::{
 use dacapo_core::readable::readable;
 
 use super::{
-    check::{tell, test},
+    check::{print_uncaptured, test},
     part, save,
 };
 use crate::{partition::Journal, plan::Plan};
@@ -45,7 +45,7 @@ impl Alarm {
             // If that fails, the proper end of the journal will say why.
             let _ = journal.end(&part::End { failure: Some((place, text.clone())), ..part::End::default() });
         }
-        tell(&text);
+        print_uncaptured(&text);
         self.file.replace(Some(file));
     }
 

@@ -85,7 +85,10 @@ impl Check<'_> {
         let mut tally = Tally::default();
         let folder = self.regressions.filter(|_| which == asked_for || !environment.names_one());
         if let Some(skipped) = self.regressions.filter(|_| folder.is_none()) {
-            tell(&format!("note: DACAPO_SEED runs one seed, without the regressions in {}", skipped.display()));
+            print_uncaptured(&format!(
+                "note: DACAPO_SEED runs one seed, without the regressions in {}",
+                skipped.display()
+            ));
         }
         let ran = folder.map_or(Ok(()), |folder| runs.regressions(folder, &mut tally));
         let regressions = tally.chained.0;
@@ -124,7 +127,7 @@ impl Check<'_> {
         warn_of_programs(&tally.tested);
         workflows::conclude(self, &tally);
         for sentence in tally.cut_short.sentences() {
-            tell(&format!("accepted in {}: {sentence}", test().as_deref().unwrap_or("this check")));
+            print_uncaptured(&format!("accepted in {}: {sentence}", test().as_deref().unwrap_or("this check")));
         }
         if tally.seeds > 0 && tally.cut_short.seeds() == tally.seeds {
             runs.undecided.push(ALL_CUT_SHORT.to_owned());
@@ -202,7 +205,7 @@ fn warn(verdict: &Verdict, seeds: usize) {
     if !verdict.doubts().is_empty() {
         let plain = Plain::default();
         report::warn_of_suspicious(&plain, test().as_deref().unwrap_or("this check"), verdict.doubts(), "");
-        tell(&plain.text());
+        print_uncaptured(&plain.text());
     }
     if verdict.warnings().is_empty() {
         return;
@@ -210,7 +213,7 @@ fn warn(verdict: &Verdict, seeds: usize) {
     let plain = Plain::default();
     let runs = format!("{seeds} seeds{}", test().map(|test| format!(" of {test}")).unwrap_or_default());
     report::warn(&plain, &runs, verdict.warnings(), ".untested([…])", "`.strict()`, the test");
-    tell(&plain.text());
+    print_uncaptured(&plain.text());
 }
 
 fn warn_of_programs(tested: &Tested) {
@@ -225,12 +228,12 @@ fn warn_of_programs(tested: &Tested) {
         tested.routes.print(&plain);
         report::warn_of_parked(&plain, &runs, &parked);
         report::warn_of_suspicious(&plain, &runs, &suspicious, "");
-        tell(&plain.text());
+        print_uncaptured(&plain.text());
     }
 }
 
 /// Cargo captures what `eprintln!` writes, and drops it if the test passes. It does not capture this.
-pub(super) fn tell(text: &str) {
+pub(super) fn print_uncaptured(text: &str) {
     let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
 }
 

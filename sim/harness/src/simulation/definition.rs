@@ -124,7 +124,7 @@ impl Definition {
         drawn
     }
 
-    /// The same, with the action of each operation.
+    /// Draws the workload, with the action of each operation.
     pub fn draw_by_action(
         &self,
         draw: &mut dyn Draw,

@@ -6,7 +6,7 @@ use dacapo_service::invariants::Declarations;
 use super::{
     checked::Checked,
     error::SetupError,
-    promise::{Always, Eventually, Make},
+    promise::{Always, Eventually, PropertyFactory},
     situation::Sometimes,
 };
 use crate::{acceptance::Acceptance, campaign::verdict::never_began, fault::Family};
@@ -14,7 +14,7 @@ use crate::{acceptance::Acceptance, campaign::verdict::never_began, fault::Famil
 /// What a test demands of its runs: properties that hold in each, and situations that happen in at least one.
 #[derive(Clone, Default)]
 pub struct Demands {
-    promises: Vec<Make>,
+    promises: Vec<PropertyFactory>,
     situations: Vec<Sometimes>,
     /// The kinds of faults that have to begin.
     #[doc(hidden)]

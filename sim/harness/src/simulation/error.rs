@@ -113,7 +113,7 @@ pub enum CheckError {
     /// A property was violated.
     #[error("{0}")]
     Broken(Box<Failure>),
-    /// The same plan ran in two ways: something in a service depends on more than its inputs.
+    /// One plan ran in two ways: something in a service depends on more than its inputs.
     #[error("{}", difference::of_check(.0))]
     NotDeterministic(Box<Difference>),
     /// No property was violated, but something that should have been tested never occurred, or a run met a limit of the

@@ -83,7 +83,7 @@ impl Faults {
         &self.left_out
     }
 
-    /// The same without these kinds. Programs then meet them in no form: without power cuts, crashes are only kills.
+    /// These faults without these kinds. Programs then meet them in no form: without power cuts, crashes are only kills.
     #[must_use]
     pub fn without(mut self, families: impl IntoIterator<Item = Family>) -> Self {
         for family in families {

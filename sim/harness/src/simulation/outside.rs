@@ -11,7 +11,7 @@ use dacapo_service::{Response, outside::MockResponse};
 
 use super::{Always, Eventually, Observation, Promise};
 
-type Serve<S> = Arc<dyn Fn(&mut S, &CallRequest) -> Response + Send + Sync>;
+type ServeFn<S> = Arc<dyn Fn(&mut S, &CallRequest) -> Response + Send + Sync>;
 type HeaderValue<S> = Arc<dyn Fn(&S, &CallRequest) -> String + Send + Sync>;
 
 /// Another system in a simulation; made by [`outside`].
@@ -19,7 +19,7 @@ type HeaderValue<S> = Arc<dyn Fn(&S, &CallRequest) -> String + Send + Sync>;
 pub struct Outside<S> {
     name: ServiceName,
     start: S,
-    serve: Serve<S>,
+    serve: ServeFn<S>,
     headers: Vec<(String, HeaderValue<S>)>,
 }
 

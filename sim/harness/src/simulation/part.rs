@@ -34,7 +34,7 @@ const NAME_LETTERS_MAX: usize = 160;
 
 /// What is the same in all partitions of a check.
 #[derive(Serialize, Deserialize)]
-struct Whole {
+struct CheckIdentity {
     test: String,
     seeds: usize,
     /// Of the seeds, and of the plan of the first.
@@ -96,10 +96,10 @@ impl MergedCheck {
         Self::judged(merged, false)
     }
 
-    /// The same; with `strict`, as if the test were strict.
+    /// Judges the journals of one check; with `strict`, as if the test were strict.
     #[doc(hidden)]
     pub fn judged(merged: &Merged, strict: bool) -> Result<Self, JournalError> {
-        let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
+        let (whole, ends): (CheckIdentity, Vec<End>) = (merged.campaign()?, merged.ends()?);
         let (cut, failure) = ends.iter().filter_map(|end| end.failure.clone()).min().unzip();
         let chained = Fingerprint(ends.first().map_or(0, |end| end.regressions));
         let mut tally = Tally { chained, gaps: merged.gaps(), ..Tally::default() };
@@ -162,11 +162,11 @@ pub(super) fn begin(
     let name = format!("{short}-{:08x}", digest_of(0, &test) >> 32);
     let digest = digest_of(0, &(seeds, check.draw(seeds[0])?.to_json()));
     let directory = save::folder(check.plans).join("partitions").join(partition.directory());
-    let whole = Whole { test, seeds: seeds.len(), digest, demands_situations };
+    let whole = CheckIdentity { test, seeds: seeds.len(), digest, demands_situations };
     Ok(Share::begin(&directory, &name, partition, &whole, Journaled::Fingerprints)?)
 }
 
-/// The same on every machine, and another for each check: package, program, test, and which of its checks it is.
+/// A name that is equal on every machine and differs for each check: package, program, test, and which of its checks it is.
 fn test_name() -> String {
     static CHECKS: Mutex<BTreeMap<String, u32>> = Mutex::new(BTreeMap::new());
     let program = env::current_exe().unwrap_or_default();

@@ -247,17 +247,17 @@ mod tests {
     #[test]
     fn a_script_says_it_in_a_table() {
         let read = |value: Value| read(&value).map(|planned| planned.to_string());
-        let told = |text: &str| Ok(text.to_owned());
+        let ok = |text: &str| Ok(text.to_owned());
         assert_eq!(
             read(json!({ "at": 5, "lasting": 0.5, "crash": "shop-0" })),
-            told("crash of shop-0 at 5.000s for 0.500s")
+            ok("crash of shop-0 at 5.000s for 0.500s")
         );
         assert_eq!(
             read(json!({ "at": 0, "cut": ["shop-0", "bus"] })),
-            told("partition between shop-0 and bus at 0.000s for 1.000s")
+            ok("partition between shop-0 and bus at 0.000s for 1.000s")
         );
         let harm = json!({ "kind": "disk_full", "room_bytes": 0 });
-        assert_eq!(read(json!({ "at": 1, "harm": harm })), told("disk full but for 0 bytes at 1.000s for 1.000s"));
+        assert_eq!(read(json!({ "at": 1, "harm": harm })), ok("disk full but for 0 bytes at 1.000s for 1.000s"));
         for (wrong, words) in [
             (json!({ "crash": "shop-0" }), "missing field `at`"),
             (json!({ "at": 1 }), "exactly one of"),

@@ -9,11 +9,11 @@ use dacapo_service::Service;
 use super::seen::{Exchange, Eye, Observation, Seen};
 
 /// Creates a property for each run.
-pub(super) type Make = Arc<dyn Fn() -> Box<dyn Property> + Send + Sync>;
+pub(super) type PropertyFactory = Arc<dyn Fn() -> Box<dyn Property> + Send + Sync>;
 
 /// A property that must hold at every step. Created by [`promise`], or from a function that creates a [`Property`].
 #[derive(Clone)]
-pub struct Always(pub(super) Make);
+pub struct Always(pub(super) PropertyFactory);
 
 impl Always {
     /// The property, for one run.
@@ -25,7 +25,7 @@ impl Always {
 /// A property that must hold at the end, when the faults are over and everything is completed. Created by [`promise`],
 /// or from a function that creates a [`Property`] which checks in its `finish`.
 #[derive(Clone)]
-pub struct Eventually(pub(super) Make);
+pub struct Eventually(pub(super) PropertyFactory);
 
 impl Eventually {
     /// The property, for one run.
@@ -154,7 +154,7 @@ impl Promise {
         self.gathering(start, move |state, observation, _| gather(state, observation), judge)
     }
 
-    /// The same; an answer comes with its exchange.
+    /// Like [`all_sights_at_the_end`](Self::all_sights_at_the_end), but an answer comes with its exchange.
     #[doc(hidden)]
     pub fn gathering<S: Clone + Send + Sync + 'static>(
         self,
@@ -174,7 +174,7 @@ impl Promise {
         start: S,
         judge: Judge<S>,
         at_the_end: Option<JudgeEnd<S>>,
-    ) -> Make {
+    ) -> PropertyFactory {
         Arc::new(move || {
             let (state, judge, at_the_end) = (start.clone(), Arc::clone(&judge), at_the_end.clone());
             Box::new(Rule { promise: self, state, eye: Eye::default(), judge, at_the_end, checks: 0 })

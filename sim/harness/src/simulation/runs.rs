@@ -14,7 +14,7 @@ use dacapo_core::{
 
 use super::{
     alarm::Alarm,
-    check::{Check, tell, test},
+    check::{Check, print_uncaptured, test},
     checked::Checked,
     error::{CheckError, SetupError},
     failure::Failure,
@@ -47,7 +47,7 @@ use crate::{
     run::{Outcome, RunOptions, Runner},
     shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, budget_for, shrink_run},
     tested::Tester,
-    verify::{Audited, Compared, Difference, verify},
+    verify::{AuditedRun, Difference, RunComparison, verify},
     workflows::CommonBaselines,
 };
 
@@ -110,7 +110,7 @@ pub(super) struct Runs<'a> {
     /// The runs that decide nothing, in sentences.
     pub(super) undecided: Vec<String>,
     /// The first plan, and its run with all records.
-    first: Option<(Plan, Audited)>,
+    first: Option<(Plan, AuditedRun)>,
     /// The result that the campaign has not taken yet.
     latest: Option<SeedResult>,
     /// The seeds that have passed.
@@ -209,7 +209,9 @@ impl<'a> Runs<'a> {
         let is_debug_build = || std::env::current_exe().is_ok_and(|program| program.iter().any(|it| it == "debug"));
         if clock.now().monotonic.since(*began) > SLOW_AFTER && is_debug_build() {
             ADVISED.call_once(|| {
-                tell("note: seeds are slow in a debug build; use `--profile campaign` of the template, or `--release`");
+                print_uncaptured(
+                    "note: seeds are slow in a debug build; use `--profile campaign` of the template, or `--release`",
+                );
             });
         }
     }
@@ -249,16 +251,16 @@ impl<'a> Runs<'a> {
         let Some((plan, first)) = self.first.as_ref().filter(|_| self.seeds.len() > 1) else { return Ok(()) };
         let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
         let runner = self.check.runner;
-        let again = Audited::run(runner, plan, &self.keeping(plan)).map_err(wrong)?;
+        let again = AuditedRun::run(runner, plan, &self.keeping(plan)).map_err(wrong)?;
         let traces = Difference::between(&first.outcome, &again.outcome);
         if traces.is_none() && tally.tested.calls_differ.is_some() {
             return Ok(());
         }
         let calls = first.differing_calls(&again, runner, plan, &self.options(plan)).map_err(wrong)?;
-        match Compared::of(plan, traces, calls) {
-            Compared::Equal => {}
-            Compared::Calls(warning) => tally.tested.calls_differ = Some(warning),
-            Compared::Traces(difference) => return Err(CheckError::NotDeterministic(difference)),
+        match RunComparison::of(plan, traces, calls) {
+            RunComparison::Equal => {}
+            RunComparison::Calls(warning) => tally.tested.calls_differ = Some(warning),
+            RunComparison::Traces(difference) => return Err(CheckError::NotDeterministic(difference)),
         }
         Ok(())
     }
@@ -359,10 +361,10 @@ impl<'a> Runs<'a> {
         }
         if let Some(SeedFailure::Undecided(why) | SeedFailure::Differs(why)) = &result.failure {
             let sentence = format!("{}: {why}", origin.whose(plan));
-            tell(&format!("undecided: {sentence}"));
+            print_uncaptured(&format!("undecided: {sentence}"));
             self.undecided.push(sentence);
         } else {
-            self.first.get_or_insert_with(|| (result.judged_plan(plan).clone(), Audited { outcome, calls }));
+            self.first.get_or_insert_with(|| (result.judged_plan(plan).clone(), AuditedRun { outcome, calls }));
         }
         Ok(result)
     }
@@ -396,7 +398,7 @@ impl<'a> Runs<'a> {
             };
             runs.run(plan, &options, &mut self.baselines)
         };
-        Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| tell(&it.to_string())), run)
+        Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| print_uncaptured(&it.to_string())), run)
     }
 
     /// What there is to tell of a plan that breaks a promise.
@@ -481,13 +483,14 @@ impl<'a> Runs<'a> {
         let Check { runner, jobs, plans, shrink_within, .. } = *self.check;
         let file = save::unfinished(plans, &run.plan, property);
         let budget = if shrink_within == Duration::MAX { budget_for(run.took) } else { shrink_within };
-        let note = |note: String| tell(&format!("{note}; the smallest plan so far is in {}", file.display()));
+        let note =
+            |note: String| print_uncaptured(&format!("{note}; the smallest plan so far is in {}", file.display()));
         let watch = Watch { note: &note, smaller: &|smaller| save::so_far(&file, smaller) };
         let story = Plain::default();
         early::print_glimpse(&story, &run.result);
         let (story, options) = (story.text(), ShrinkOptions::within(budget, run.result.engine, jobs));
         let shrink = || shrink_run(runner, run, &options, None, watch);
-        match early::unless_done(early::patience(&run.plan, run.took), &|| tell(&story), shrink) {
+        match early::unless_done(early::patience(&run.plan, run.took), &|| print_uncaptured(&story), shrink) {
             Ok(shrunk) => Ok(shrunk),
             Err(ShrinkError::Plan(error)) => Err(error),
             Err(ShrinkError::Passes) => unreachable!("this very plan was seen to break a promise"),

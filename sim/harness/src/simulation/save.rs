@@ -33,7 +33,7 @@ pub(super) fn safe(name: &str) -> String {
 /// Names that simulations have if the test gives them none.
 const UNNAMED: [&str; 2] = ["simulation", "programs"];
 
-/// The same for a plan. Those of simulations without a name are told apart by their content.
+/// The name under which a plan is saved. Plans of simulations without a name are told apart by their content.
 fn name_of(plan: &Plan, property: &str) -> String {
     let name = file_name(&plan.scenario, property, plan.seed);
     if UNNAMED.contains(&plan.scenario.as_str()) {

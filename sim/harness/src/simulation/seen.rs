@@ -141,11 +141,11 @@ pub struct Attempt {
     pub error: String,
 }
 
-type Judging<'a> = &'a mut dyn FnMut(Observation<'_>, Option<&Exchange>) -> Result<(), String>;
+type JudgeFn<'a> = &'a mut dyn FnMut(Observation<'_>, Option<&Exchange>) -> Result<(), String>;
 
 /// A request that was sent.
 #[derive(Debug)]
-struct Asked {
+struct SentRequest {
     exchange: Exchange,
     /// The step of its first attempt.
     step: u64,
@@ -156,7 +156,7 @@ struct Asked {
 /// Makes [`Observation`]s out of records, and remembers which steps belong together.
 #[derive(Debug, Default)]
 pub struct Eye {
-    asked: BTreeMap<u64, Asked>,
+    asked: BTreeMap<u64, SentRequest>,
     steps: BTreeMap<Key, Vec<u64>>,
 }
 
@@ -170,9 +170,9 @@ impl Eye {
         self.look_closely(record, &mut |observation, _| judge(observation))
     }
 
-    /// The same; an answer comes with its exchange.
+    /// Like [`look`](Self::look), but an answer comes with its exchange.
     #[doc(hidden)]
-    pub fn look_closely(&mut self, record: &Record, closely: Judging<'_>) -> Result<(), (String, Vec<u64>)> {
+    pub fn look_closely(&mut self, record: &Record, closely: JudgeFn<'_>) -> Result<(), (String, Vec<u64>)> {
         let now = Duration::from_micros(record.at.0);
         let mut judge = |observation: Observation<'_>| closely(observation, None);
         match &record.what {
@@ -203,14 +203,14 @@ impl Eye {
                 let asked = self.asked.entry(*operation).or_insert_with(|| {
                     let (headers, unanswered) = Default::default();
                     let exchange = Exchange { answer: answer(), headers, began: now, ended: now, unanswered };
-                    Asked { exchange, step: record.step, latest: now }
+                    SentRequest { exchange, step: record.step, latest: now }
                 });
                 asked.exchange.answer.attempts += 1;
                 asked.latest = now;
                 Ok(())
             }
             What::OperationUnknown { operation, error, .. } => {
-                if let Some(Asked { exchange, latest, .. }) = self.asked.get_mut(operation) {
+                if let Some(SentRequest { exchange, latest, .. }) = self.asked.get_mut(operation) {
                     let status = asking::unsettled_status(error);
                     exchange.unanswered.push(Attempt { began: *latest, ended: now, status, error: error.clone() });
                 }
@@ -223,7 +223,7 @@ impl Eye {
                 Ok(())
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                let Some(Asked { exchange, step, .. }) = self.asked.get_mut(operation) else { return Ok(()) };
+                let Some(SentRequest { exchange, step, .. }) = self.asked.get_mut(operation) else { return Ok(()) };
                 (exchange.answer.status, exchange.ended) = (*status, now);
                 exchange.answer.body.clone_from(body);
                 closely(Observation::Answer(exchange), Some(exchange)).map_err(|message| (message, vec![*step]))

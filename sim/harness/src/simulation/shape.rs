@@ -73,7 +73,7 @@ mod tests {
     const SHAPE: Shape = Shape { customers: 3, operations: 20, lasting: Duration::from_secs(2) };
 
     #[test]
-    fn a_story_is_told_by_one_customer_in_order() {
+    fn a_story_is_sent_by_one_customer_in_order() {
         let story = |_: &mut dyn Draw, customer| {
             let path = format!("/things/{customer}");
             vec![Operation::post("things", path.clone()), Operation::get("things", path)]

@@ -6,7 +6,7 @@ use dacapo_core::{Event, trace::Record};
 use dacapo_properties::{Property, Verdict};
 
 use super::{
-    promise::Make,
+    promise::PropertyFactory,
     seen::{Eye, Seen},
 };
 
@@ -15,7 +15,7 @@ use super::{
 pub struct Sometimes {
     pub(super) name: &'static str,
     /// None: the bus's own properties, or the engine, count it.
-    pub(super) make: Option<Make>,
+    pub(super) make: Option<PropertyFactory>,
 }
 
 /// Starts the definition of a situation; its name says what happened, such as `a cancelled seat was sold again`.
@@ -49,14 +49,14 @@ impl Situation {
         })
     }
 
-    /// The same for events and the answers to customers.
+    /// Like [`events`](Self::events), for events and the answers to customers.
     pub fn events_and_answers<S: Clone + Send + Sync + 'static>(
         self,
         start: S,
         met: impl Fn(&mut S, Seen<'_>) -> bool + Send + Sync + 'static,
     ) -> Sometimes {
         let met = Arc::new(met);
-        let make: Make = Arc::new(move || {
+        let make: PropertyFactory = Arc::new(move || {
             let (state, met) = (start.clone(), Arc::clone(&met));
             let met = move |state: &mut S, seen: Seen<'_>| met(state, seen);
             Box::new(Counter { name: self.name, eye: Eye::default(), state, met, count: 0 })

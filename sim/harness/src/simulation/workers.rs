@@ -130,7 +130,7 @@ impl Board {
         while is_alive && let Some(seed) = self.take() {
             let reply = writeln!(socket, "{seed}").ok().and_then(|()| lines.next()?.ok());
             is_alive = reply.is_some();
-            let passed = reply.and_then(|line| serde_json::from_str::<Option<Passed>>(&line).ok()?);
+            let passed = reply.and_then(|line| serde_json::from_str::<Option<WorkerResult>>(&line).ok()?);
             let progress = passed.map_or(Progress::Other, |passed| Progress::Passed(Box::new(passed.into())));
             self.seeds().taken.insert(seed, progress);
             self.changed.notify_all();
@@ -185,14 +185,14 @@ fn serve(run: &mut dyn FnMut(u64) -> Option<SeedResult>) -> io::Result<()> {
     })?;
     writeln!(socket, "ready")?;
     for seed in seeds {
-        socket.write_all((serde_json::to_string(&run(seed).map(Passed::from))? + "\n").as_bytes())?;
+        socket.write_all((serde_json::to_string(&run(seed).map(WorkerResult::from))? + "\n").as_bytes())?;
     }
     Ok(())
 }
 
 /// A result with the counts that usually stay in the process of its run.
 #[derive(Serialize, Deserialize)]
-struct Passed {
+struct WorkerResult {
     result: SeedResult,
     answers: (u64, u64, u64),
     families: Vec<(Family, (u64, u64))>,
@@ -200,7 +200,7 @@ struct Passed {
     checks: Vec<(String, u64)>,
 }
 
-impl From<SeedResult> for Passed {
+impl From<SeedResult> for WorkerResult {
     fn from(mut result: SeedResult) -> Self {
         let local = std::mem::take(&mut result.local);
         let checks = local.judged.iter().map(|judged| (judged.name.to_owned(), judged.checks)).collect();
@@ -208,8 +208,8 @@ impl From<SeedResult> for Passed {
     }
 }
 
-impl From<Passed> for SeedResult {
-    fn from(Passed { mut result, answers, families, checks }: Passed) -> Self {
+impl From<WorkerResult> for SeedResult {
+    fn from(WorkerResult { mut result, answers, families, checks }: WorkerResult) -> Self {
         let judged = |(name, checks): (String, u64)| Judged {
             name: intern(&name),
             sentence: "",

@@ -5,7 +5,7 @@ use std::fs;
 use dacapo_core::workflow::ReachedVariants;
 
 use super::{
-    check::{Check, tell, test},
+    check::{Check, print_uncaptured, test},
     save,
 };
 use crate::{campaign::tally::Tally, workflows::Teller};
@@ -29,10 +29,10 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
     for (warning, repeat) in teller.warnings(summary, check.runner) {
         let advice = warning.needs.advice_in_rust().unwrap_or_default();
         let repeat = repeat.map(|repeat| format!("\n  To repeat it: {repeat}")).unwrap_or_default();
-        tell(&format!("WARNING in {name}: {}{repeat}\n  {advice}", warning.text));
+        print_uncaptured(&format!("WARNING in {name}: {}{repeat}\n  {advice}", warning.text));
     }
     for (_, sentence) in summary.accepted() {
-        tell(&format!("accepted in {name}: {sentence}"));
+        print_uncaptured(&format!("accepted in {name}: {sentence}"));
     }
     // One seed is mostly the replay of a variant in this very file.
     if tally.seeds > 1 {
@@ -42,7 +42,7 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
             fs::write(directory.join(ReachedVariants::FILE), variants)
         });
         if let Err(error) = written {
-            tell(&format!("cannot save the variants in {}: {error}", directory.display()));
+            print_uncaptured(&format!("cannot save the variants in {}: {error}", directory.display()));
         }
     }
 }

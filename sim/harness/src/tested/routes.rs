@@ -60,7 +60,8 @@ struct Route {
     /// Why its races prove nothing, if it has only a copy to race with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     only_copy: Option<String>,
-    struck: u64,
+    #[serde(rename = "struck")]
+    crashes: u64,
     violations: BTreeSet<String>,
     /// The properties that would be violated in a strict campaign.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -178,13 +179,13 @@ impl Instance {
             None if heading.contains(Routes::ONLY_IF_STRICT) => Needs::STRICT,
             _ => Needs::NEVER,
         };
-        let text = format!("{heading}\n  {}", self.told().replace('\n', "\n  "));
+        let text = format!("{heading}\n  {}", self.describe().replace('\n', "\n  "));
         let (about, diagnosis) = (Some(about.to_owned()), self.diagnosis.clone());
         Warning { about, trial: self.seed, diagnosis, ..Warning::new(property, needs, text) }
     }
 
     /// Its story, or else one sentence.
-    fn told(&self) -> String {
+    fn describe(&self) -> String {
         let seed = self.seed.map(|seed| format!(" (trial {seed})")).unwrap_or_default();
         let (first, rest) = self.story.split_first().unwrap_or((&self.text, &[]));
         let rest = rest.iter().map(|line| readable(line).to_string());
@@ -212,7 +213,7 @@ fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, 
             others.push((about, instance));
             continue;
         }
-        instance.told().lines().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
+        instance.describe().lines().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
         let same: VecDeque<_>;
         (same, rest) = rest.into_iter().partition(|(_, other)| instance.has_lines_of(other));
         if !same.is_empty() {
@@ -305,7 +306,7 @@ impl Routes {
 
     /// The heading of each warning, and its lines for each route or host that has it.
     pub fn warnings(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
-        self.warnings.iter().map(|(heading, all)| (heading.as_str(), all.values().map(Instance::told).collect()))
+        self.warnings.iter().map(|(heading, all)| (heading.as_str(), all.values().map(Instance::describe).collect()))
     }
 
     /// A warning for each heading and each route or host that has it.
@@ -321,7 +322,9 @@ impl Routes {
     pub fn diagnoses(&self) -> Vec<(&str, &Diagnosis, String)> {
         let mut all = Vec::new();
         for (heading, instances) in &self.warnings {
-            all.extend(instances.values().filter_map(|it| Some((heading.as_str(), it.diagnosis.as_ref()?, it.told()))));
+            all.extend(
+                instances.values().filter_map(|it| Some((heading.as_str(), it.diagnosis.as_ref()?, it.describe()))),
+            );
         }
         all
     }
@@ -354,7 +357,7 @@ impl Routes {
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  races  faults  findings", "route")));
         for (
             route,
-            Route { raced, races, only_copy, struck, violations, findings, has_warning, untested, kinds, .. },
+            Route { raced, races, only_copy, crashes, violations, findings, has_warning, untested, kinds, .. },
         ) in &self.routes
         {
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
@@ -372,7 +375,7 @@ impl Routes {
                     races.shortfall().unwrap_or_else(|| if *has_warning { "only warnings" } else { "none" }.to_owned())
                 }
             };
-            out.print(Layout::Item, &format!("  {:width$}  {raced:5}  {struck:6}  {findings}", name(route)));
+            out.print(Layout::Item, &format!("  {:width$}  {raced:5}  {crashes:6}  {findings}", name(route)));
         }
         out.blank();
         self.print_ledger(out);
@@ -416,10 +419,10 @@ impl Routes {
                 self.routes.insert(route.clone(), tried);
             }
             What::Program(InProgram::Raced(meeting)) => self.count_race(meeting),
-            What::FaultBegun { .. } => self.routes.values_mut().for_each(|route| route.struck = 1),
+            What::FaultBegun { .. } => self.routes.values_mut().for_each(|route| route.crashes = 1),
             // The failure of a provider is no fault of the plan.
             What::Said { .. } if record.node == simulator() => {
-                self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.struck = 1);
+                self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.crashes = 1);
             }
             What::Program(InProgram::Found(finding)) => {
                 if matches!(finding.severity, Severity::Violation | Severity::IfStrict) {
@@ -513,7 +516,7 @@ impl Routes {
     pub(crate) fn count(&mut self, kind: Option<TrialKind>, has_failed: bool) {
         for route in self.routes.values_mut() {
             if kind == Some(TrialKind::Circumstance) {
-                route.struck = 0;
+                route.crashes = 0;
             }
             route.kinds.extend(kind.map(|kind| (kind, Trials { run: 1, failed: has_failed.into() })));
         }
@@ -529,7 +532,7 @@ impl Routes {
             // Webhooks, and races of earlier revisions, count as they are. A hold may take back what timings have counted.
             let others = (route.raced + more.raced).saturating_sub(route.races.met() + more.races.met());
             route.races.add(&more.races);
-            (route.raced, route.struck) = (others + route.races.met(), route.struck + more.struck);
+            (route.raced, route.crashes) = (others + route.races.met(), route.crashes + more.crashes);
             route.violations.extend(more.violations.clone());
             route.findings.extend(more.findings.clone());
             for (kind, more) in &more.kinds {
@@ -560,9 +563,9 @@ impl Routes {
 
     /// How many trials were sent to race, and how many were struck.
     pub fn totals(&self) -> [u64; 2] {
-        self.routes
-            .values()
-            .fold([0, 0], |[raced, struck], route| [raced + route.raced + route.races.unmet(), struck + route.struck])
+        self.routes.values().fold([0, 0], |[raced, crashes], route| {
+            [raced + route.raced + route.races.unmet(), crashes + route.crashes]
+        })
     }
 
     /// Whether a trial has missed its step, or could not read its rows.

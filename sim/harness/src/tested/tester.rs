@@ -33,10 +33,10 @@ use crate::{cast::Cast, run::RunOptions, simulation::INSPECTIONS_FROM};
 
 /// Finds out what runs test, by looking at their records. It follows one run at a time.
 #[derive(Debug, Clone)]
-pub struct Tester(Arc<Mutex<Watched>>);
+pub struct Tester(Arc<Mutex<TesterState>>);
 
 #[derive(Debug, Default)]
-struct Watched {
+struct TesterState {
     routes: BTreeMap<ServiceName, Vec<Route>>,
     action_paths: Vec<String>,
     /// The segments of those routes, and of the paths of actions.
@@ -80,7 +80,7 @@ impl Tester {
         clients.services.retain(|(name, _)| scenario.clients().contains(name));
         let mut paths = scenario.action_paths();
         paths.extend(routes.values().flatten().map(|route| route.template().to_owned()));
-        let watched = Watched {
+        let watched = TesterState {
             segments: paths.iter().flat_map(|path| path.split(['/', '?'])).map(str::to_owned).collect(),
             action_paths: scenario.action_paths(),
             clients: clients.instances().into_iter().collect(),
@@ -91,7 +91,7 @@ impl Tester {
             keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::with_own_keys),
             programs,
             parked,
-            ..Watched::default()
+            ..TesterState::default()
         };
         Self(Arc::new(Mutex::new(watched)))
     }
@@ -99,7 +99,8 @@ impl Tester {
     /// Says which plan runs next. Records do not tell what its requests wait for, nor the routes of those that are not sent.
     #[doc(hidden)]
     pub fn prepare_for(&self, plan: &crate::Plan) {
-        let Watched { routes, action_paths, counter, .. } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let TesterState { routes, action_paths, counter, .. } =
+            &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         counter.awaited = waits::awaited_types(plan);
         counter.actions = actions::of_operations(plan, action_paths);
         counter.planned.clear();
@@ -121,7 +122,7 @@ impl Tester {
     /// Takes what the properties say of the run that it has looked at, which has passed.
     pub(crate) fn passed(&self, properties: &[Judged]) {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Watched { judges: Some(judges), tested, .. } = &mut *watched {
+        if let TesterState { judges: Some(judges), tested, .. } = &mut *watched {
             tested.clients.finish(judges, properties);
         }
     }
@@ -130,7 +131,7 @@ impl Tester {
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
-        let Watched {
+        let TesterState {
             routes,
             action_paths,
             segments,
@@ -168,7 +169,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
             }
         }
-        *watched = Watched {
+        *watched = TesterState {
             routes,
             action_paths,
             segments,
@@ -179,13 +180,13 @@ impl Tester {
             judges,
             parked,
             keys,
-            ..Watched::default()
+            ..TesterState::default()
         };
         tested
     }
 }
 
-impl Watched {
+impl TesterState {
     fn observe(&mut self, record: &Record) {
         self.runs += u32::from(record.step == 1);
         if self.runs > 1 {

@@ -56,7 +56,7 @@ pub(super) struct Traffic {
     /// The requests of workloads, by route and by [what has become of them](reach).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     planned: BTreeMap<String, Counts>,
-    /// The same by action, with the reasons of their refusals.
+    /// The requests of workloads by action, with the reasons of their refusals.
     #[serde(skip_serializing_if = "ActionCounts::is_empty")]
     actions: ActionCounts,
     /// The segments of known routes and actions, which are no ids.
@@ -315,7 +315,7 @@ pub(super) fn row_of(service: &ServiceName, method: &str, route: Option<&str>, p
 pub(super) struct Counter {
     /// The row of each operation.
     routes: BTreeMap<u64, String>,
-    /// The same for the plan's operations, by their paths as they are written.
+    /// The row of each of the plan's operations, by its path as it is written.
     pub(super) planned: BTreeMap<u64, String>,
     /// The number and the name of each operation's action.
     pub(super) actions: BTreeMap<u64, (u16, String)>,

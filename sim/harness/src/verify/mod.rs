@@ -50,7 +50,7 @@ pub struct Difference {
     pub before: Vec<Record>,
     /// The first record that differs, in one run; none if that run had ended.
     pub one: Option<Record>,
-    /// The same step of the other run.
+    /// The record of that step in the other run.
     pub other: Option<Record>,
     /// What led to them: of each event, operation, connection, key and node that they are about, the last records.
     /// If the system calls of programs differ too, the last entry says how, in a record of step 0.
@@ -108,19 +108,19 @@ pub struct Verified {
 
 /// Carries the plan out twice and compares.
 pub fn verify(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Verified, PlanError> {
-    let first = Audited::run(runner, plan, options)?;
+    let first = AuditedRun::run(runner, plan, options)?;
     let difference = compare(runner, plan, options, &first)?.into_difference();
     Ok(Verified { outcome: first.outcome, difference })
 }
 
 /// A run with its system calls.
 #[derive(Debug)]
-pub(crate) struct Audited {
+pub(crate) struct AuditedRun {
     pub(crate) outcome: Outcome,
     pub(crate) calls: Calls,
 }
 
-impl Audited {
+impl AuditedRun {
     pub(crate) fn run(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Self, PlanError> {
         let mut calls = Calls::default();
         Ok(Self { outcome: runner.run_audited(plan, options, &mut calls)?, calls })
@@ -142,7 +142,7 @@ impl Audited {
 
 /// How two runs of a plan compare.
 #[derive(Debug)]
-pub(crate) enum Compared {
+pub(crate) enum RunComparison {
     Equal,
     /// Only their system calls differ: the warning.
     Calls(String),
@@ -150,7 +150,7 @@ pub(crate) enum Compared {
     Traces(Box<Difference>),
 }
 
-impl Compared {
+impl RunComparison {
     /// Puts together how traces and calls differ.
     pub(crate) fn of(plan: &Plan, traces: Option<Box<Difference>>, calls: Option<String>) -> Self {
         match (traces, calls) {
@@ -176,14 +176,14 @@ pub(crate) fn compare(
     runner: &dyn Runner,
     plan: &Plan,
     options: &RunOptions,
-    first: &Audited,
-) -> Result<Compared, PlanError> {
-    let second = Audited::run(runner, plan, options)?;
+    first: &AuditedRun,
+) -> Result<RunComparison, PlanError> {
+    let second = AuditedRun::run(runner, plan, options)?;
     let mut traces = Difference::between(&first.outcome, &second.outcome);
     if let Some(difference) = &mut traces {
         find_record(runner, plan, options, difference)?;
     }
-    Ok(Compared::of(plan, traces, first.differing_calls(&second, runner, plan, options)?))
+    Ok(RunComparison::of(plan, traces, first.differing_calls(&second, runner, plan, options)?))
 }
 
 /// Adds the first record that differs, and what led to it, if further runs differ too.
@@ -197,15 +197,15 @@ fn find_record(
     for _ in 0..TRIES_MAX {
         let found = stretch(runner, plan, options, after)?;
         match found {
-            Found::Here { before, one, other } => {
+            StretchOutcome::Here { before, one, other } => {
                 difference.led = context::gather(runner, plan, options, one.as_deref(), other.as_deref())?;
                 difference.before = before;
                 difference.one = one.map(|record| *record);
                 difference.other = other.map(|record| *record);
                 break;
             }
-            Found::Earlier(step) => after = step,
-            Found::Nothing => {
+            StretchOutcome::Earlier(step) => after = step,
+            StretchOutcome::Nothing => {
                 // It leaks now and then: another pair may differ elsewhere.
                 let (one, other) = (runner.run(plan, options)?, runner.run(plan, options)?);
                 if one.fingerprint != other.fingerprint {
@@ -229,7 +229,7 @@ fn equal_until(one: &Outcome, other: &Outcome) -> u64 {
 }
 
 /// What two further runs show of one stretch.
-enum Found {
+enum StretchOutcome {
     /// The first record that differs.
     Here { before: Vec<Record>, one: Option<Box<Record>>, other: Option<Box<Record>> },
     /// These two differ before it, after this step.
@@ -239,20 +239,20 @@ enum Found {
 }
 
 /// Carries the plan out twice up to the next checkpoint after a step, and compares the records since then.
-fn stretch(runner: &dyn Runner, plan: &Plan, options: &RunOptions, after: u64) -> Result<Found, PlanError> {
+fn stretch(runner: &dyn Runner, plan: &Plan, options: &RunOptions, after: u64) -> Result<StretchOutcome, PlanError> {
     let through = after + CHECKPOINT_RECORDS;
     let keep = Keep::Between { after: after.saturating_sub(BEFORE_RECORDS), through };
     let keeping = RunOptions { keep, until: Some(through), ..options.clone() };
     let (one, other) = (runner.run(plan, &keeping)?, runner.run(plan, &keeping)?);
     if one.fingerprint == other.fingerprint {
-        return Ok(Found::Nothing);
+        return Ok(StretchOutcome::Nothing);
     }
     let equal = equal_until(&one, &other);
     if equal < after {
-        return Ok(Found::Earlier(equal));
+        return Ok(StretchOutcome::Earlier(equal));
     }
     let at = one.records.iter().zip(&other.records).take_while(|(one, other)| one == other).count();
     let before = one.records[at.saturating_sub(BEFORE_RECORDS as usize)..at].to_vec();
     let (one, other) = (one.records.into_iter().nth(at), other.records.into_iter().nth(at));
-    Ok(Found::Here { before, one: one.map(Box::new), other: other.map(Box::new) })
+    Ok(StretchOutcome::Here { before, one: one.map(Box::new), other: other.map(Box::new) })
 }

@@ -3,12 +3,12 @@
 pub(crate) mod declared;
 pub(crate) mod frozen_comparison;
 mod summary;
-mod telling;
+mod teller;
 pub(crate) mod variants;
 
 pub(crate) use self::frozen_comparison::acceptance_of;
 pub use self::{
     frozen_comparison::{CommonBaselines, PROPERTY, Sought, run_seeking},
     summary::{Origin, WorkflowSummary},
-    telling::Teller,
+    teller::Teller,
 };

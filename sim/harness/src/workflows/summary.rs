@@ -35,7 +35,7 @@ pub struct WorkflowSummary {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) declared: Vec<(DeclaredVariant, u64, Origin)>,
     /// What only the second runs of seeds have shown, by what differs.
-    pub(super) found: BTreeMap<String, Found>,
+    pub(super) found: BTreeMap<String, DeviationCount>,
     accepted: Vec<(Acceptance, u64)>,
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Reach {
 
 /// A deviation, and its first example.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Found {
+pub(super) struct DeviationCount {
     pub(super) times: u64,
     pub(super) seeds: u64,
     pub(super) origin: Origin,
@@ -75,7 +75,7 @@ impl Origin {
     }
 }
 
-impl Found {
+impl DeviationCount {
     pub(super) fn new(origin: Origin, plan: &Plan, requests: &[u64]) -> Self {
         Self { times: 0, seeds: 1, origin, plan: compact(plan), requests: requests.to_vec() }
     }
@@ -149,7 +149,8 @@ impl WorkflowSummary {
             self.add_declared(variant, *count, origin);
         }
         for (what, more) in &other.found {
-            let sum = self.found.entry(what.clone()).or_insert_with(|| Found { times: 0, seeds: 0, ..more.clone() });
+            let sum =
+                self.found.entry(what.clone()).or_insert_with(|| DeviationCount { times: 0, seeds: 0, ..more.clone() });
             sum.times += more.times;
             sum.seeds += more.seeds;
         }

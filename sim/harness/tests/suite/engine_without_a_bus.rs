@@ -146,7 +146,7 @@ fn a_campaign_finds_what_a_crash_breaks_and_the_plan_is_shrunk_to_it() {
 }
 
 #[test]
-fn a_check_of_calm_runs_passes_and_tells_what_it_saw() {
+fn a_check_without_faults_passes_and_reports_what_it_saw() {
     let counters = counters();
     let check = Check {
         runner: &counters,

@@ -31,7 +31,7 @@ const TOUR_SHARES: [u64; 2] = [60, 85];
 const GOING_BACK: [u64; 2] = [0, 30];
 const DETOUR: u64 = 30;
 const ON_TARGET: u64 = 70;
-const HURRIED_IF_CALM: u64 = 5;
+const HURRIED_IF_RELAXED: u64 = 5;
 
 impl Sequence<'_> {
     /// Adds all its requests. `room` says about how many more the run takes.
@@ -68,13 +68,13 @@ impl Sequence<'_> {
             }
             let in_turn = match last {
                 Some(place) if self.draw.chance(SAME_ACTION) => Some(place),
-                _ if !self.draw.chance(self.temper.orderly) => None,
-                Some(place) => Some((place + 1) % self.temper.weights.len()),
+                _ if !self.draw.chance(self.rates.orderly) => None,
+                Some(place) => Some((place + 1) % self.rates.weights.len()),
                 None => Some(0),
             };
-            let place = in_turn.unwrap_or_else(|| self.temper.any_action(self.draw));
+            let place = in_turn.unwrap_or_else(|| self.rates.any_action(self.draw));
             last = Some(place);
-            if in_turn.is_none() || self.draw.chance(self.temper.weights[place]) {
+            if in_turn.is_none() || self.draw.chance(self.rates.weights[place]) {
                 self.perform(place, false)?;
             }
         }
@@ -93,7 +93,7 @@ impl Sequence<'_> {
 
     fn focus(&mut self) -> Result<(), String> {
         let count = *self.draw.pick(&TARGETS);
-        let targets: Vec<usize> = (0..count).map(|_| self.temper.any_action(self.draw)).collect();
+        let targets: Vec<usize> = (0..count).map(|_| self.rates.any_action(self.draw)).collect();
         let mut chosen = BTreeSet::new();
         for target in &targets {
             self.collect_needs(*target, &mut chosen);
@@ -105,9 +105,9 @@ impl Sequence<'_> {
             }
         }
         for place in &chosen {
-            self.perform_calmly(*place)?;
+            self.perform_relaxed(*place)?;
         }
-        self.temper.sticky = 90;
+        self.rates.sticky = 90;
         let chosen = Vec::from_iter(chosen);
         for _ in 0..*self.draw.pick(&FURTHER_REQUESTS) {
             let among = if self.draw.chance(ON_TARGET) { &targets } else { &chosen };
@@ -130,11 +130,11 @@ impl Sequence<'_> {
         for _ in 0..self.draw.below(chosen.len() as u64 + 1) {
             self.postpone(&mut chosen);
         }
-        self.temper.sticky = 100;
+        self.rates.sticky = 100;
         // All that follows a timer waits for it, and a tour is long.
-        self.temper.patient /= 4;
+        self.rates.patient /= 4;
         for (done, place) in chosen.iter().enumerate() {
-            self.perform_calmly(*place)?;
+            self.perform_relaxed(*place)?;
             if self.draw.chance(going_back) {
                 self.go_back(&chosen[..=done])?;
             }
@@ -176,11 +176,11 @@ impl Sequence<'_> {
     }
 
     /// Adds a request on the latest ids, seldom in a race, and without a timer that would end its workflow early.
-    fn perform_calmly(&mut self, place: usize) -> Result<(), String> {
-        let usual = (self.temper.sticky, self.temper.hurried, self.temper.patient);
-        (self.temper.sticky, self.temper.hurried, self.temper.patient) = (100, HURRIED_IF_CALM, 0);
+    fn perform_relaxed(&mut self, place: usize) -> Result<(), String> {
+        let usual = (self.rates.sticky, self.rates.hurried, self.rates.patient);
+        (self.rates.sticky, self.rates.hurried, self.rates.patient) = (100, HURRIED_IF_RELAXED, 0);
         let performed = self.perform(place, true);
-        (self.temper.sticky, self.temper.hurried, self.temper.patient) = usual;
+        (self.rates.sticky, self.rates.hurried, self.rates.patient) = usual;
         performed
     }
 

@@ -6,7 +6,7 @@ use dacapo_core::{Key, NodeName, ServiceName};
 
 /// What waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Held {
+pub(super) enum HoldTarget {
     Service(ServiceName),
     Lane(ServiceName, Key),
     /// The deliveries of a key to all services.
@@ -16,7 +16,7 @@ pub(super) enum Held {
     Request(NodeName, String),
 }
 
-impl Held {
+impl HoldTarget {
     pub(super) fn describe(&self) -> String {
         match self {
             Self::Service(service) => format!("all events wait for {service}"),
@@ -30,29 +30,29 @@ impl Held {
 
 /// What waits now. All copies show the same.
 #[derive(Debug, Clone, Default)]
-pub struct Hold(Arc<Mutex<Option<Held>>>);
+pub struct Hold(Arc<Mutex<Option<HoldTarget>>>);
 
 impl Hold {
     /// Whether a service must not get the deliveries of a key yet.
     pub fn keeps_delivery(&self, service: &ServiceName, key: &Key) -> bool {
         match &*self.held() {
-            Some(Held::Service(held)) => held == service,
-            Some(Held::Lane(held, held_key)) => held == service && held_key == key,
-            Some(Held::Key(held_key)) => held_key == key,
-            Some(Held::Outside(_) | Held::Request(..)) | None => false,
+            Some(HoldTarget::Service(held)) => held == service,
+            Some(HoldTarget::Lane(held, held_key)) => held == service && held_key == key,
+            Some(HoldTarget::Key(held_key)) => held_key == key,
+            Some(HoldTarget::Outside(_) | HoldTarget::Request(..)) | None => false,
         }
     }
 
     /// The external service whose calls must fail.
     pub fn outside(&self) -> Option<ServiceName> {
-        if let Some(Held::Outside(outside)) = &*self.held() { Some(outside.clone()) } else { None }
+        if let Some(HoldTarget::Outside(outside)) = &*self.held() { Some(outside.clone()) } else { None }
     }
 
     pub(in crate::engine) fn keeps_messages_of(&self, host: &NodeName) -> bool {
-        matches!(&*self.held(), Some(Held::Request(customer, _)) if customer == host)
+        matches!(&*self.held(), Some(HoldTarget::Request(customer, _)) if customer == host)
     }
 
-    pub(super) fn held(&self) -> MutexGuard<'_, Option<Held>> {
+    pub(super) fn held(&self) -> MutexGuard<'_, Option<HoldTarget>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

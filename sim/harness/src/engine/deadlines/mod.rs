@@ -29,7 +29,7 @@ use dacapo_core::{
 use serde::Deserialize;
 
 pub use self::hold::Hold;
-use self::{hold::Held, workflow::Workflow};
+use self::{hold::HoldTarget, workflow::Workflow};
 use super::{chance::Chance, waiting_timers::WaitingTimers};
 use crate::{
     fault::{Fault, Harm, Trigger, Waits},
@@ -42,7 +42,7 @@ use crate::{
 pub(super) struct Deadlines {
     /// Those that have not begun.
     pending: Vec<Fault>,
-    active: Option<Active>,
+    active: Option<ActiveFault>,
     /// None if the plan has no such fault.
     pub(super) hold: Option<Hold>,
     /// What has happened since the last [step](Self::step).
@@ -61,11 +61,11 @@ pub(super) struct Deadlines {
 #[derive(Debug)]
 enum Occasion {
     Event(Arc<Event>),
-    Request { operation: u64, held: Held, workflow: Workflow },
+    Request { operation: u64, held: HoldTarget, workflow: Workflow },
 }
 
 #[derive(Debug)]
-struct Active {
+struct ActiveFault {
     fault: u32,
     workflow: Workflow,
     /// The call that is kept failing, until it has ended.
@@ -95,7 +95,7 @@ enum Stage {
 
 /// What a step is decided by.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Present<'a> {
+pub(super) struct StepContext<'a> {
     pub(super) timers: &'a WaitingTimers,
     pub(super) now_us: u64,
     pub(super) bus_time: WallTime,
@@ -161,7 +161,7 @@ impl Deadlines {
             && !self.pending.is_empty()
             && method != "GET"
         {
-            let held = Held::Request(customer.clone(), format!("{method} {path}"));
+            let held = HoldTarget::Request(customer.clone(), format!("{method} {path}"));
             let workflow = Workflow::of_texts(path, body);
             self.occasions.push(Occasion::Request { operation: *operation, held, workflow });
         }
@@ -181,7 +181,7 @@ impl Deadlines {
     }
 
     /// The next thing to do now. The caller does it, and asks again.
-    pub(super) fn step(&mut self, chance: &Chance, present: Present<'_>) -> Option<Step> {
+    pub(super) fn step(&mut self, chance: &Chance, present: StepContext<'_>) -> Option<Step> {
         let occasions = std::mem::take(&mut self.occasions);
         let Some(active) = &mut self.active else {
             return occasions.iter().find_map(|occasion| self.begin_at(occasion, chance, present));
@@ -192,7 +192,7 @@ impl Deadlines {
                 let key = timer.key.clone();
                 active.stage = lagging;
                 if active.swaps_hold {
-                    self.set_held(Some(Held::Key(key)));
+                    self.set_held(Some(HoldTarget::Key(key)));
                 }
                 Some(Step::ChangeHold)
             }
@@ -212,7 +212,7 @@ impl Deadlines {
         }
     }
 
-    fn begin_at(&mut self, occasion: &Occasion, chance: &Chance, present: Present<'_>) -> Option<Step> {
+    fn begin_at(&mut self, occasion: &Occasion, chance: &Chance, present: StepContext<'_>) -> Option<Step> {
         for (index, fault) in self.pending.iter().enumerate() {
             if matches!(fault.trigger, Trigger::At { us } if us <= present.now_us)
                 && let Some((held, active)) = self.meet(fault, occasion, chance, present)
@@ -227,11 +227,17 @@ impl Deadlines {
     }
 
     /// What a fault would keep waiting at an occasion; none if it passes that over.
-    fn meet(&self, fault: &Fault, at: &Occasion, chance: &Chance, present: Present<'_>) -> Option<(Held, Active)> {
-        let Present { timers, bus_time, now_us, .. } = present;
+    fn meet(
+        &self,
+        fault: &Fault,
+        at: &Occasion,
+        chance: &Chance,
+        present: StepContext<'_>,
+    ) -> Option<(HoldTarget, ActiveFault)> {
+        let StepContext { timers, bus_time, now_us, .. } = present;
         let active = |workflow, jumps_left, lag_us| {
             let stage = Stage::Lags { until_us: now_us };
-            Active { fault: fault.id, workflow, call: None, jumps_left, lag_us, swaps_hold: false, stage }
+            ActiveFault { fault: fault.id, workflow, call: None, jumps_left, lag_us, swaps_hold: false, stage }
         };
         match (&fault.what, at) {
             (Harm::TimerFirst { share_permille, lag_us, handled }, Occasion::Request { operation, held, workflow }) => {
@@ -242,7 +248,7 @@ impl Deadlines {
                 if self.followers.contains(operation) {
                     workflow = workflow.or_latest(&self.timed_keys, timers, bus_time);
                 }
-                Some((held.clone(), Active { swaps_hold: !handled, ..active(workflow, 1, *lag_us) }))
+                Some((held.clone(), ActiveFault { swaps_hold: !handled, ..active(workflow, 1, *lag_us) }))
             }
             (Harm::DeadlinePasses { waits, share_permille, lag_us, deadlines }, Occasion::Event(event)) => {
                 let meets = |name: &ServiceName| {
@@ -260,23 +266,26 @@ impl Deadlines {
                     let (mut active, fails_first) = match key_forgotten_at(event) {
                         Some(deadline) if *deadlines > 1 && deadline <= present.limit => {
                             let call = Some(Call { deadline, outlives_key: true, ..call });
-                            (Active { call, ..active(Workflow::default(), 1, *lag_us) }, true)
+                            (ActiveFault { call, ..active(Workflow::default(), 1, *lag_us) }, true)
                         }
                         _ => {
                             let of_workflow = active(Workflow::of_event(event), *deadlines, *lag_us);
-                            (Active { call: Some(call), ..of_workflow }, self.lets_calls_fail_first)
+                            (ActiveFault { call: Some(call), ..of_workflow }, self.lets_calls_fail_first)
                         }
                     };
                     if fails_first {
                         active.stage = Stage::Lags { until_us: now_us.saturating_add(*lag_us) };
                     }
-                    return Some((Held::Outside(outside), active));
+                    return Some((HoldTarget::Outside(outside), active));
                 }
                 timers.iter().next()?;
                 let mut takers = self.types.iter().filter(|(_, types)| types.contains(&event.event_type));
                 let service = takers.find(|(service, _)| meets(service))?.0.clone();
-                let held =
-                    if *waits == Waits::Key { Held::Lane(service, event.key.clone()) } else { Held::Service(service) };
+                let held = if *waits == Waits::Key {
+                    HoldTarget::Lane(service, event.key.clone())
+                } else {
+                    HoldTarget::Service(service)
+                };
                 Some((
                     held,
                     active(
@@ -290,16 +299,16 @@ impl Deadlines {
         }
     }
 
-    fn set_held(&self, held: Option<Held>) {
+    fn set_held(&self, held: Option<HoldTarget>) {
         if let Some(hold) = &self.hold {
             *hold.held() = held;
         }
     }
 }
 
-impl Active {
+impl ActiveFault {
     /// When its next deadline is, the stage that awaits it, and its words.
-    fn next_deadline(&self, present: Present<'_>) -> Option<(WallTime, Stage, String)> {
+    fn next_deadline(&self, present: StepContext<'_>) -> Option<(WallTime, Stage, String)> {
         if self.jumps_left == 0 {
             return None;
         }

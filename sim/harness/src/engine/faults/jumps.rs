@@ -5,7 +5,7 @@ use dacapo_core::{NodeName, WallTime, trace::What};
 use super::FaultTable;
 use crate::{
     engine::{
-        deadlines::{Hold, Present, Step},
+        deadlines::{Hold, Step, StepContext},
         waiting_timers::WaitingTimers,
     },
     plan::time_jump,
@@ -33,7 +33,7 @@ impl FaultTable {
         let mut records = Vec::new();
         while self.watches_deadlines() {
             let bus_time = self.bus_time(now_us);
-            let present = Present { timers, now_us, bus_time, limit: self.wall_clocks.limit(bus_time) };
+            let present = StepContext { timers, now_us, bus_time, limit: self.wall_clocks.limit(bus_time) };
             match self.deadlines.step(&self.chance, present) {
                 None => break,
                 Some(Step::Begin(fault)) => {

@@ -52,7 +52,7 @@ fn a_point_counts_for_its_host_name_and_identity_alone() {
 }
 
 #[test]
-fn what_never_began_is_told() {
+fn what_never_began_is_reported() {
     let trigger = Trigger::On { host: NodeName::of("bus"), point: "commit".to_owned(), identity: None, nth: 2 };
     let what = Harm::SlowStore { extra_us: 1 };
     let mut table = FaultTable::new(

@@ -6,7 +6,7 @@ use dacapo_picture::detail::{Action, Effect, Kind, Request, meaning::Operation};
 
 use super::{
     Facts, exception,
-    focus::{Focus, Why},
+    focus::{Focus, Reason},
     patterns::{self, Decision},
     roles,
     trail::{Trail, does_to_file, is_own_request, is_same_work, touches},
@@ -46,7 +46,7 @@ pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[
     all.sort_by_key(|it| it.id);
     all.dedup_by_key(|it| it.id);
 
-    let is_about_data = facts.is_trial && !matches!(focus.why, Why::Lost(_));
+    let is_about_data = facts.is_trial && !matches!(focus.why, Reason::Lost(_));
     let (ranks, most) = match (is_about_data, &decision.pattern) {
         (false, _) => (ranks_by_kind(facts, &all, &focus.why), STEPS_MAX),
         (true, None) => (ranks_by_data(facts, &all, &trail), TRIAL_STEPS_MAX),
@@ -82,7 +82,7 @@ fn candidates<'a>(
     exceptions: &[&Action],
 ) -> Vec<&'a Action> {
     let mut all: Vec<&Action> = focus.requests.iter().flat_map(|it| steps_of(facts, it, &focus.why)).collect();
-    if matches!(focus.why, Why::Race(..)) {
+    if matches!(focus.why, Reason::Race(..)) {
         all.retain(|step| !is_bare_begin(step));
         all.extend(of_others(facts, &all));
     }
@@ -165,8 +165,8 @@ fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_
     all.iter().map(rank).collect()
 }
 
-fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Why<'_>) -> Vec<u8> {
-    let is_race = matches!(why, Why::Race(..));
+fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Reason<'_>) -> Vec<u8> {
+    let is_race = matches!(why, Reason::Race(..));
     // Where only locks tell one file from another, they matter. Otherwise they have done their job.
     let locks: BTreeSet<_> = all.iter().filter(|it| it.kind == Kind::Lock).map(|it| (&it.object, it.inode)).collect();
     let is_replaced = |path: &String| is_race && locks.iter().filter(|(own, _)| *own == path).count() > 1;
@@ -175,7 +175,7 @@ fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Why<'_>) -> Vec<u
         (Kind::Lock, Effect::Write) if !it.is_error && is_replaced(&it.object) => 6,
         (Kind::File, _) if !it.is_error && !does_to_file(it, Operation::Truncate) && is_replaced(&it.object) => 6,
         (Kind::Lock, _) => 0,
-        _ if matches!(*why, Why::Race(object, _) if object == it.object) => 6,
+        _ if matches!(*why, Reason::Race(object, _) if object == it.object) => 6,
         _ if facts.has_failed(it) => 5,
         (Kind::File, _)
             if does_to_file(it, Operation::Truncate) && locks.iter().any(|(path, _)| **path == it.object) =>
@@ -192,7 +192,7 @@ fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Why<'_>) -> Vec<u
 }
 
 /// The steps of a request that are worth a line. A call on an open file that it repeats is told once.
-fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Why<'_>) -> Vec<&'a Action> {
+fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Reason<'_>) -> Vec<&'a Action> {
     let attempts = request.actions.iter().filter(|it| is_own_request(it)).count();
     let (mut steps, mut seen) = (Vec::new(), BTreeSet::new());
     for action in request.actions.iter().copied().filter(|it| !it.is_routine()) {
@@ -204,7 +204,7 @@ fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Why<'_>) -> 
             Kind::Stop => true,
             Kind::Reply => {
                 facts.serves_http(action)
-                    && (matches!(why, Why::Inherited(_) | Why::Lost(_)) || is_early(action, request))
+                    && (matches!(why, Reason::Inherited(_) | Reason::Lost(_)) || is_early(action, request))
             }
             Kind::Log | Kind::Connect | Kind::Close => {
                 action.is_error && action.cause.is_some() && seen.insert((true, action.signature()))

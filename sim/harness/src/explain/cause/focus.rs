@@ -22,10 +22,10 @@ const NEIGHBOURS_MAX: usize = 16;
 /// Some requests, and why they are told.
 pub(super) struct Focus<'a, 'f> {
     pub(super) requests: Vec<&'f Request<'a>>,
-    pub(super) why: Why<'a>,
+    pub(super) why: Reason<'a>,
 }
 
-pub(super) enum Why<'a> {
+pub(super) enum Reason<'a> {
     /// Both used this table, key or file at the same time, as so many other pairs did.
     Race(&'a str, usize),
     /// This call went over a connection whose earlier reply nobody had waited for.
@@ -40,7 +40,7 @@ pub(super) enum Why<'a> {
 /// A trial tells all its tried requests.
 pub(super) fn choose<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[u64]) -> Focus<'a, 'f> {
     let all: Vec<&Request<'a>> = facts.requests.values().filter(|it| !facts.is_trial || it.is_at(named)).collect();
-    let focus = explanation(facts, &all, named).unwrap_or(Focus { requests: Vec::new(), why: Why::Named });
+    let focus = explanation(facts, &all, named).unwrap_or(Focus { requests: Vec::new(), why: Reason::Named });
     if facts.is_trial { Focus { requests: all, ..focus } } else { focus }
 }
 
@@ -96,7 +96,7 @@ fn disturbed_other<'a, 'f>(
 /// A tried request may have been cut before it had done anything.
 fn cut_at_start<'a, 'f>(facts: &Facts<'a, '_>, named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let request = named.iter().find(|request| facts.is_trial && has_stop(request))?;
-    Some(Focus { requests: vec![request], why: Why::Cut })
+    Some(Focus { requests: vec![request], why: Reason::Cut })
 }
 
 fn has_stop(request: &Request<'_>) -> bool {
@@ -153,21 +153,21 @@ fn overwritten<'a, 'f>(all: &[&'f Request<'a>], named: &[&'f Request<'a>]) -> Op
     let undoes = |it: &&Action| it.kind == Kind::Call && !only_inserts(it) && objects.contains(&it.object);
     let mut later = all.iter().filter(|it| (first.step + 1..end).contains(&it.step));
     let other = later.find(|it| writes_naming(it, &own).iter().any(undoes))?;
-    Some(Focus { requests: vec![first, other], why: Why::Named })
+    Some(Focus { requests: vec![first, other], why: Reason::Named })
 }
 
 fn plain<'a, 'f>(named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let mut requests: Vec<_> = named.iter().copied().filter(|it| it.actions.iter().any(|it| is_access(it))).collect();
     requests.sort_by_key(|request| Reverse((writes(request), request.step)));
     requests.truncate(PLAIN_MAX);
-    (!requests.is_empty()).then_some(Focus { requests, why: Why::Named })
+    (!requests.is_empty()).then_some(Focus { requests, why: Reason::Named })
 }
 
 fn cut<'a, 'f>(some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let is_cut =
         |request: &Request<'_>| request.actions.iter().skip_while(|it| !is_access(it)).any(|it| it.kind == Kind::Stop);
     let request = some.iter().filter(|request| is_cut(request)).max_by_key(|request| writes(request))?;
-    Some(Focus { requests: vec![request], why: Why::Cut })
+    Some(Focus { requests: vec![request], why: Reason::Cut })
 }
 
 /// The last of these requests that changed a file which a power cut then took back.
@@ -186,7 +186,7 @@ fn lost<'a, 'f>(facts: &Facts<'a, '_>, some: &[&'f Request<'a>]) -> Option<Focus
             let is_change = is_file && is_write(it);
             some.iter().find(|request| is_change && it.request == Some(request.step))
         })?;
-        Some(Focus { requests: vec![request], why: Why::Lost(record) })
+        Some(Focus { requests: vec![request], why: Reason::Lost(record) })
     })
 }
 
@@ -208,7 +208,7 @@ fn inherited<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[&'f Request<'a>]) -> Opt
         let answer = call.cause.and_then(|id| facts.replies.get(&id))?;
         let shows = facts.answer_before_reply(call).is_some()
             || values(stale).any(|old| values(&answer.meaning.content).skip(1).any(|it| it == old));
-        (previous.request != call.request && shows).then_some(Focus { requests, why: Why::Inherited(call) })
+        (previous.request != call.request && shows).then_some(Focus { requests, why: Reason::Inherited(call) })
     })
 }
 
@@ -272,5 +272,5 @@ fn race<'a, 'f>(all: &[&'f Request<'a>], some: &[&'f Request<'a>]) -> Option<Foc
     }
     let (best, Reverse((a, b)), object) = *found.iter().max()?;
     let others = found.iter().filter(|it| (it.0, it.2) == (best, object)).count() - 1;
-    Some(Focus { requests: vec![all[a], all[b]], why: Why::Race(object, others) })
+    Some(Focus { requests: vec![all[a], all[b]], why: Reason::Race(object, others) })
 }

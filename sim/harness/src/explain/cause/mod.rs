@@ -48,7 +48,7 @@ pub(super) struct Cause<'a> {
     pub(super) requests: Vec<Request<'a>>,
     pub(super) lines: Vec<Line>,
     /// The actions behind the lines.
-    pub(super) told: BTreeSet<u64>,
+    pub(super) shown: BTreeSet<u64>,
     /// Those of them that decide.
     pub(super) deciding: BTreeSet<u64>,
 }
@@ -80,9 +80,9 @@ impl<'a> Cause<'a> {
             state_tables: trial.map(|trial| trial.state_tables.clone()).unwrap_or_default(),
         };
         if past.is_stall() {
-            return stall::tell(&facts);
+            return stall::describe(&facts);
         }
-        let mut cause = steps::tell(&facts, focus::choose(&facts, named), named);
+        let mut cause = steps::describe(&facts, focus::choose(&facts, named), named);
         if !facts.is_trial {
             steps::add_last_of_host(&facts, &mut cause);
         }

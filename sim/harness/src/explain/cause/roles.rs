@@ -33,8 +33,8 @@ fn around_stop<'a>(Choice { steps, undone, .. }: &Choice<'a>) -> Vec<(&'a Action
 }
 
 fn is_failed_call(facts: &Facts<'_, '_>, step: &Action) -> bool {
-    let is_strike = facts.past.finding.is_some_and(|finding| finding.kind == TrialKind::Strike);
-    let counts = touches(&[step]).iter().any(|it| it.is_call() || is_strike && step.request.is_some());
+    let is_crash = facts.past.finding.is_some_and(|finding| finding.kind == TrialKind::Strike);
+    let counts = touches(&[step]).iter().any(|it| it.is_call() || is_crash && step.request.is_some());
     let is_unanswered = facts.reply(step).is_none_or(|reply| reply.read_at.is_none());
     step.kind == Kind::Call && counts && (is_unanswered || facts.has_failed(step))
 }

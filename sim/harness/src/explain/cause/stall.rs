@@ -24,13 +24,13 @@ const STEPS_MAX: usize = 3;
 /// A call that was made in so many different seconds is a habit. It has ended after a silence of so many times its longest pause.
 const HABIT_MIN: usize = 3;
 
-pub(super) fn tell<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
+pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
     let mut cause = last_request(facts).unwrap_or_default();
     let started = facts.past.records.iter().filter(|record| matches!(record.what, What::Started { .. }));
-    let lives: BTreeMap<&NodeName, u64> = started.map(|record| (&record.node, record.step)).collect();
+    let starts: BTreeMap<&NodeName, u64> = started.map(|record| (&record.node, record.step)).collect();
     let begun = facts.past.records.iter().find(|it| matches!(it.what, What::Program(InProgram::Begun { .. })));
     let mut hosts = Vec::new();
-    for (host, since) in lives {
+    for (host, since) in starts {
         let own: Vec<&Action> =
             facts.past.detail.actions.iter().filter(|it| it.is_on(host) && it.step >= since).collect();
         let is_client = facts.requests.values().any(|request| request.host == host.as_str());
@@ -77,7 +77,7 @@ fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
     Some(Cause {
         requests: vec![request.clone()],
         lines,
-        told: last.iter().map(|it| it.id).collect(),
+        shown: last.iter().map(|it| it.id).collect(),
         ..Cause::default()
     })
 }
@@ -102,7 +102,7 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
     for call in &calls {
         habits.entry(shape(call)).or_default().push(call);
     }
-    let told = |call: &Action| format!("at {} to {}: {}", call.at, call.peer, call.brief(TEXT_CHARS_MAX));
+    let shown = |call: &Action| format!("at {} to {}: {}", call.at, call.peer, call.brief(TEXT_CHARS_MAX));
     let is_last = |call: &Action| habits[&shape(call)].last().is_some_and(|it| it.id == call.id);
     let closing = |call: &Action| own.iter().find(|it| it.kind == Kind::Close && it.connection == call.connection);
     let mut lines = Vec::new();
@@ -117,7 +117,7 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
             (None, None) => "the connection is still open".to_owned(),
         };
         let again = if is_last(call) { ", and it never sent this again" } else { "" };
-        lines.push(format!("its last message without a response, {}; {fate}{again}", told(call)));
+        lines.push(format!("its last message without a response, {}; {fate}{again}", shown(call)));
     }
     let seconds = |all: &[&Action]| all.chunk_by(|one, next| one.at.0 / 1_000_000 == next.at.0 / 1_000_000).count();
     let has_ended = |all: &&Vec<&Action>| {
@@ -130,7 +130,7 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
         habits.values().filter(has_ended).max_by_key(|it| (is_related(it[0]), seconds(it))).map(Vec::as_slice)
         && unanswered.is_none_or(|call| shape(call) != shape(last))
     {
-        lines.insert(0, format!("it no longer sends what it sent {} times, last {}", all.len(), told(last)));
+        lines.insert(0, format!("it no longer sends what it sent {} times, last {}", all.len(), shown(last)));
     }
     if let Some(last) = calls.last() {
         let made = own.iter().filter(|it| it.kind == Kind::Connect && !it.is_error && it.peer == last.peer);

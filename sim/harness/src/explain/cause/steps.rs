@@ -17,7 +17,7 @@ use dacapo_picture::{
 use super::{
     Cause, ERROR_CHARS_MAX, Facts, REPLY_CHARS_MAX,
     choice::{self, Choice},
-    focus::{Focus, Why},
+    focus::{Focus, Reason},
     trail::does_to_file,
 };
 
@@ -27,11 +27,11 @@ const UNDONE_MAX: usize = 3;
 /// Of a host that has failed outside of a request.
 const LAST_STEPS_MAX: usize = 3;
 
-pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &[u64]) -> Cause<'a> {
+pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &[u64]) -> Cause<'a> {
     let choice = choice::choose(facts, &focus, named);
     let Some(mut previous) = choice.steps.first() else { return Cause::default() };
-    if let (Some(object), Why::Race(..), true) = (choice.decision.contested, &focus.why, facts.is_trial) {
-        focus.why = Why::Race(object, 0);
+    if let (Some(object), Reason::Race(..), true) = (choice.decision.contested, &focus.why, facts.is_trial) {
+        focus.why = Reason::Race(object, 0);
     }
     let (mut lines, deciding) = (vec![Heading.line(heading(facts, &focus, &choice))], deciding_words(facts, &choice));
     let decides: BTreeSet<u64> = choice.decision.steps.iter().map(|it| it.id).collect();
@@ -57,7 +57,7 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
             previous = action;
         }
     }
-    if let Why::Lost(record) = focus.why
+    if let Reason::Lost(record) = focus.why
         && let What::Program(lost) = &record.what
     {
         lines.push(Step.line(format!("   {}: {lost}", record.node)));
@@ -73,8 +73,8 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
     }
     lines.extend(decision.pattern);
     let first = focus.requests.iter().filter_map(|it| it.actions.iter().find(|it| !it.is_routine()));
-    let told = steps.iter().chain(first).map(|it| it.id).collect();
-    Cause { requests: focus.requests.into_iter().cloned().collect(), lines, told, deciding: decides }
+    let shown = steps.iter().chain(first).map(|it| it.id).collect();
+    Cause { requests: focus.requests.into_iter().cloned().collect(), lines, shown, deciding: decides }
 }
 
 /// The columns that differ, or else those that the deciding steps change; and the values that are inserted there.
@@ -117,12 +117,12 @@ pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     };
     let Some(end) = past.at(past.violation.step).filter(|record| has_failed(&record.what)) else { return };
     let start = past.records.iter().rfind(|it| it.node == end.node && matches!(it.what, What::Started { .. }));
-    let life = past.detail.actions.iter().rev().take_while(|it| it.step >= start.map_or(0, |it| it.step));
-    let own = life.filter(|it| {
+    let since_start = past.detail.actions.iter().rev().take_while(|it| it.step >= start.map_or(0, |it| it.step));
+    let own = since_start.filter(|it| {
         it.is_on(&end.node) && (matches!(it.kind, Kind::Call | Kind::Message) || it.is_on_file()) && !it.is_routine()
     });
     let last: Vec<&Action> = own.take(LAST_STEPS_MAX).collect();
-    if last.first().is_some_and(|it| !cause.told.contains(&it.id)) {
+    if last.first().is_some_and(|it| !cause.shown.contains(&it.id)) {
         cause.lines.push(Heading.line(format!("What {} did last:", end.node)));
         cause.lines.extend(last.iter().rev().map(|it| Detail.line(format!("   {}", line(facts, it)))));
     }
@@ -137,17 +137,17 @@ fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded,
         _ => ["A", "A and B", "A, B and C"][focus.requests.len().clamp(1, 3) - 1].to_owned(),
     };
     let head = match focus.why {
-        Why::Race(object, 0) => format!("{letters} used {object} at the same time"),
-        Why::Race(object, others) => format!(
+        Reason::Race(object, 0) => format!("{letters} used {object} at the same time"),
+        Reason::Race(object, others) => format!(
             "{letters} used {object} at the same time, as did {}",
             count(others as u64, "later pair", "later pairs")
         ),
-        Why::Inherited(call) => format!(
+        Reason::Inherited(call) => format!(
             "{letters} used one connection to {}, which stayed in use after A had ended without its reply",
             call.peer
         ),
-        Why::Cut => format!("What {letters} had done when it was cut off"),
-        Why::Lost(_) | Why::Named => format!("What {letters} did"),
+        Reason::Cut => format!("What {letters} had done when it was cut off"),
+        Reason::Lost(_) | Reason::Named => format!("What {letters} did"),
     };
     let mut notes = Vec::new();
     notes.extend((*folded > 0).then(|| count(*folded as u64, "step is not shown", "steps are not shown")));
@@ -179,11 +179,11 @@ fn words(facts: &Facts<'_, '_>, action: &Action, deciding: &BTreeSet<&str>) -> S
 }
 
 /// What only a later step shows of an action.
-fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Why<'_>) -> String {
+fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Reason<'_>) -> String {
     if let Some(at) = facts.answer_before_reply(action).and(facts.reply(action)).and_then(|reply| reply.read_at) {
         return format!(" (read at {at}, after {} had responded)", action.host);
     }
-    let Why::Lost(cut) = why else { return String::new() };
+    let Reason::Lost(cut) = why else { return String::new() };
     let later = facts.past.detail.actions.iter().filter(|it| it.id > action.id && it.step < cut.step);
     let mut syncs = later.filter(|it| it.kind == Kind::Sync && it.host == action.host && !it.is_error);
     let is_write = does_to_file(action, Operation::Change);

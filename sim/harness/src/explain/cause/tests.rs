@@ -141,7 +141,7 @@ fn a_job_is_stuck_only_if_nobody_changes_its_mark_after_the_stop() {
 }
 
 #[test]
-fn other_words_for_events_change_neither_the_pattern_nor_the_told_steps() {
+fn other_words_for_events_change_neither_the_pattern_nor_the_shown_steps() {
     use Store::{File, Key, Provider, Table};
     let truncated = [race(File, Truncate), vec![step(1, File, "t", Change)]].concat();
     let cut = vec![
@@ -167,8 +167,8 @@ fn other_words_for_events_change_neither_the_pattern_nor_the_told_steps() {
         (Table, overtaken, "a job before its commit", &[1, 2, 4, 5]),
     ] {
         for wording in WORDINGS {
-            let (named, told) = story(store, &actions, wording);
-            assert!(named.contains(pattern) && told == steps, "{pattern}, as {wording:?}: {named:?} {told:?}");
+            let (named, shown) = story(store, &actions, wording);
+            assert!(named.contains(pattern) && shown == steps, "{pattern}, as {wording:?}: {named:?} {shown:?}");
         }
     }
 }

@@ -22,7 +22,7 @@ const SUSPECTS_MAX: usize = 3;
 
 /// One access of an action.
 #[derive(Clone, Copy)]
-pub(super) struct Touch<'a> {
+pub(super) struct ActionAccess<'a> {
     pub(super) action: &'a Action,
     pub(super) access: &'a Access,
 }
@@ -34,8 +34,9 @@ pub(super) struct Trail<'a> {
     pub(super) others: Vec<&'a Action>,
 }
 
-pub(super) fn touches<'a>(actions: &[&'a Action]) -> Vec<Touch<'a>> {
-    let of_one = |&action: &&'a Action| action.meaning.accesses.iter().map(move |access| Touch { action, access });
+pub(super) fn touches<'a>(actions: &[&'a Action]) -> Vec<ActionAccess<'a>> {
+    let of_one =
+        |&action: &&'a Action| action.meaning.accesses.iter().map(move |access| ActionAccess { action, access });
     actions.iter().filter(|action| !action.is_of_database).flat_map(of_one).collect()
 }
 
@@ -56,7 +57,7 @@ pub(super) fn does_to_file(action: &Action, operation: Operation) -> bool {
     action.kind == Kind::File && !action.is_error && action.meaning.operation == operation
 }
 
-impl Touch<'_> {
+impl ActionAccess<'_> {
     pub(super) fn is(self, other: Self) -> bool {
         std::ptr::eq(self.access, other.access)
     }
@@ -101,10 +102,10 @@ impl Touch<'_> {
         let names = [&self.access.object, &other.access.object];
         let (own, others) = (self.rows(), other.rows());
         let is_common = |column: &String| own.iter().any(|cell| cell.0 == *column && others.contains(cell));
-        let tells_apart = |(column, _): &Cell| others.iter().any(|cell| cell.0 == *column) && !is_common(column);
+        let distinguishes = |(column, _): &Cell| others.iter().any(|cell| cell.0 == *column) && !is_common(column);
         self.shares_store(other)
             && (names[0] == names[1] || names.iter().any(|name| name.is_empty()))
-            && !own.iter().any(tells_apart)
+            && !own.iter().any(distinguishes)
     }
 
     /// The cells by which its rows are known.
@@ -115,11 +116,11 @@ impl Touch<'_> {
 
 impl<'a> Trail<'a> {
     /// `named` are steps of the requests that the violation rests on.
-    pub(super) fn follow(facts: &Facts<'a, '_>, told: &[&Request<'a>], named: &[u64]) -> Self {
+    pub(super) fn follow(facts: &Facts<'a, '_>, shown: &[&Request<'a>], named: &[u64]) -> Self {
         let mut trail = Self::default();
         if facts.is_trial {
-            trail.find_differing(facts, told);
-            trail.others = trail.others_in_trial(facts, told);
+            trail.find_differing(facts, shown);
+            trail.others = trail.others_in_trial(facts, shown);
         } else {
             let named: Vec<&Request<'a>> = facts.requests.values().filter(|it| it.is_at(named)).collect();
             for used in named.iter().map(|request| touches(&request.actions)) {
@@ -127,33 +128,33 @@ impl<'a> Trail<'a> {
                     trail.blame(&used);
                 }
             }
-            trail.others = trail.suspects(facts, told, &named);
+            trail.others = trail.suspects(facts, shown, &named);
         }
         trail
     }
 
-    pub(super) fn is_wrong(&self, Touch { access, .. }: Touch<'_>) -> bool {
+    pub(super) fn is_wrong(&self, ActionAccess { access, .. }: ActionAccess<'_>) -> bool {
         let changes_all = access.object.is_empty() && access.operation != Operation::Read;
         let fits = |object: &str| object == access.object || object.is_empty() || changes_all;
         self.wrong.iter().any(|(store, object)| *store == access.store && fits(object))
     }
 
-    fn blame(&mut self, touches: &[Touch<'a>]) {
+    fn blame(&mut self, touches: &[ActionAccess<'a>]) {
         self.wrong.extend(touches.iter().map(|it| (it.access.store, it.access.object.as_str())));
     }
 
-    fn find_differing(&mut self, facts: &Facts<'a, '_>, told: &[&Request<'a>]) {
+    fn find_differing(&mut self, facts: &Facts<'a, '_>, shown: &[&Request<'a>]) {
         let all = &facts.past.detail.differing;
         self.wrong.extend(all.iter().filter_map(|it| it.object.as_ref()).map(|(store, name)| (*store, name.as_str())));
         if self.wrong.iter().any(|(store, _)| *store == Store::Table) {
             return;
         }
-        let own: Vec<Touch<'_>> = told.iter().flat_map(|request| touches(&request.actions)).collect();
+        let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| touches(&request.actions)).collect();
         for differing in all {
             let Some(request) = differing.request.and_then(|step| facts.requests.get(&step)) else { continue };
             let mut reads = touches(&request.actions);
             reads.retain(|touch| touch.is_read());
-            let has_value = |touch: &Touch<'_>| {
+            let has_value = |touch: &ActionAccess<'_>| {
                 values(&facts.reply(touch.action).unwrap_or(touch.action).meaning.content)
                     .any(|it| it == differing.value)
                     && own.iter().any(|it| !it.is_read() && it.may_meet(*touch))
@@ -165,13 +166,13 @@ impl<'a> Trail<'a> {
         }
     }
 
-    fn others_in_trial(&self, facts: &Facts<'a, '_>, told: &[&Request<'a>]) -> Vec<&'a Action> {
-        let (Some(first), Some(last)) = (told.first(), told.last()) else { return Vec::new() };
+    fn others_in_trial(&self, facts: &Facts<'a, '_>, shown: &[&Request<'a>]) -> Vec<&'a Action> {
+        let (Some(first), Some(last)) = (shown.first(), shown.last()) else { return Vec::new() };
         let next = facts.requests.range(last.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
         let is_late = facts.past.detail.differing.iter().any(|it| it.is_late);
-        let own: Vec<Touch<'_>> = told.iter().flat_map(|request| touches(&request.actions)).collect();
+        let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| touches(&request.actions)).collect();
         let (mut others, mut seen) = (Vec::new(), BTreeSet::new());
-        for action in facts.past.detail.actions.iter().filter(|it| it.step >= first.step && !is_of(told, it)) {
+        for action in facts.past.detail.actions.iter().filter(|it| it.step >= first.step && !is_of(shown, it)) {
             let used = touches(&[action]);
             let is_relevant = if action.step < next {
                 let is_error = action.kind == Kind::Log && action.is_error && !action.is_routine();
@@ -191,29 +192,29 @@ impl<'a> Trail<'a> {
     }
 
     /// Whether a retry of the tried request uses what is wrong, or background work changes it.
-    fn is_late_work(&self, request: Option<&Request<'_>>, tried: &Request<'_>, used: &[Touch<'_>]) -> bool {
+    fn is_late_work(&self, request: Option<&Request<'_>>, tried: &Request<'_>, used: &[ActionAccess<'_>]) -> bool {
         let mut wrong = used.iter().copied().filter(|it| self.is_wrong(*it));
         match request {
             Some(request) => request.asked == tried.asked && wrong.next().is_some(),
-            None => wrong.any(Touch::changes),
+            None => wrong.any(ActionAccess::changes),
         }
     }
 
-    fn suspects(&self, facts: &Facts<'a, '_>, told: &[&Request<'a>], named: &[&Request<'a>]) -> Vec<&'a Action> {
+    fn suspects(&self, facts: &Facts<'a, '_>, shown: &[&Request<'a>], named: &[&Request<'a>]) -> Vec<&'a Action> {
         let (Some(first), Some(last)) = (named.first(), named.last()) else { return Vec::new() };
         let steps = first.step..=last.end.map_or(u64::MAX, |(step, _)| step);
-        let between = facts.past.detail.actions.iter().filter(|it| steps.contains(&it.step) && !is_of(told, it));
+        let between = facts.past.detail.actions.iter().filter(|it| steps.contains(&it.step) && !is_of(shown, it));
         let mut writes = touches(&between.collect::<Vec<_>>());
         writes.retain(|it| it.changes() && self.is_wrong(*it));
         // The first word of a request is its method.
         let asked = named.iter().flat_map(|request| values(&request.asked).skip(1));
         let wanted: BTreeSet<&str> = asked.filter(|value| facts.past.names(value)).collect();
-        let names_value = |it: &Touch<'_>| {
+        let names_value = |it: &ActionAccess<'_>| {
             let is_value = |word: &str| wanted.contains(word) && !it.access.object.contains(word);
             it.access.store != Store::File && values(&it.action.meaning.content).any(is_value)
         };
-        let is_background = |it: &Touch<'_>| it.action.request.is_none();
-        let removes = |it: &Touch<'_>| it.access.operation == Operation::Delete;
+        let is_background = |it: &ActionAccess<'_>| it.action.request.is_none();
+        let removes = |it: &ActionAccess<'_>| it.access.operation == Operation::Delete;
         writes.retain(|it| is_background(it) || (removes(it) && names_value(it)));
         if writes.iter().any(names_value) {
             // A sweeper need not name what it deletes.
@@ -252,12 +253,12 @@ impl<'a> Facts<'a, '_> {
     }
 }
 
-fn conflicts(touch: Touch<'_>, others: &[Touch<'_>]) -> bool {
+fn conflicts(touch: ActionAccess<'_>, others: &[ActionAccess<'_>]) -> bool {
     others.iter().any(|other| other.may_meet(touch) && (other.changes() || touch.changes()))
 }
 
 /// A worker may have asked for its job long before the step at which the told requests begin.
-fn woken_workers<'a>(facts: &Facts<'a, '_>, step: u64, own: &[Touch<'_>]) -> Vec<&'a Action> {
+fn woken_workers<'a>(facts: &Facts<'a, '_>, step: u64, own: &[ActionAccess<'_>]) -> Vec<&'a Action> {
     let mut calls = Vec::new();
     for call in facts.past.detail.actions.iter().take_while(|it| it.step < step) {
         let is_woken = !call.meaning.is_empty && matches!(facts.reply(call), Some(reply) if reply.step >= step);

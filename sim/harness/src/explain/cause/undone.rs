@@ -14,9 +14,9 @@ use super::{
 pub(crate) fn add_undone(
     detail: &mut Detail,
     records: &[Record],
-    calm: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
+    baseline: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
 ) {
-    let undone = undone(detail, records, calm).unwrap_or_default();
+    let undone = undone(detail, records, baseline).unwrap_or_default();
     let (last, step) = detail.actions.last().map_or((0, 0), |it| (it.id, it.step));
     for (id, mut action) in (last + 1..).zip(undone) {
         (action.id, action.step) = (id, step);
@@ -27,17 +27,17 @@ pub(crate) fn add_undone(
 fn undone(
     detail: &Detail,
     records: &[Record],
-    calm: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
+    baseline: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
 ) -> Option<Vec<Action>> {
     let stop = detail.actions.iter().find(|it| it.kind == Kind::Stop && it.is_told)?;
     let requests = detail.requests(records);
     let request = requests.get(&stop.request?)?;
     let is_alike = |it: &&Request<'_>| (&it.host, &it.asked) == (&request.host, &request.asked);
     let nth = requests.values().filter(is_alike).position(|it| it.step == request.step)?;
-    let (calm_records, calm) = calm()?;
-    let calm_requests = calm.requests(&calm_records);
+    let (baseline_records, baseline) = baseline()?;
+    let baseline_requests = baseline.requests(&baseline_records);
     let is_trial = !detail.differing.is_empty();
-    let whole = work_of(calm_requests.values().filter(is_alike).nth(nth)?, &calm, &calm_requests, is_trial);
+    let whole = work_of(baseline_requests.values().filter(is_alike).nth(nth)?, &baseline, &baseline_requests, is_trial);
     let mut rest = whole.iter().filter(|it| is_change(it));
     // A later attempt begins anew.
     let from = request.actions.iter().rfind(|it| it.id < stop.id && is_own_request(it)).map_or(0, |it| it.id);

@@ -18,7 +18,7 @@ impl<'a> Handlings<'a> {
         let (noted, last_step) = (&past.detail.invocations, past.violation.step);
         let invocations = &noted[..noted.partition_point(|run| last_step == 0 || run.step < last_step)];
         let reporting = noted.iter().filter(|run| run.kind != Kind::Fold).map(|run| run.service.as_str()).collect();
-        let mut gathering = Gathering { reporting, ..Gathering::default() };
+        let mut gathering = HandlingsBuilder { reporting, ..HandlingsBuilder::default() };
         let mut pending = invocations.iter().peekable();
         for record in past.records {
             gathering.take_record(record);
@@ -28,7 +28,7 @@ impl<'a> Handlings<'a> {
                 }
             }
         }
-        let Gathering { log, handlings, .. } = gathering;
+        let HandlingsBuilder { log, handlings, .. } = gathering;
         let by_id = log.values().map(|(event, _)| (&event.id, *event)).collect();
         let mut gathered = Self { past, invocations, all: Vec::new(), log, by_id };
         gathered.all = gathered.of_handlers(handlings.into_values().collect());
@@ -59,7 +59,7 @@ impl<'a> Handlings<'a> {
 }
 
 #[derive(Default)]
-struct Gathering<'a> {
+struct HandlingsBuilder<'a> {
     /// The services that have invocations.
     reporting: BTreeSet<&'a str>,
     /// The service of each connection of a host.
@@ -69,7 +69,7 @@ struct Gathering<'a> {
     handlings: BTreeMap<(&'a EventId, String, bool), Handling<'a>>,
 }
 
-impl<'a> Gathering<'a> {
+impl<'a> HandlingsBuilder<'a> {
     fn take_record(&mut self, record: &'a Record) {
         match &record.what {
             What::CommitDurable { commit } | What::Found { commit } => self.take_commit(record, commit),

@@ -117,13 +117,13 @@ impl<'a> Handlings<'a> {
         })
     }
 
-    /// What each service has done with an event, or that none takes it. A brief story leaves out what it has `told` already.
-    pub(super) fn takers(&self, known: &Known, event: &Event, told: &[&Handling<'a>]) -> Vec<Line> {
+    /// What each service has done with an event, or that none takes it. A brief story leaves out what is `shown` already.
+    pub(super) fn takers(&self, known: &Known, event: &Event, shown: &[&Handling<'a>]) -> Vec<Line> {
         let (mut lines, mut folding) = (Vec::new(), Vec::new());
         for (service, log) in known.log().services().filter(|(_, log)| log.since(&event.event_type).is_some()) {
             let handling = self.all.iter().find(|it| it.event.id == event.id && it.service() == service.as_str());
-            let deeds = match handling {
-                Some(handling) => format!("handles it: it {}", self.deeds(handling)),
+            let results = match handling {
+                Some(handling) => format!("handles it: it {}", self.results(handling)),
                 None if !log.takes(event) => "takes its type, but first registered after it".to_owned(),
                 None if log.done(event.position).is_some() => {
                     folding.push(service.as_str());
@@ -132,11 +132,11 @@ impl<'a> Handlings<'a> {
                 None => "has not got to it".to_owned(),
             };
             let line = placed(
-                LineKind::Detail.line(format!("{service} {deeds}.")),
+                LineKind::Detail.line(format!("{service} {results}.")),
                 handling.and_then(|it| it.deciding().stack.first()),
             );
-            let is_told = handling.is_some_and(|handling| told.iter().any(|it| std::ptr::eq(*it, handling)));
-            lines.push(if is_told { brief::left_out(line) } else { line });
+            let is_shown = handling.is_some_and(|handling| shown.iter().any(|it| std::ptr::eq(*it, handling)));
+            lines.push(if is_shown { brief::left_out(line) } else { line });
         }
         match folding[..] {
             [] => {}

@@ -18,7 +18,7 @@ use dacapo_core::{
 use super::{
     Handlings,
     suspicion::Rank,
-    words::{DEEDS_MAX, deciding},
+    words::{RESULTS_MAX, deciding},
 };
 use crate::explain::subject::{Ending, Subject};
 
@@ -54,7 +54,7 @@ impl<'a> Handlings<'a> {
         let role = if *is_named { Role::Handler } else { Role::IdleHandler };
         let head = deciding(LineKind::Sentence.line(head), run.stack.first(), Some(role));
         let mut lines = vec![Rank::Request.given_to(head)];
-        lines.extend(run.reads.iter().take(DEEDS_MAX).map(|read| self.read_line(run, read, None)));
+        lines.extend(run.reads.iter().take(RESULTS_MAX).map(|read| self.read_line(run, read, None)));
         lines
     }
 

@@ -22,12 +22,12 @@ use super::{
     requests::SilentRequest,
     signs::{Sign, Suspect},
     suspicion::Rank,
-    words::{DEEDS_MAX, VALUE_CHARS_MAX, deciding, head, is_told},
+    words::{RESULTS_MAX, VALUE_CHARS_MAX, deciding, head, is_shown},
 };
 use crate::{
     explain::{
         FAULTS_MAX,
-        brief::{self, ToldEvents},
+        brief::{self, ShownEvents},
         calls,
         origins::Origins,
         subject::{Ending, Subject},
@@ -114,7 +114,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
         self.suspects.iter().map(|suspect| suspect.handling).collect()
     }
 
-    pub(super) fn told(&self, known: &Known, told: &mut ToldEvents<'a>) -> Vec<Line> {
+    pub(super) fn shown(&self, known: &Known, shown: &mut ShownEvents<'a>) -> Vec<Line> {
         let mut scenes = self.of_records();
         for handling in &self.handlings.all {
             scenes.extend(self.of_handling(handling));
@@ -139,8 +139,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let (mut story, in_brief) = (Vec::new(), in_brief(&scenes));
         for (place, Scene { event, lines, .. }) in scenes.into_iter().enumerate() {
             if in_brief.contains(&place) {
-                told.all.extend(event);
-                told.with_request.extend(event.filter(|it| self.request_of(it).is_some()));
+                shown.all.extend(event);
+                shown.with_request.extend(event.filter(|it| self.request_of(it).is_some()));
                 story.extend(lines);
             } else {
                 story.extend(lines.into_iter().map(brief::left_out));
@@ -245,11 +245,11 @@ impl<'h, 'a> Scenes<'h, 'a> {
         if let Some(suspect) = suspect {
             lines.extend(self.grounds(suspect, run));
         } else if handling.is_silent() || emitted.iter().any(|it| self.is_detailed(it)) {
-            let reads = run.reads.iter().take(DEEDS_MAX).map(|read| self.handlings.read_line(run, read, None));
+            let reads = run.reads.iter().take(RESULTS_MAX).map(|read| self.handlings.read_line(run, read, None));
             lines.extend(reads.map(brief::left_out));
         }
-        match Handlings::mishap(run, suspect.is_some()) {
-            Some(mishap) => lines.push(mishap),
+        match Handlings::failure_line(run, suspect.is_some()) {
+            Some(failure) => lines.push(failure),
             None => lines.extend(self.results(handling, suspect)),
         }
         name_each_line_once(&mut lines);
@@ -283,15 +283,15 @@ impl<'h, 'a> Scenes<'h, 'a> {
 
     fn results(&self, handling: &Handling<'a>, suspect: Option<Suspect<'_, 'a>>) -> Vec<Line> {
         let (mut lines, mut others) = (Vec::new(), 0);
-        for (place, event) in handling.emitted.iter().filter(|event| is_told(event)).enumerate() {
+        for (place, event) in handling.emitted.iter().filter(|event| is_shown(event)).enumerate() {
             let role = match suspect {
                 Some(Suspect { sign: Sign::CallRepeated, .. }) if calls::is_call(event) => Some(Role::RepeatedCall),
                 Some(Suspect { wrong: Some(wrong), .. }) if wrong.id == event.id => Some(Role::Emit),
                 _ => self.role_as_step_before(event),
             };
-            let room = if self.subject.has(event) { OWN_MAX.1 } else { DEEDS_MAX };
+            let room = if self.subject.has(event) { OWN_MAX.1 } else { RESULTS_MAX };
             if role.is_some() || place < room {
-                let line = LineKind::Detail.line(format!("It {}.", self.handlings.deed(event, None)));
+                let line = LineKind::Detail.line(format!("It {}.", self.handlings.emission(event, None)));
                 lines.push(self.with_source(line, event, role));
                 lines.extend(self.state_after(event));
             } else {
@@ -323,8 +323,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
     fn state_after(&self, event: &Event) -> Option<Line> {
         let state = clipped(self.subject.states.get(&event.position)?, VALUE_CHARS_MAX);
         let line = LineKind::Detail.line(format!("→ {}: {state}", self.subject.id));
-        let is_telling = !self.subject.is_workflow && event.id == self.subject.last.id;
-        Some(if is_telling { line } else { brief::left_out(line) })
+        let is_relevant = !self.subject.is_workflow && event.id == self.subject.last.id;
+        Some(if is_relevant { line } else { brief::left_out(line) })
     }
 
     /// The request whose route has emitted an event.
@@ -352,7 +352,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             Weight::Needed
         } else if is_own {
             Weight::Own
-        } else if self.is_context(event) && is_told(event) {
+        } else if self.is_context(event) && is_shown(event) {
             Weight::Context(event.event_type.to_string())
         } else {
             return None;
@@ -378,7 +378,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
         lines.extend(handlings.late_timer(event));
         let has_premise = lines.len() > 1 && self.keys.contains(event.key.as_str());
         if is_wrong && let Some(run) = handlings.emitter_of(event) {
-            for read in run.reads.iter().take(DEEDS_MAX) {
+            for read in run.reads.iter().take(RESULTS_MAX) {
                 lines.push(handlings.read_line(
                     run,
                     read,

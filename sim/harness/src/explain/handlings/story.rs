@@ -22,7 +22,7 @@ use super::{
 use crate::{
     explain::{
         Needs, Past,
-        brief::ToldEvents,
+        brief::ShownEvents,
         key::History,
         messages,
         subject::{Ending, Subject},
@@ -36,14 +36,14 @@ pub(in crate::explain) fn of<'a>(
     plan: &'a Plan,
     subject: Option<&Subject<'a>>,
     needs: &Needs,
-    told: &mut ToldEvents<'a>,
+    shown: &mut ShownEvents<'a>,
 ) -> Option<Vec<Line>> {
     let handlings = Handlings::of(past);
     let is_declared = subject.is_some_and(|it| it.line.is_some());
     let is_at_event = subject.is_some_and(|it| it.ending == Ending::Violates);
     let dead_read_model = || handlings.dead_read_model().filter(|_| past.is_of_service() && !is_at_event);
     if !is_declared && let Some(failed) = handlings.quoted().or_else(dead_read_model) {
-        return Some(handlings.story(plan, &Subject::of_key(past, &failed.handling.event.key)?, &[failed], told));
+        return Some(handlings.story(plan, &Subject::of_key(past, &failed.handling.event.key)?, &[failed], shown));
     }
     // No handler is the cause of a read model that hangs.
     if !past.is_of_service() || past.violation.property == "read_models_keep_up" {
@@ -57,17 +57,21 @@ pub(in crate::explain) fn of<'a>(
         && suspects.iter().all(|suspect| suspect.sign == Sign::None)
         && let Some(lost) = unpublished::story(past, true)
     {
-        return Some(if is_declared { [handlings.story(plan, subject, &suspects, told), lost].concat() } else { lost });
+        return Some(if is_declared {
+            [handlings.story(plan, subject, &suspects, shown), lost].concat()
+        } else {
+            lost
+        });
     }
     // A handler that has read nothing has lost no race.
     let has_read = handlings.producer_of(subject.last).is_none_or(|it| !it.deciding().reads.is_empty());
     let is_explained = !has_read && suspects.iter().any(|it| handlings.overtaker(it.handling).is_some());
     Some(match History::of(past) {
         Some(history) if !is_declared && !is_explained && history.is_violating_race() => {
-            told.all = history.told();
+            shown.all = history.shown();
             handlings.race(plan, &history, subject.last)
         }
-        _ => handlings.story(plan, subject, &suspects, told),
+        _ => handlings.story(plan, subject, &suspects, shown),
     })
 }
 
@@ -92,7 +96,7 @@ pub(in crate::explain) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Op
 impl<'a> Handlings<'a> {
     /// The versions of a key with who demanded which, and the lines of the last decision.
     fn race(&self, plan: &Plan, history: &History<'a>, last: &Event) -> Vec<Line> {
-        let sentences = [history.sentences(), messages::mishaps(self.past, plan, &history.told())].concat();
+        let sentences = [history.sentences(), messages::mishaps(self.past, plan, &history.shown())].concat();
         let mut story: Vec<Line> = sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect();
         let Event { event_type, key, source, .. } = last;
         if let Some((run, line)) = self.emitter_of(last).zip(self.line_of(last)) {
@@ -101,8 +105,8 @@ impl<'a> Handlings<'a> {
                 .map_or("a request".to_owned(), |it| format!("{} on {}", it.event.event_type, it.event.key));
             let head = LineKind::Sentence.line(format!("At {} {} has decided that for {cause}.", run.at, run.host));
             story.push(placed(head, run.stack.first()));
-            let is_state_told = history.race().is_some_and(|race| race.before.is_some());
-            if !is_state_told && let Some(read) = run.reads.iter().find(|read| read.key == key.as_str()) {
+            let is_state_shown = history.race().is_some_and(|race| race.before.is_some());
+            if !is_state_shown && let Some(read) = run.reads.iter().find(|read| read.key == key.as_str()) {
                 story.push(self.read_line(run, read, Some(Role::DecidingRead)));
             }
             story.push(deciding(
@@ -120,12 +124,12 @@ impl<'a> Handlings<'a> {
         plan: &'a Plan,
         subject: &Subject<'a>,
         suspects: &[Suspect<'_, 'a>],
-        told: &mut ToldEvents<'a>,
+        shown: &mut ShownEvents<'a>,
     ) -> Vec<Line> {
         let mut known = Known::default();
         self.past.records.iter().for_each(|record| known.observe(record));
         let scenes = Scenes::new(self, plan, subject, suspects);
-        let mut story = scenes.told(&known, told);
+        let mut story = scenes.shown(&known, shown);
         let Subject { id, last, .. } = subject;
         let mut sentences = Vec::new();
         if let Some(race) = History::until(self.past, last).filter(History::is_race).and_then(|it| it.race())

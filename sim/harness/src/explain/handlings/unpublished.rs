@@ -26,14 +26,14 @@ pub(super) fn story(past: &Past<'_>, has_events: bool) -> Option<Vec<Line>> {
         (None, Some(_)) if !has_events => "Write without an event when a request is interrupted".to_owned(),
         (None, _) => return None,
     };
-    let mut told: Vec<(u64, Line)> = request.iter().filter_map(|it| Some((it.step, request_line(it)?))).collect();
-    told.extend(write.map(|action| (action.step, side_effect_line(action, Role::Done))));
+    let mut shown: Vec<(u64, Line)> = request.iter().filter_map(|it| Some((it.step, request_line(it)?))).collect();
+    shown.extend(write.map(|action| (action.step, side_effect_line(action, Role::Done))));
     if let Some((run, Emit { event_type, key, stack, .. })) = lost {
         let text = format!("At {} {} publishes {event_type} on {key}. That never reaches the log.", run.at, run.host);
-        told.push((run.step, deciding(LineKind::Sentence.line(text), stack.first(), Some(Role::Undone))));
+        shown.push((run.step, deciding(LineKind::Sentence.line(text), stack.first(), Some(Role::Undone))));
     }
-    told.sort_by_key(|(step, _)| *step);
-    let mut story = told.into_iter().map(|(_, line)| line).collect();
+    shown.sort_by_key(|(step, _)| *step);
+    let mut story = shown.into_iter().map(|(_, line)| line).collect();
     conclude(&mut story, (title, Some(REMEDY)));
     Some(story)
 }

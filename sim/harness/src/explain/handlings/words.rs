@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// So many reads of one handling are told, and so many of its events.
-pub(super) const DEEDS_MAX: usize = 4;
+pub(super) const RESULTS_MAX: usize = 4;
 /// So many attempts are told beside the deciding one.
 const ATTEMPTS_MAX: usize = 2;
 /// A state, a statement or the data of an event is cut at this length.
@@ -35,24 +35,28 @@ pub(super) const VALUE_CHARS_MAX: usize = 280;
 
 impl<'a> Handlings<'a> {
     /// What came of a handling, in a few words.
-    pub(super) fn deeds(&self, handling: &Handling<'a>) -> String {
+    pub(super) fn results(&self, handling: &Handling<'a>) -> String {
         let run = handling.deciding();
-        let mut deeds: Vec<String> = Vec::new();
+        let mut results: Vec<String> = Vec::new();
         if let Some(failure) = &run.failure {
-            deeds.push(format!("fails: {}", shortened(&failure.error, VALUE_CHARS_MAX)));
+            results.push(format!("fails: {}", shortened(&failure.error, VALUE_CHARS_MAX)));
         } else if handling.completed.is_none() {
-            deeds.push("has not completed it".to_owned());
+            results.push("has not completed it".to_owned());
         } else if handling.emitted.is_empty() {
-            deeds.push("emits nothing".to_owned());
+            results.push("emits nothing".to_owned());
         }
-        deeds.extend(
-            handling.emitted.iter().filter(|event| is_told(event)).map(|event| self.deed(event, Some(handling.event))),
+        results.extend(
+            handling
+                .emitted
+                .iter()
+                .filter(|event| is_shown(event))
+                .map(|event| self.emission(event, Some(handling.event))),
         );
-        if deeds.len() > DEEDS_MAX {
-            let more = deeds.split_off(DEEDS_MAX - 1).len();
-            deeds.push(format!("emits {more} more"));
+        if results.len() > RESULTS_MAX {
+            let more = results.split_off(RESULTS_MAX - 1).len();
+            results.push(format!("emits {more} more"));
         }
-        deeds.join(", ")
+        results.join(", ")
     }
 
     /// The lost attempts of a handling that may have had effects, and the stop that has ended its work; each with its step.
@@ -62,19 +66,19 @@ impl<'a> Handlings<'a> {
         run: &Invocation,
         sign: Option<Sign>,
     ) -> Vec<(u64, Vec<Line>)> {
-        let mut told = Vec::new();
+        let mut shown = Vec::new();
         if sign != Some(Sign::Failed) && self.may_repeat_effects(handling) {
             let others = handling.attempts.iter().filter(|attempt| !std::ptr::eq(&raw const attempt.run, run));
-            told.extend(others.take(ATTEMPTS_MAX).map(|attempt| (attempt.run.step, self.lost(handling, attempt))));
+            shown.extend(others.take(ATTEMPTS_MAX).map(|attempt| (attempt.run.step, self.lost(handling, attempt))));
         }
         if sign == Some(Sign::Abandoned)
             && let Some(stop) = self.stop_after(handling)
         {
             let text =
                 format!("At {} {} stops. The event was completed, so no instance gets it again.", stop.at, stop.node);
-            told.push((stop.step, vec![LineKind::Sentence.line(text)]));
+            shown.push((stop.step, vec![LineKind::Sentence.line(text)]));
         }
-        told
+        shown
     }
 
     /// An event that no handler has emitted.
@@ -86,7 +90,7 @@ impl<'a> Handlings<'a> {
             return format!("a timer appends {}", self.with_data(event));
         }
         let writer = self.past.writes.sending(event).map_or(event.source.as_str(), |sending| sending.node.as_str());
-        format!("{writer} {}", self.deed(event, None))
+        format!("{writer} {}", self.emission(event, None))
     }
 
     pub(super) fn named(&self, event: &Event) -> String {
@@ -134,7 +138,7 @@ impl<'a> Handlings<'a> {
         let changed = missed.or(overtaker).map(|event| event.key.as_str());
         let mut reads: Vec<&Read> = run.reads.iter().collect();
         reads.sort_by_key(|read| Some(read.key.as_str()) != changed);
-        for read in reads.into_iter().take(DEEDS_MAX) {
+        for read in reads.into_iter().take(RESULTS_MAX) {
             let is_first = lines.iter().all(|line| line.role.is_none());
             let decides = Some(read.key.as_str()) == changed || (changed.is_none() && handling.is_silent() && is_first);
             lines.push(self.read_line(run, read, decides.then_some(Role::DecidingRead)));
@@ -153,7 +157,7 @@ impl<'a> Handlings<'a> {
     }
 
     /// The failure or the flaw of an attempt.
-    pub(super) fn mishap(run: &Invocation, decides: bool) -> Option<Line> {
+    pub(super) fn failure_line(run: &Invocation, decides: bool) -> Option<Line> {
         if let Some(failure) = &run.failure {
             let line = LineKind::Detail.line(format!("It fails: {}", shortened(&failure.error, ERROR_CHARS_MAX)));
             return Some(deciding(line, failure.stack.first(), decides.then_some(Role::Failure)));
@@ -189,7 +193,7 @@ impl<'a> Handlings<'a> {
     }
 
     /// `emits Paid {} on order-3`. Beside the event that has caused it, it has no data, and only a key that differs.
-    pub(super) fn deed(&self, event: &Event, cause: Option<&Event>) -> String {
+    pub(super) fn emission(&self, event: &Event, cause: Option<&Event>) -> String {
         if let Some(request) = request_of(event) {
             let key = if request.idempotency_key.is_empty() { "" } else { " under the key " };
             return format!("asks for the call {} {}{key}{}", request.method, request.path, request.idempotency_key);
@@ -250,6 +254,6 @@ pub(super) fn head(handling: &Handling<'_>, run: &Invocation) -> String {
     format!("At {} {who}{} handles {} on {}{again}", run.at, run.host, handling.event.event_type, handling.event.key)
 }
 
-pub(super) fn is_told(event: &Event) -> bool {
+pub(super) fn is_shown(event: &Event) -> bool {
     timer::is_request(&event.event_type) || !is_bookkeeping(&event.event_type)
 }

@@ -17,7 +17,7 @@ use dacapo_service::invariants::{Declaration, Declarations, Evaluator, InMemory,
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::rules::RuleBreach;
-use super::{Coverage, Row, lies::Told, long_timers::RunTimers, pending::Pending, requests::Requests};
+use super::{Coverage, Row, lies::OperationResponse, long_timers::RunTimers, pending::PendingWork, requests::Requests};
 use crate::{
     Plan,
     acceptance::{Acceptance, pattern},
@@ -80,9 +80,9 @@ pub(crate) struct Judgement {
 impl Judgement {
     /// The property and the message of each further violation that is not accepted.
     pub(crate) fn also_violated(&self, plan: &Plan, accepted: &[Acceptance]) -> Vec<(String, String)> {
-        let (mut lines, mut told) = (Vec::new(), BTreeMap::new());
+        let (mut lines, mut counts) = (Vec::new(), BTreeMap::new());
         for Violation { property, message, .. } in &self.others {
-            let kinds: &mut usize = told.entry(property).or_default();
+            let kinds: &mut usize = counts.entry(property).or_default();
             if *kinds < KINDS_MAX && !accepted.iter().any(|it| it.fits(plan, property, message)) {
                 *kinds += 1;
                 lines.push(((*property).to_owned(), readable(message.lines().next().unwrap_or_default()).into_owned()));
@@ -115,7 +115,7 @@ pub(crate) struct RunJudge {
     follows_requests: bool,
     has_forgetting: bool,
     /// The requests of the present log, if lies will be told about them.
-    kept_requests: Option<Vec<Told>>,
+    kept_requests: Option<Vec<OperationResponse>>,
 }
 
 /// How events have come into the log.
@@ -201,11 +201,11 @@ impl RunJudge {
         }
         let (log, mut pending, mut stuck) = (known.log(), None, Vec::new());
         for (whose, entry) in &self.memory.entries {
-            let is_told = self.breaches.iter().any(|it| it.declaration == whose.0 && it.id == whose.1);
-            let Some(unsatisfied) = entry.unsatisfied.as_ref().filter(|_| !is_told) else {
+            let is_reported = self.breaches.iter().any(|it| it.declaration == whose.0 && it.id == whose.1);
+            let Some(unsatisfied) = entry.unsatisfied.as_ref().filter(|_| !is_reported) else {
                 continue;
             };
-            let pending = pending.get_or_insert_with(|| Pending::of(log));
+            let pending = pending.get_or_insert_with(|| PendingWork::of(log));
             let mut events = self.trails[whose].iter().filter_map(|position| log.at(*position));
             if entry.position <= self.past || events.any(|it| pending.concerns(&it.event)) {
                 self.rows[whose.0].undecided += 1;
@@ -244,7 +244,7 @@ impl RunJudge {
                 match (objection, step) {
                     (Some(it), _) if it.is_mistake && self.was_violated(declaration, &id) => {}
                     (Some(mistake), _) if mistake.is_mistake => {
-                        return self.mistake(declaration, &mistake, &told(event));
+                        return self.mistake(declaration, &mistake, &describe(event));
                     }
                     (Some(it), Some(step)) => self.accuse(log, (declaration, id), &it.message, it.line, step),
                     _ => {}
@@ -373,6 +373,6 @@ fn words(declaration: &Declaration) -> (&'static str, &'static str) {
     (intern(&declaration.name), intern(&format!("the invariant {} holds for each id", declaration.name)))
 }
 
-fn told(Event { event_type, key, version, data, .. }: &Event) -> String {
+fn describe(Event { event_type, key, version, data, .. }: &Event) -> String {
     format!("{event_type} on {key}@{version} {}", data.as_str())
 }

@@ -12,8 +12,8 @@ use dacapo_properties::{Known, Verdict, log::Log};
 use dacapo_service::invariants::{AnsweredRequest, Lookup, RecordedRequest, RuleVerdict, Ruling, Skip};
 use serde_json::Value;
 
-use super::{Arrival, RunJudge, told};
-use crate::{engine::panics, invariants::lies::Told};
+use super::{Arrival, RunJudge, describe};
+use crate::{engine::panics, invariants::lies::OperationResponse};
 
 /// A story has so much of a request's body, and of its response.
 const BODY_CHARS_MAX: usize = 300;
@@ -37,7 +37,7 @@ impl RunJudge {
         Self { follows_requests: true, kept_requests: Some(Vec::new()), ..self }
     }
 
-    pub(in crate::invariants) fn take_requests(&mut self) -> Vec<Told> {
+    pub(in crate::invariants) fn take_requests(&mut self) -> Vec<OperationResponse> {
         self.kept_requests.take().unwrap_or_default()
     }
 
@@ -69,7 +69,7 @@ impl RunJudge {
             return Ok(());
         };
         if let Some(kept) = &mut self.kept_requests {
-            kept.push(Told { operation: *operation, request: Arc::clone(first) });
+            kept.push(OperationResponse { operation: *operation, request: Arc::clone(first) });
             return Ok(());
         }
         let rulings = panics::unwatched(|| self.evaluator.judge_request(&mut self.memory, &ways));
@@ -84,37 +84,37 @@ impl RunJudge {
         event: Option<&Event>,
         step: u64,
     ) -> Verdict {
-        for mut ruling in rulings {
-            if self.has_forgetting && matches!(ruling.verdict, RuleVerdict::Broken(_)) {
-                ruling = ruling.skipped(Skip::Forgotten);
+        for mut outcome in rulings {
+            if self.has_forgetting && matches!(outcome.verdict, RuleVerdict::Broken(_)) {
+                outcome = outcome.skipped(Skip::Forgotten);
             }
-            self.rows[ruling.declaration].count(&ruling);
-            let RuleVerdict::Broken(mut objection) = ruling.verdict.clone() else { continue };
-            let rule = &self.declaration(ruling.declaration).rules[ruling.rule];
+            self.rows[outcome.declaration].count(&outcome);
+            let RuleVerdict::Broken(mut objection) = outcome.verdict.clone() else { continue };
+            let rule = &self.declaration(outcome.declaration).rules[outcome.rule];
             objection.line.get_or_insert_with(|| rule.line.clone());
             if !objection.is_mistake {
-                let facts = (self.events_behind(&ruling, event), Some(RuleBreach::of(&rule.name, &ruling, log)));
+                let facts = (self.events_behind(&outcome, event), Some(RuleBreach::of(&rule.name, &outcome, log)));
                 self.accuse_with(
                     log,
                     facts,
-                    (ruling.declaration, ruling.id),
+                    (outcome.declaration, outcome.id),
                     (&objection.message, objection.line),
                     step,
                 );
             } else if self.violated.is_empty() {
-                let argument = ruling.request.as_deref().map(in_words).or(event.map(told)).unwrap_or_default();
-                return self.mistake(ruling.declaration, &objection, &argument);
+                let argument = outcome.request.as_deref().map(in_words).or(event.map(describe)).unwrap_or_default();
+                return self.mistake(outcome.declaration, &objection, &argument);
             }
         }
         Ok(())
     }
 
     /// The events that have made the states which a rule has read, and then those that it has judged.
-    fn events_behind(&self, ruling: &Ruling, event: Option<&Event>) -> Vec<Position> {
-        let ids = ruling.lookups.iter().map(|lookup| &lookup.id).chain([&ruling.id]);
-        let trails = ids.filter_map(|id| self.trails.get(&(ruling.declaration, id.clone())));
+    fn events_behind(&self, outcome: &Ruling, event: Option<&Event>) -> Vec<Position> {
+        let ids = outcome.lookups.iter().map(|lookup| &lookup.id).chain([&outcome.id]);
+        let trails = ids.filter_map(|id| self.trails.get(&(outcome.declaration, id.clone())));
         let mut positions: BTreeSet<Position> = trails.flatten().copied().collect();
-        match &ruling.request {
+        match &outcome.request {
             Some(request) => {
                 positions.retain(|position| *position <= request.window.last);
                 positions.extend(own_events(request).iter().map(|event| event.position));
@@ -126,22 +126,22 @@ impl RunJudge {
 }
 
 impl RuleBreach {
-    fn of(name: &str, ruling: &Ruling, log: &Log) -> Self {
-        let request = ruling.request.as_deref();
+    fn of(name: &str, outcome: &Ruling, log: &Log) -> Self {
+        let request = outcome.request.as_deref();
         let mut stale_reads = Vec::new();
         if let Some(request) = request
             && let Some(recorded) = request.record.as_deref().and_then(|record| Answered::of(record)?.request)
         {
             for (key, read) in recorded.read {
                 let present = log.head_at(&key, request.window.last);
-                if read < present && ruling.lookups.iter().any(|lookup| lookup.id == key.as_str()) {
+                if read < present && outcome.lookups.iter().any(|lookup| lookup.id == key.as_str()) {
                     stale_reads.push((key, read, present));
                 }
             }
         }
         Self {
             name: name.to_owned(),
-            lookups: ruling.lookups.clone(),
+            lookups: outcome.lookups.clone(),
             request: request.map(|request| format!("{}.", in_words(request))),
             is_silent: request.is_some_and(|request| own_events(request).is_empty()),
             stale_reads,

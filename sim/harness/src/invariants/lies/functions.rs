@@ -19,7 +19,7 @@ const SPLITS_MAX: usize = 48;
 const FALSE_FROM: u64 = INSPECTIONS_FROM / 2;
 
 /// Returns the lies that a function notices. Those that surely none notices stay in `open`.
-pub(super) fn tell<'a>(scenario: &dyn Scenario, records: &[Record], open: &mut Vec<Lie<'a>>) -> Vec<Lie<'a>> {
+pub(super) fn try_out<'a>(scenario: &dyn Scenario, records: &[Record], open: &mut Vec<Lie<'a>>) -> Vec<Lie<'a>> {
     let (records, mut noticed, mut tries_left) = (of_present_log(records), Vec::new(), SPLITS_MAX);
     for make in scenario.judges_of_responses() {
         let mut groups = vec![std::mem::take(open)];
@@ -71,11 +71,11 @@ fn of_present_log(records: &[Record]) -> Vec<&Record> {
 fn with_lies(records: &[&Record], lies: &[Lie<'_>]) -> Vec<Record> {
     let mut by_operation = BTreeMap::<u64, Vec<_>>::new();
     for lie in lies {
-        for told in &lie.requests {
-            by_operation.entry(told.operation).or_default().push((lie, &*told.request));
+        for answer in &lie.requests {
+            by_operation.entry(answer.operation).or_default().push((lie, &*answer.request));
         }
     }
-    let (mut told, mut begun) = (Vec::new(), BTreeSet::new());
+    let (mut altered, mut begun) = (Vec::new(), BTreeSet::new());
     for &record in records {
         let mut record = record.clone();
         match &mut record.what {
@@ -83,7 +83,7 @@ fn with_lies(records: &[&Record], lies: &[Lie<'_>]) -> Vec<Record> {
                 let own = by_operation.get(operation).into_iter().flatten();
                 for (lie, truth) in own.filter(|(lie, _)| lie.kind != LieKind::WrongField) {
                     let request = lie.about(truth);
-                    told.extend(false_request(&record, request.status, request.response.to_string()));
+                    altered.extend(false_request(&record, request.status, request.response.to_string()));
                 }
             }
             What::OperationAnswered { operation, body, .. } => {
@@ -96,9 +96,9 @@ fn with_lies(records: &[&Record], lies: &[Lie<'_>]) -> Vec<Record> {
             }
             _ => {}
         }
-        told.push(record);
+        altered.push(record);
     }
-    told
+    altered
 }
 
 /// A copy of a sending, and its response.

@@ -55,7 +55,7 @@ const FIELDS_OF_ROUTE_MAX: usize = 64;
 pub(crate) struct LieTap(Arc<Mutex<Vec<Record>>>);
 
 /// A request that has succeeded, or was refused.
-pub(super) struct Told {
+pub(super) struct OperationResponse {
     pub(super) operation: u64,
     pub(super) request: Arc<AnsweredRequest>,
 }
@@ -68,7 +68,7 @@ struct Lie<'a> {
     field: String,
     /// The status and the body of a refusal.
     refusal: (u16, Value),
-    requests: Vec<&'a Told>,
+    requests: Vec<&'a OperationResponse>,
 }
 
 impl LieTap {
@@ -98,10 +98,10 @@ impl LieTap {
     }
 
     /// Tells the lies about the run, which has passed.
-    pub(crate) fn tell(self, scenario: &dyn Scenario, plan: &Plan) -> LieTally {
+    pub(crate) fn try_out(self, scenario: &dyn Scenario, plan: &Plan) -> LieTally {
         let records = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
         let _quiet = panics::Watch::begin();
-        underway::repeating(|| tell(scenario, plan, &records)).unwrap_or_default()
+        underway::repeating(|| try_out(scenario, plan, &records)).unwrap_or_default()
     }
 }
 
@@ -112,7 +112,7 @@ fn is_seen_by_invariants(what: &What) -> bool {
         || matches!(what, W::Called { .. } | W::Said { .. } | W::Message { .. } | W::Program(_))
 }
 
-fn tell(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<LieTally> {
+fn try_out(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<LieTally> {
     let declarations = scenario.declarations();
     let with_routes = declarations.list().iter().filter(|it| it.rules.iter().any(|rule| rule.route().is_some()));
     let with_routes = with_routes.cloned().fold(Declarations::default(), Declarations::and);
@@ -131,7 +131,7 @@ fn tell(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<LieT
         let places = noticed_in_records(declaration.clone().into(), &known, &open);
         noticed.extend(places.into_iter().rev().map(|place| open.remove(place)));
     }
-    noticed.extend(functions::tell(scenario, records, &mut open));
+    noticed.extend(functions::try_out(scenario, records, &mut open));
 
     for (lies, is_noticed) in [(noticed, true), (open, false)] {
         for Lie { route, kind, field, .. } in lies {
@@ -141,28 +141,29 @@ fn tell(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<LieT
     Some(tally)
 }
 
-fn lies_about<'a>(requests: &'a [Told], scenario: &dyn Scenario) -> Vec<Lie<'a>> {
-    let (paths, mut by_route) = (scenario.action_paths(), BTreeMap::<String, Vec<&Told>>::new());
+fn lies_about<'a>(requests: &'a [OperationResponse], scenario: &dyn Scenario) -> Vec<Lie<'a>> {
+    let (paths, mut by_route) = (scenario.action_paths(), BTreeMap::<String, Vec<&OperationResponse>>::new());
     // The final reads come first. Their windows are narrow, and many checks look only at them.
     let (last, earlier): (Vec<_>, Vec<_>) = requests.iter().partition(|it| it.operation >= INSPECTIONS_FROM);
-    for told in last.into_iter().chain(earlier).filter(|it| it.request.service != "bus") {
-        if let Some(route) = route_of(&told.request, &paths) {
-            by_route.entry(route).or_default().push(told);
+    for response in last.into_iter().chain(earlier).filter(|it| it.request.service != "bus") {
+        if let Some(route) = route_of(&response.request, &paths) {
+            by_route.entry(route).or_default().push(response);
         }
     }
     let mut lies = Vec::new();
     for (route, all) in by_route {
-        let (granted, refused): (Vec<&Told>, Vec<&Told>) = all.into_iter().partition(|it| it.request.status < 400);
+        let (granted, refused): (Vec<&OperationResponse>, Vec<&OperationResponse>) =
+            all.into_iter().partition(|it| it.request.status < 400);
         let is_read = granted.first().is_some_and(|it| is_safe(&it.request.method));
         let refusal = usual_refusal(&refused, is_read);
-        let mut add = |kind, field: &str, requests: Vec<&'a Told>| {
+        let mut add = |kind, field: &str, requests: Vec<&'a OperationResponse>| {
             let (route, field, refusal) = (route.clone(), field.to_owned(), refusal.clone());
             lies.extend((!requests.is_empty()).then_some(Lie { route, kind, field, refusal, requests }));
         };
-        let mut by_field = BTreeMap::<String, Vec<&Told>>::new();
-        for told in granted.iter().filter(|_| is_read) {
-            for field in fields::of(&told.request.response) {
-                by_field.entry(field).or_default().push(told);
+        let mut by_field = BTreeMap::<String, Vec<&OperationResponse>>::new();
+        for response in granted.iter().filter(|_| is_read) {
+            for field in fields::of(&response.request.response) {
+                by_field.entry(field).or_default().push(response);
             }
         }
         for (field, requests) in by_field.into_iter().take(FIELDS_OF_ROUTE_MAX) {
@@ -186,7 +187,7 @@ fn route_of(request: &AnsweredRequest, action_paths: &[String]) -> Option<String
 }
 
 /// A real refusal of the route, if the run has one. One for the state is better than one for the input.
-fn usual_refusal(refused: &[&Told], is_read: bool) -> (u16, Value) {
+fn usual_refusal(refused: &[&OperationResponse], is_read: bool) -> (u16, Value) {
     let usual = if is_read { 404 } else { 409 };
     let real =
         refused.iter().find(|it| it.request.status == usual).or(refused.iter().find(|it| it.request.status > 404));
@@ -222,7 +223,7 @@ impl Lie<'_> {
 fn noticed_in_records(declaration: Declarations, known: &Known, lies: &[Lie<'_>]) -> BTreeSet<usize> {
     let mut false_records = BTreeMap::<_, Vec<_>>::new();
     for (place, lie) in lies.iter().enumerate() {
-        for Told { request, .. } in &lie.requests {
+        for OperationResponse { request, .. } in &lie.requests {
             let record = lie.record_of(request).map(|record| (place, record));
             false_records.entry(request.window.last.next()).or_default().extend(record);
         }

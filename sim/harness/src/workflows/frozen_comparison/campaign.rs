@@ -12,7 +12,7 @@ use super::{
     rules::Deviation,
     run::Run,
     sought::{Sought, message},
-    usual::Usual,
+    usual::UsualBehaviour,
 };
 use crate::{
     Engine, RunOptions, Runner, Tested,
@@ -20,7 +20,7 @@ use crate::{
     campaign::{result::SeedResult, seed::Purpose},
     plan::{Plan, PlanDetails},
     workflows::{
-        summary::{Found, Origin, WorkflowSummary},
+        summary::{DeviationCount, Origin, WorkflowSummary},
         variants::{PassedRun, recording},
     },
 };
@@ -39,7 +39,7 @@ type Draw<'a> = &'a dyn Fn(u64) -> Option<Plan>;
 #[derive(Debug, Default)]
 pub struct CommonBaselines {
     /// What the first baseline has shown, the first two, and so on.
-    usual: Vec<Usual>,
+    usual: Vec<UsualBehaviour>,
     /// The variants of baselines that it has reported. Its seeds ascend, and the first report counts.
     reported: BTreeSet<Variant>,
 }
@@ -61,7 +61,7 @@ impl WorkflowJudge<'_> {
     /// Notes each deviation as a warning.
     pub(crate) fn warn(&mut self, run: PassedRun, result: &mut SeedResult) {
         for (Deviation { what, requests, .. }, plan) in self.deviations(run, false, result) {
-            let first = || Found::new(Origin::of(&plan, result.engine), &plan, &requests);
+            let first = || DeviationCount::new(Origin::of(&plan, result.engine), &plan, &requests);
             result.tested.workflows.found.entry(what).or_insert_with(first).times += 1;
         }
     }
@@ -103,10 +103,10 @@ impl CommonBaselines {
         is_thorough: bool,
         draw: Draw<'_>,
         tested: &mut Tested,
-    ) -> (Judgement, Usual) {
+    ) -> (Judgement, UsualBehaviour) {
         let seeds_max = if plan.behaviour().costly_runs { COMMON_SEEDS_OF_PROGRAMS } else { COMMON_SEEDS };
         let mut comparison = Comparison::new(runner, plan, run);
-        let (mut usual, mut seeds) = (Usual::default(), 0);
+        let (mut usual, mut seeds) = (UsualBehaviour::default(), 0);
         let judgement = loop {
             if seeds == seeds_max || comparison.unusual(&usual).is_empty() {
                 let judgement = comparison.judge(&usual, is_thorough);

@@ -10,7 +10,7 @@ use super::{
     pair::Pair,
     rules::{self, Deviation, contested, direct_calls, final_reads::FinalRead, update},
     run::{NO_BASELINE, Obstacle, Run},
-    usual::{Usual, shape_of},
+    usual::{UsualBehaviour, shape_of},
 };
 use crate::{
     engine::Engine,
@@ -55,12 +55,12 @@ impl<'a> Comparison<'a> {
     }
 
     /// The workflows that are like none of these baselines.
-    pub(super) fn unusual(&self, usual: &Usual) -> BTreeSet<usize> {
+    pub(super) fn unusual(&self, usual: &UsualBehaviour) -> BTreeSet<usize> {
         self.shapes.iter().filter(|(_, shape)| !usual.has_shape(shape)).map(|(index, _)| *index).collect()
     }
 
     /// Judges the workflows, and with `is_thorough` also shared keys and the final state.
-    pub(super) fn judge(&mut self, common: &Usual, is_thorough: bool) -> Judgement {
+    pub(super) fn judge(&mut self, common: &UsualBehaviour, is_thorough: bool) -> Judgement {
         let mut usual = common.clone();
         let first = self.apply_rules(&mut usual, is_thorough);
         if first.deviations.is_empty() {
@@ -71,7 +71,7 @@ impl<'a> Comparison<'a> {
         self.apply_rules(&mut usual, is_thorough)
     }
 
-    fn apply_rules(&mut self, usual: &mut Usual, is_thorough: bool) -> Judgement {
+    fn apply_rules(&mut self, usual: &mut UsualBehaviour, is_thorough: bool) -> Judgement {
         let (run, mut judgement) = (self.run, Judgement::default());
         for (index, workflow) in run.workflows.iter().enumerate() {
             judgement.unjudged.extend(workflow.obstacle.map(|obstacle| (index, obstacle)));
@@ -101,7 +101,12 @@ impl<'a> Comparison<'a> {
         judgement
     }
 
-    fn judge_workflows(&mut self, mut suspects: BTreeSet<usize>, usual: &mut Usual, judgement: &mut Judgement) {
+    fn judge_workflows(
+        &mut self,
+        mut suspects: BTreeSet<usize>,
+        usual: &mut UsualBehaviour,
+        judgement: &mut Judgement,
+    ) {
         self.learn(Baseline::FormerRelease, usual);
         suspects.extend(self.unusual(usual));
         let Some(baseline) = self.baseline(Baseline::AsArrived) else {
@@ -121,7 +126,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// During a rolling update, a workflow is wrong only if it differs from both releases in the same way.
-    fn is_of_former_release(&mut self, pair: &Pair<'_>, deviation: &Deviation, usual: &Usual) -> bool {
+    fn is_of_former_release(&mut self, pair: &Pair<'_>, deviation: &Deviation, usual: &UsualBehaviour) -> bool {
         let Some(former) = self.baseline(Baseline::FormerRelease) else { return false };
         let pairs = Pair::all(self.run, &former, &pair.workflows.iter().copied().collect());
         !pairs.iter().any(|pair| matches!(rules::judge(pair, usual), Ok(Some(it)) if it.what == deviation.what))
@@ -141,7 +146,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Also returns the workflows that must be compared although they look usual.
-    fn judge_shared_keys(&mut self, usual: &mut Usual) -> (BTreeSet<usize>, Vec<Deviation>) {
+    fn judge_shared_keys(&mut self, usual: &mut UsualBehaviour) -> (BTreeSet<usize>, Vec<Deviation>) {
         let run = self.run;
         if !run.steps.iter().any(|step| is_contested(run, step)) {
             return Default::default();
@@ -194,7 +199,7 @@ impl<'a> Comparison<'a> {
         Vec::new()
     }
 
-    fn learn(&mut self, kind: Baseline, usual: &mut Usual) {
+    fn learn(&mut self, kind: Baseline, usual: &mut UsualBehaviour) {
         if let Some(baseline) = self.baseline(kind) {
             usual.learn(&baseline);
         }

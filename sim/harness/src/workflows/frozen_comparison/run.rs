@@ -149,7 +149,7 @@ pub(super) struct Run {
 }
 
 /// An event, with the record of its commit.
-type Committed<'a> = (&'a Arc<Event>, &'a Record);
+type CommittedEvent<'a> = (&'a Arc<Event>, &'a Record);
 
 impl Run {
     pub(super) fn of(plan: &Plan, records: &[Record]) -> Self {
@@ -207,7 +207,7 @@ impl Run {
         !self.by_request.contains_key(&request) && self.restored_us >= Some(self.requests[&request].sent_us)
     }
 
-    fn observe<'a>(&mut self, record: &'a Record, log: &mut Vec<Committed<'a>>) {
+    fn observe<'a>(&mut self, record: &'a Record, log: &mut Vec<CommittedEvent<'a>>) {
         match &record.what {
             What::OperationSent { operation, attempt, service, method, path, body } => {
                 let request = self.requests.entry(*operation).or_insert_with(|| Request {
@@ -252,7 +252,7 @@ impl Run {
         }
     }
 
-    fn take_steps(&mut self, log: &[Committed<'_>]) -> Steps {
+    fn take_steps(&mut self, log: &[CommittedEvent<'_>]) -> Steps {
         let mut steps = Steps::default();
         let mut timers: BTreeMap<Key, BTreeSet<_>> = BTreeMap::new();
         for commit in log.chunk_by(|one, next| one.1.step == next.1.step) {
@@ -283,7 +283,7 @@ impl Run {
         steps
     }
 
-    fn find_requests(&mut self, log: &[Committed<'_>]) {
+    fn find_requests(&mut self, log: &[CommittedEvent<'_>]) {
         // None for a tick.
         let mut kept: BTreeMap<&CorrelationId, Option<u64>> = BTreeMap::new();
         for (event, _) in log {

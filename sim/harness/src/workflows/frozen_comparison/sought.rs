@@ -7,7 +7,7 @@ use dacapo_core::readable::readable;
 use dacapo_properties::{Judged, Violation};
 use serde::{Deserialize, Serialize};
 
-use super::{PROPERTY, comparison::Comparison, rules::Deviation, run::Run, usual::Usual};
+use super::{PROPERTY, comparison::Comparison, rules::Deviation, run::Run, usual::UsualBehaviour};
 use crate::{
     acceptance::Acceptance,
     plan::{Plan, PlanDetails, PlanError},
@@ -27,7 +27,7 @@ pub struct Sought {
     /// Whether it takes the rules for shared keys and the final state.
     pub(super) thorough: bool,
     /// What the campaign's first baselines have shown. They are not run again.
-    pub(super) usual: Usual,
+    pub(super) usual: UsualBehaviour,
 }
 
 impl Plan {

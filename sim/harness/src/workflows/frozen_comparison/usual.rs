@@ -15,7 +15,7 @@ use super::{
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Usual {
+pub(super) struct UsualBehaviour {
     /// The [shape](shape_of) of each workflow that has ended.
     shapes: BTreeSet<String>,
     /// The types that one workflow has had together.
@@ -29,7 +29,7 @@ pub(super) struct Usual {
     refusals: BTreeSet<String>,
 }
 
-impl Usual {
+impl UsualBehaviour {
     pub(super) fn learn(&mut self, baseline: &Run) {
         let ended = baseline.workflows.iter().filter(|workflow| workflow.is_final());
         self.shapes.extend(ended.map(|workflow| shape_of(baseline, workflow)));

@@ -12,7 +12,7 @@ use crate::{
     report::{Telling, size},
     shrink::shrink,
     tested::Warning,
-    workflows::{Teller, WorkflowSummary, summary::Found},
+    workflows::{Teller, WorkflowSummary, summary::DeviationCount},
 };
 
 /// How long one finding is shrunk at most. It only warns, so nobody wants to wait long; `dacapo shrink` goes on.
@@ -32,20 +32,20 @@ impl Teller<'_> {
         for (what, found) in &summary.found {
             (self.progress)(all.len() + 1, summary.found.len());
             let mut warning = Warning::new(PROPERTY, Needs::STRICT, found.heading(what));
-            let told = self.tell(&mut warning, found, summary.found.len() as u32, runner);
-            if let Err(error) = &told {
+            let command = self.add_story(&mut warning, found, summary.found.len() as u32, runner);
+            if let Err(error) = &command {
                 warning.text.extend(["\n  ", &error.to_string()]);
             }
-            all.push((warning, told.ok()));
+            all.push((warning, command.ok()));
         }
         all
     }
 
     /// Adds the story to a warning, and returns the command.
-    fn tell(
+    fn add_story(
         &self,
         warning: &mut Warning,
-        found: &Found,
+        found: &DeviationCount,
         findings: u32,
         runner: &dyn Runner,
     ) -> Result<String, PlanError> {
@@ -83,7 +83,7 @@ impl Teller<'_> {
     }
 
     /// The shrunk plan, and whether time ran out before it was minimal.
-    fn smaller(&self, whole: &Plan, found: &Found, findings: u32, runner: &dyn Runner) -> (Plan, bool) {
+    fn smaller(&self, whole: &Plan, found: &DeviationCount, findings: u32, runner: &dyn Runner) -> (Plan, bool) {
         if self.shrink_within.is_zero() {
             return (whole.clone(), false);
         }

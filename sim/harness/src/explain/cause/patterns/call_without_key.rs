@@ -2,7 +2,7 @@
 
 use dacapo_picture::detail::{Kind, meaning::Operation};
 
-use super::{Decision, Evidence, Role, Touch, is_same_work};
+use super::{ActionAccess, Decision, Evidence, Role, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let calls: Vec<_> = evidence.all().filter(|call| is_suspect(evidence, *call)).collect();
@@ -26,12 +26,12 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     Some(decision.named(&mistake, "a call without an idempotency key", remedy))
 }
 
-fn is_suspect(evidence: &Evidence<'_, '_>, call: Touch<'_>) -> bool {
+fn is_suspect(evidence: &Evidence<'_, '_>, call: ActionAccess<'_>) -> bool {
     let is_taken = call.changes() && call.action.kind == Kind::Call && !evidence.facts.has_failed(call.action);
     matches!(call.access.operation, Operation::CallWithoutKey(_)) && is_taken && evidence.is_surplus(call)
 }
 
-fn first_repeated<'a>(calls: &[Touch<'a>]) -> Option<[Touch<'a>; 2]> {
+fn first_repeated<'a>(calls: &[ActionAccess<'a>]) -> Option<[ActionAccess<'a>; 2]> {
     for (place, first) in calls.iter().enumerate() {
         if let Some(again) = calls[place + 1..].iter().find(|it| it.access == first.access) {
             return Some([*first, *again]);

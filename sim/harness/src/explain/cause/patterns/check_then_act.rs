@@ -6,7 +6,7 @@
 use dacapo_core::finding::Verdict;
 use dacapo_picture::detail::meaning::{Operation, Store};
 
-use super::{Decision, Evidence, Role, StaleRead, Touch, is_same_work};
+use super::{ActionAccess, Decision, Evidence, Role, StaleRead, is_same_work};
 
 /// Both make a call that only one should make, or both are confirmed.
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
@@ -25,8 +25,9 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         let Some((check, commit)) = evidence.read_before(change).zip(evidence.facts.commit_of(change.action)) else {
             continue;
         };
-        let misses =
-            |it: &Touch<'_>| !is_same_work(it.action, change.action) && evidence.facts.done_at(it.action) < commit.id;
+        let misses = |it: &ActionAccess<'_>| {
+            !is_same_work(it.action, change.action) && evidence.facts.done_at(it.action) < commit.id
+        };
         let reads: Vec<_> = evidence.reads_of(change).filter(misses).collect();
         let Some(&read) = reads.last() else { continue };
         let calls = [surplus_call(read), surplus_call(change)];
@@ -44,7 +45,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
 }
 
 /// Whether another has changed the same data before. Only that first change could have stopped anybody.
-fn comes_second<'a>(evidence: &Evidence<'a, '_>, change: Touch<'a>) -> bool {
+fn comes_second<'a>(evidence: &Evidence<'a, '_>, change: ActionAccess<'a>) -> bool {
     let mut earlier = evidence.all().filter(|it| it.changes() && it.is_before(change));
     earlier.any(|it| it.may_meet(change) && !is_same_work(it.action, change.action))
 }
@@ -66,7 +67,7 @@ pub(super) fn find_before_insert<'a>(evidence: &Evidence<'a, '_>) -> Option<Deci
     Some(named(decision, stale.missed))
 }
 
-fn named<'a>(decision: Decision<'a>, change: Touch<'a>) -> Decision<'a> {
+fn named<'a>(decision: Decision<'a>, change: ActionAccess<'a>) -> Decision<'a> {
     let remedy = match (change.access.store, change.access.operation) {
         (Store::Table, Operation::Insert) => {
             "Insert the row first, under a unique constraint, and go on only if that succeeds"

@@ -2,7 +2,7 @@
 
 use dacapo_picture::detail::meaning::{Operation, Store};
 
-use super::{Decision, Evidence, StaleRead, Touch};
+use super::{ActionAccess, Decision, Evidence, StaleRead};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     for stale @ StaleRead { read, missed, write } in evidence.stale.iter().copied() {
@@ -24,7 +24,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     None
 }
 
-fn inserts_into(Touch { access, .. }: Touch<'_>, read: Touch<'_>) -> bool {
+fn inserts_into(ActionAccess { access, .. }: ActionAccess<'_>, read: ActionAccess<'_>) -> bool {
     read.access.store == Store::Table && access.operation == Operation::Insert && access.object == read.access.object
 }
 
@@ -37,6 +37,6 @@ fn is_check(StaleRead { read, missed, write }: StaleRead<'_>) -> bool {
     is_empty_or_count && read.access.conditions.iter().any(|(_, value)| writes(missed, value) && writes(write, value))
 }
 
-fn writes(insert: Touch<'_>, value: &str) -> bool {
+fn writes(insert: ActionAccess<'_>, value: &str) -> bool {
     insert.access.written.iter().any(|cell| cell.1 == value)
 }

@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     meaning::{Operation, Store},
 };
 
-use super::{Decision, Evidence, Facts, Role, Touch, is_same_work};
+use super::{ActionAccess, Decision, Evidence, Facts, Role, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     for write in evidence.all().filter(|it| it.access.store == Store::Table && it.changes()) {
@@ -30,10 +30,10 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
 /// Where the worker that has taken the job misses the write.
 fn early_read<'a>(
     evidence: &Evidence<'a, '_>,
-    job: Touch<'a>,
-    write: Touch<'a>,
+    job: ActionAccess<'a>,
+    write: ActionAccess<'a>,
     committed_at: u64,
-) -> Option<Touch<'a>> {
+) -> Option<ActionAccess<'a>> {
     let facts = evidence.facts;
     let mut later = evidence.all().filter(|it| may_work_on(facts, it.action, job.action));
     let worker = &later.find(|it| it.may_meet(job) && !it.action.meaning.is_empty)?.action.host;
@@ -46,7 +46,7 @@ fn may_work_on(facts: &Facts<'_, '_>, action: &Action, job: &Action) -> bool {
     is_of_worker && !is_same_work(action, job) && facts.done_at(action) > job.id
 }
 
-fn wants_row(read: Touch<'_>, write: Touch<'_>) -> bool {
+fn wants_row(read: ActionAccess<'_>, write: ActionAccess<'_>) -> bool {
     let is_missing = read.action.meaning.is_empty && write.access.operation == Operation::Insert;
     let reads_table = read.is_of_sqlite() && read.is_read() && !read.access.object.is_empty();
     let mut row = write.rows().iter().chain(&write.action.meaning.row);

@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     meaning::{Cell, Operation, Store},
 };
 
-use super::{Decision, Evidence, Role, StaleRead, Touch};
+use super::{ActionAccess, Decision, Evidence, Role, StaleRead};
 
 const SQLITE_REMEDY: &str = "Read after BEGIN IMMEDIATE, or let one UPDATE compute only what changes";
 
@@ -27,7 +27,7 @@ fn of_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Optio
     if !(is_same_row && is_update && lasts && evidence.trail.is_wrong(write)) {
         return None;
     }
-    let is_read_of_value = |it: &Touch<'a>| {
+    let is_read_of_value = |it: &ActionAccess<'a>| {
         it.is_read()
             && it.may_meet(write)
             && it.is_before(write)
@@ -71,7 +71,7 @@ fn lost_column<'a>(evidence: &Evidence<'a, '_>, StaleRead { read, missed, write 
     None
 }
 
-fn of_copies<'a>(evidence: &Evidence<'a, '_>, update: Touch<'a>) -> Option<Decision<'a>> {
+fn of_copies<'a>(evidence: &Evidence<'a, '_>, update: ActionAccess<'a>) -> Option<Decision<'a>> {
     if !update.is_of_sqlite() || update.access.replaced.is_empty() {
         return None;
     }
@@ -87,16 +87,16 @@ fn of_copies<'a>(evidence: &Evidence<'a, '_>, update: Touch<'a>) -> Option<Decis
     Some(decision.named(&format!("Lost update of {table}.{column}"), &name, SQLITE_REMEDY))
 }
 
-fn shown<'a>(write: Touch<'_>, column: &'a str) -> &'a str {
+fn shown<'a>(write: ActionAccess<'_>, column: &'a str) -> &'a str {
     if write.access.masked_columns.iter().any(|masked| masked == column) { crate::secrets::MASK } else { column }
 }
 
-fn is_wrong_value(evidence: &Evidence<'_, '_>, update: Touch<'_>, (column, value): &Cell) -> bool {
+fn is_wrong_value(evidence: &Evidence<'_, '_>, update: ActionAccess<'_>, (column, value): &Cell) -> bool {
     evidence.differences(update).iter().any(|it| it.field == *column && it.value == *value)
 }
 
 /// Whether they belong to two equal requests that were both confirmed.
-fn are_copies(evidence: &Evidence<'_, '_>, one: Touch<'_>, other: Touch<'_>) -> bool {
+fn are_copies(evidence: &Evidence<'_, '_>, one: ActionAccess<'_>, other: ActionAccess<'_>) -> bool {
     let (Some(one), Some(other)) = (evidence.facts.request_of(one.action), evidence.facts.request_of(other.action))
     else {
         return false;

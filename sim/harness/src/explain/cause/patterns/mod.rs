@@ -37,7 +37,7 @@ use dacapo_picture::detail::{
 
 use super::{
     Facts,
-    trail::{Touch, Trail, does_to_file, is_own_request, is_same_work, touches},
+    trail::{ActionAccess, Trail, does_to_file, is_own_request, is_same_work, touches},
 };
 
 /// Accesses are compared in threes, so only so many are looked at. Those of what is wrong come first.
@@ -80,15 +80,15 @@ pub(super) struct Decision<'a> {
 /// A read, a change by another that it has missed, and a later write of the reader.
 #[derive(Clone, Copy)]
 struct StaleRead<'a> {
-    read: Touch<'a>,
-    missed: Touch<'a>,
-    write: Touch<'a>,
+    read: ActionAccess<'a>,
+    missed: ActionAccess<'a>,
+    write: ActionAccess<'a>,
 }
 
 struct Evidence<'a, 'f> {
     facts: &'f Facts<'a, 'f>,
     trail: &'f Trail<'a>,
-    touches: Vec<Touch<'a>>,
+    touches: Vec<ActionAccess<'a>>,
     stale: Vec<StaleRead<'a>>,
     /// The first stop of a host.
     stop: Option<&'a Action>,
@@ -135,17 +135,17 @@ impl<'a> Decision<'a> {
 }
 
 impl<'a> Evidence<'a, '_> {
-    fn all(&self) -> impl DoubleEndedIterator<Item = Touch<'a>> {
+    fn all(&self) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
         self.touches.iter().copied()
     }
 
     /// The accesses of the same piece of work.
-    fn beside(&self, touch: Touch<'a>) -> impl DoubleEndedIterator<Item = Touch<'a>> {
+    fn beside(&self, touch: ActionAccess<'a>) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
         self.all().filter(move |it| it.action.kind != Kind::Undone && is_same_work(it.action, touch.action))
     }
 
     /// All reads that may use the same data.
-    fn reads_of(&self, write: Touch<'a>) -> impl DoubleEndedIterator<Item = Touch<'a>> {
+    fn reads_of(&self, write: ActionAccess<'a>) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
         self.all().filter(move |it| it.is_read() && it.may_meet(write))
     }
 
@@ -174,14 +174,14 @@ impl<'a> Evidence<'a, '_> {
     }
 
     /// Whether it uses a table whose rows only warn, and to which no wrong response leads.
-    fn is_bookkeeping(&self, touch: Touch<'_>) -> bool {
+    fn is_bookkeeping(&self, touch: ActionAccess<'_>) -> bool {
         let (state, table) = (&self.facts.state_tables, &touch.access.object);
         let is_known = touch.access.store == Store::Table && !table.is_empty() && !state.is_empty();
         is_known && !state.contains(table) && !self.trail.is_wrong(touch)
     }
 
     /// The last read of the same data that has led to a write.
-    fn read_before(&self, write: Touch<'a>) -> Option<Touch<'a>> {
+    fn read_before(&self, write: ActionAccess<'a>) -> Option<ActionAccess<'a>> {
         self.beside(write).rfind(|it| it.is_read() && it.may_meet(write) && it.is_before(write))
     }
 
@@ -198,7 +198,7 @@ impl<'a> Evidence<'a, '_> {
         prefer(&mut reads, |read| !does_to_file(read.action, Operation::Open));
         prefer(&mut reads, |read| stale.missed.access.replaced.iter().any(|(column, _)| read.reads_column(column)));
         let mut by_line: Vec<&Action> = Vec::new();
-        for Touch { action, .. } in reads {
+        for ActionAccess { action, .. } in reads {
             if by_line.len() < READS_MAX && by_line.iter().all(|other| other.source != action.source) {
                 by_line.push(action);
             }
@@ -226,13 +226,13 @@ impl<'a> Evidence<'a, '_> {
     }
 
     /// How its table or provider differs from calm runs.
-    fn differences(&self, Touch { access, .. }: Touch<'_>) -> Vec<&'a Differing> {
+    fn differences(&self, ActionAccess { access, .. }: ActionAccess<'_>) -> Vec<&'a Differing> {
         let object = Some((access.store, access.object.clone()));
         self.facts.past.detail.differing.iter().filter(|it| it.object == object).collect()
     }
 
     /// Whether its database has replied with one of these codes.
-    fn has_failed_with(&self, touch: Touch<'_>, codes: &[&str]) -> bool {
+    fn has_failed_with(&self, touch: ActionAccess<'_>, codes: &[&str]) -> bool {
         let error = self.facts.reply(touch.action).filter(|reply| reply.is_error);
         error.is_some_and(|error| codes.iter().any(|code| error.meaning.content.contains(&format!(" {code}: "))))
     }
@@ -244,13 +244,13 @@ impl<'a> Evidence<'a, '_> {
         sent.find(|it| self.facts.has_failed(it))
     }
 
-    fn is_surplus(&self, touch: Touch<'_>) -> bool {
+    fn is_surplus(&self, touch: ActionAccess<'_>) -> bool {
         self.differences(touch).iter().any(|it| it.is_surplus)
     }
 }
 
 /// Keeps the reads that have some evidence, unless none has it.
-fn prefer<'a>(reads: &mut Vec<Touch<'a>>, has_evidence: impl Fn(&Touch<'a>) -> bool) {
+fn prefer<'a>(reads: &mut Vec<ActionAccess<'a>>, has_evidence: impl Fn(&ActionAccess<'a>) -> bool) {
     if reads.iter().any(&has_evidence) {
         reads.retain(has_evidence);
     }

@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     meaning::{Operation, Store},
 };
 
-use super::{Decision, Evidence, Role, Touch, is_same_work};
+use super::{ActionAccess, Decision, Evidence, Role, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let (stop, mut kept, mut lost) = (evidence.stop?, Vec::new(), Vec::new());
@@ -34,14 +34,14 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     None
 }
 
-fn is_atomic(write: Touch<'_>) -> bool {
+fn is_atomic(write: ActionAccess<'_>) -> bool {
     match write.access.store {
         Store::File => write.action.meaning.operation == Operation::Rename,
         store => store != Store::Provider,
     }
 }
 
-fn completes(rest: Touch<'_>, done: Touch<'_>) -> bool {
+fn completes(rest: ActionAccess<'_>, done: ActionAccess<'_>) -> bool {
     let is_own = rest.action.kind == Kind::Undone || is_same_work(rest.action, done.action);
     // A later change of the same row is a further state, such as that of a job which was claimed before.
     let is_other_data = rest.shares_store(done) && !rest.may_meet(done);

@@ -5,12 +5,12 @@ use dacapo_picture::detail::{
     values,
 };
 
-use super::{Decision, Evidence, Role, Touch};
+use super::{ActionAccess, Decision, Evidence, Role};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let (facts, stop) = (evidence.facts, evidence.stop?);
-    let is_kept = |it: &Touch<'a>| it.changes() && facts.commit_of(it.action).is_some();
-    let is_update = |it: &Touch<'_>| {
+    let is_kept = |it: &ActionAccess<'a>| it.changes() && facts.commit_of(it.action).is_some();
+    let is_update = |it: &ActionAccess<'_>| {
         it.access.store == Store::Table && matches!(it.access.operation, Operation::Overwrite | Operation::Change)
     };
     let mut updates = evidence.all().filter(|it| is_update(it) && is_kept(it) && it.action.id < stop.id);
@@ -25,13 +25,13 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
 }
 
 /// Whether no client waits for it.
-fn is_background(evidence: &Evidence<'_, '_>, Touch { action, .. }: Touch<'_>) -> bool {
+fn is_background(evidence: &Evidence<'_, '_>, ActionAccess { action, .. }: ActionAccess<'_>) -> bool {
     let response = action.cause.and_then(|call| evidence.facts.replies.get(&call));
     !evidence.facts.serves_http(action) || response.is_some_and(|response| response.id < action.id)
 }
 
 /// Whether it has written a value that calm runs do not end with.
-fn is_wrong_mark(evidence: &Evidence<'_, '_>, write: Touch<'_>) -> bool {
+fn is_wrong_mark(evidence: &Evidence<'_, '_>, write: ActionAccess<'_>) -> bool {
     evidence.differences(write).iter().any(|differing| {
         let mut cells = write.access.written.iter();
         cells.any(|(column, value)| *column == differing.field && values(value).eq(values(&differing.value)))

@@ -2,7 +2,7 @@
 
 use dacapo_picture::detail::{Kind, meaning::Store};
 
-use super::{Decision, Evidence, Role, Touch, is_same_work};
+use super::{ActionAccess, Decision, Evidence, Role, is_same_work};
 
 /// The codes of PostgreSQL and of `MySQL`.
 const CODES: [&str; 2] = ["23505", "1062"];
@@ -14,7 +14,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let facts = evidence.facts;
     // An application that handles the conflict has its bug elsewhere.
     evidence.failed_request()?;
-    let is_kept = |it: &Touch<'a>| it.changes() && facts.commit_of(it.action).is_some();
+    let is_kept = |it: &ActionAccess<'a>| it.changes() && facts.commit_of(it.action).is_some();
     for winner in evidence.all().filter(|it| it.access.store == Store::Table && is_kept(it)) {
         let table = &winner.access.object;
         let loser = if winner.is_of_sqlite() {

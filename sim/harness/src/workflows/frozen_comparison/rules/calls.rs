@@ -15,7 +15,7 @@ use crate::workflows::frozen_comparison::{
     pair::Pair,
     run::{Run, TracedStep},
     traced_call::TracedCall,
-    usual::{Usual, reaction_to},
+    usual::{UsualBehaviour, reaction_to},
     values::{is_noise, leaves_of},
 };
 
@@ -23,7 +23,7 @@ use crate::workflows::frozen_comparison::{
 const MESSAGES: [&str; 7] = ["mail", "email", "sms", "notif", "analytics", "metrics", "telemetry"];
 const RECEIPTS: [&str; 7] = ["sent", "delivered", "notified", "mailed", "emailed", "reminded", "invited"];
 
-pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+pub(super) fn find(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
     doubled(pair).or_else(|| misread_failure(pair, usual))
 }
 
@@ -90,7 +90,7 @@ fn has_failed(response: &TracedStep) -> bool {
     response.kind == StepKind::Response(CallResult::Failed)
 }
 
-fn misread_failure(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+fn misread_failure(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
     let run = pair.run;
     for (response, expected) in pair.common() {
         if !has_failed(response) || expected.kind != StepKind::Response(CallResult::Done) {

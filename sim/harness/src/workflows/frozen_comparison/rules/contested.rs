@@ -16,16 +16,16 @@ use crate::workflows::frozen_comparison::{
     baselines::is_contested,
     pair::Pair,
     run::{Run, TracedStep},
-    usual::Usual,
+    usual::UsualBehaviour,
     values::is_noise,
 };
 
-pub(in super::super) fn find(run: &Run, baseline: &Run, usual: &Usual) -> Vec<Deviation> {
+pub(in super::super) fn find(run: &Run, baseline: &Run, usual: &UsualBehaviour) -> Vec<Deviation> {
     run.by_key.keys().filter_map(|key| on_key(run, baseline, usual, key)).collect()
 }
 
 /// The requests that, only in the baseline, take a step that a key has once, such as the last of many which completes a batch.
-pub(in super::super) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &Usual) -> BTreeSet<u64> {
+pub(in super::super) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &UsualBehaviour) -> BTreeSet<u64> {
     let mut requests = BTreeSet::new();
     for step in baseline.steps.iter().filter(|it| it.kind == StepKind::Emitted && usual.is_once_a_key(it)) {
         if run.on_key(&step.key).all(|it| it.event_type != step.event_type)
@@ -37,7 +37,7 @@ pub(in super::super) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &
     requests
 }
 
-fn on_key(run: &Run, baseline: &Run, usual: &Usual, key: &Key) -> Option<Deviation> {
+fn on_key(run: &Run, baseline: &Run, usual: &UsualBehaviour, key: &Key) -> Option<Deviation> {
     let mut earlier: Vec<&TracedStep> = Vec::new();
     for step in run.on_key(key).filter(|step| step.is_decision()) {
         let expected = baseline.on_key(key).find(|it| identity(it) == identity(step));

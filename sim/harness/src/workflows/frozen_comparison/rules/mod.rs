@@ -38,7 +38,7 @@ use dacapo_core::{
 use super::{
     pair::Pair,
     run::{Obstacle, RENEWALS_MIN, TracedStep},
-    usual::Usual,
+    usual::UsualBehaviour,
 };
 
 /// The stems of types that hand a workflow to a person.
@@ -82,7 +82,7 @@ impl Deviation {
 }
 
 /// Judges one workflow.
-pub(super) fn judge(pair: &Pair<'_>, usual: &Usual) -> Result<Option<Deviation>, Obstacle> {
+pub(super) fn judge(pair: &Pair<'_>, usual: &UsualBehaviour) -> Result<Option<Deviation>, Obstacle> {
     if let Some(obstacle) = pair.obstacle {
         return never_rests(pair).map(Some).ok_or(obstacle);
     }
@@ -99,7 +99,7 @@ pub(super) fn judge(pair: &Pair<'_>, usual: &Usual) -> Result<Option<Deviation>,
         .or_else(|| lacks_field(pair, usual)))
 }
 
-fn knows_the_case(pair: &Pair<'_>, usual: &Usual) -> bool {
+fn knows_the_case(pair: &Pair<'_>, usual: &UsualBehaviour) -> bool {
     // That a request succeeds which the baseline refuses, such as a late cancellation, is the case and not its remedy.
     let is_refused = |id: u64| pair.baseline.requests.get(&id).is_some_and(|it| !it.is_confirmed_write());
     let is_the_case = |step: &TracedStep| step.cause.is_none() && step.request.is_some_and(is_refused);
@@ -172,7 +172,7 @@ fn never_rests(pair: &Pair<'_>) -> Option<Deviation> {
 }
 
 /// An event lacks a field that its type always has, and has no other in its place.
-fn lacks_field(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+fn lacks_field(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
     let has_other_way =
         pair.extra().chain(pair.missing()).next().is_some() || pair.common().any(|(a, b)| a.kind != b.kind);
     if has_other_way || pair.own_steps().any(|step| step.event.attributes.get(FORGOTTEN).is_some()) {

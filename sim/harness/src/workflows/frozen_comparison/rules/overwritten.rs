@@ -13,7 +13,7 @@ use crate::workflows::frozen_comparison::{
 };
 
 /// A step of the run, and its match.
-type Matched<'a> = (&'a TracedStep, &'a TracedStep);
+type StepPair<'a> = (&'a TracedStep, &'a TracedStep);
 
 pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     if pair.extra().chain(pair.missing()).next().is_some() {
@@ -32,7 +32,7 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     None
 }
 
-fn order_matters(pair: &Pair<'_>, late: Matched<'_>, newer: Matched<'_>) -> bool {
+fn order_matters(pair: &Pair<'_>, late: StepPair<'_>, newer: StepPair<'_>) -> bool {
     let is_same_type = late.0.event_type == newer.0.event_type;
     let (Some(own), Some(expected)) = (pair.run.states.get(&late.0.key), pair.baseline.states.get(&late.1.key)) else {
         let is_last = pair.run.on_key(&late.0.key).all(|it| it.record <= late.0.record || !it.is_decision());

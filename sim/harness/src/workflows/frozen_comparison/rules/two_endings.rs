@@ -6,12 +6,12 @@
 use dacapo_core::workflow::StepKind;
 
 use super::{Deviation, follows_deadline, is_named, is_signal};
-use crate::workflows::frozen_comparison::{pair::Pair, run::TracedStep, usual::Usual};
+use crate::workflows::frozen_comparison::{pair::Pair, run::TracedStep, usual::UsualBehaviour};
 
 /// The stems of types that only tell somebody, or note a delay.
 const NOTICES: [&str; 9] = ["remind", "nudge", "dunning", "chase", "warn", "alerted", "overdue", "breach", "delayed"];
 
-pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+pub(super) fn find(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
     let is_repeated = |step: &TracedStep| pair.common().any(|(own, _)| own.event_type == step.event_type);
     if pair.missing().next().is_some() {
         return None;

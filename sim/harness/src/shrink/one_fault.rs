@@ -1,4 +1,4 @@
-//! Plans in which one fault strikes one request at the right moment.
+//! Plans in which one fault hits one request at the right moment.
 //!
 //! A cut between a write and its sync has a window of milliseconds. In a long plan each request moves the later ones, so
 //! that none can be taken out, though the failure needs only the one that the fault met.
@@ -18,7 +18,7 @@ const STEPS: i64 = 12;
 const STEP_US: i64 = 3_000;
 
 /// A fault that began while a request was under way.
-struct Meeting {
+struct Overlap {
     fault: u32,
     fault_us: u64,
     operation: u64,
@@ -30,24 +30,26 @@ struct Meeting {
 /// Candidates for a plan whose run has these records.
 pub(super) fn candidates<'a>(plan: &'a Plan, records: &[Record]) -> impl Iterator<Item = Plan> + use<'a> {
     meetings(records).into_iter().rev().take(MEETINGS_MAX).flat_map(move |meeting| {
-        let Meeting { fault, fault_us, operation, sent_us, before } = meeting;
+        let Overlap { fault, fault_us, operation, sent_us, before } = meeting;
         let alone = vec![(operation, sent_us)];
         let with_before = before.map(|before| vec![before, (operation, sent_us)]);
         [alone].into_iter().chain(with_before).flat_map(move |operations| {
             let moves = (0..=STEPS * 2).map(|n| if n % 2 == 0 { n / 2 } else { -(n + 1) / 2 } * STEP_US);
-            moves.map(move |by_us| struck(plan, &operations, Some((fault, fault_us.saturating_add_signed(by_us)))))
+            moves.map(move |by_us| {
+                with_only_fault(plan, &operations, Some((fault, fault_us.saturating_add_signed(by_us))))
+            })
         })
     })
 }
 
-fn meetings(records: &[Record]) -> Vec<Meeting> {
+fn meetings(records: &[Record]) -> Vec<Overlap> {
     let (mut under_way, mut before, mut meetings) = (BTreeMap::new(), None, Vec::new());
     for record in records {
         match record.what {
             What::OperationSent { operation, .. } => drop(under_way.insert(operation, record.at.0)),
             What::OperationUnknown { operation, .. } => drop(under_way.remove(&operation)),
             What::OperationAnswered { operation, .. } => before = under_way.remove_entry(&operation),
-            What::FaultBegun { fault } => meetings.extend(under_way.iter().map(|(operation, sent_us)| Meeting {
+            What::FaultBegun { fault } => meetings.extend(under_way.iter().map(|(operation, sent_us)| Overlap {
                 fault,
                 fault_us: record.at.0,
                 operation: *operation,
@@ -61,7 +63,7 @@ fn meetings(records: &[Record]) -> Vec<Meeting> {
 }
 
 /// The plan with only these operations at these times, and this fault at that one.
-pub(super) fn struck(plan: &Plan, operations: &[(u64, u64)], fault: Option<(u32, u64)>) -> Plan {
+pub(super) fn with_only_fault(plan: &Plan, operations: &[(u64, u64)], fault: Option<(u32, u64)>) -> Plan {
     let mut plan = items::with_only_operations(plan, operations.iter().map(|(id, _)| *id).collect());
     for operation in &mut plan.operations {
         operation.at_us = operations.iter().find(|(id, _)| *id == operation.id).map_or(operation.at_us, |(_, us)| *us);

@@ -18,7 +18,7 @@ use crate::{
 
 /// What came of a candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum CandidateOutcome {
     /// It passes, or fails in a way that says nothing of this bug.
     Passes,
     /// It fails the same way, at this step; 0: at its end.
@@ -27,7 +27,7 @@ pub(super) enum Fate {
     FailsOtherwise,
 }
 
-pub(super) struct Sought {
+pub(super) struct TargetFailure {
     pub(super) kinds: Kinds,
     pub(super) failing: Failing,
     /// The id, if it fails at the end.
@@ -36,28 +36,28 @@ pub(super) struct Sought {
     pub(super) stuck: Option<BTreeSet<(usize, String)>>,
 }
 
-impl Sought {
+impl TargetFailure {
     /// How a candidate is run, so that it can be judged.
     pub(super) fn options(&self, plain: &RunOptions, until: Option<u64>) -> RunOptions {
         let keep = if self.resting.is_some() { Keep::All } else { Keep::None };
         RunOptions { keep, until, ..plain.clone() }
     }
 
-    pub(super) fn fate(&self, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) -> Fate {
+    pub(super) fn fate(&self, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) -> CandidateOutcome {
         let Some(violation) = outcome.violation.as_deref().filter(|it| it.property == self.failing.property) else {
-            return Fate::Passes;
+            return CandidateOutcome::Passes;
         };
         if self.has_further_stuck(outcome) {
-            return Fate::Passes;
+            return CandidateOutcome::Passes;
         }
         if !self.kinds.is(&self.failing, violation) {
             let may_lack_request = violation.step == 0 && (self.resting.is_some() || self.stuck.is_some());
-            return if may_lack_request { Fate::Passes } else { Fate::FailsOtherwise };
+            return if may_lack_request { CandidateOutcome::Passes } else { CandidateOutcome::FailsOtherwise };
         }
         let rests_alike = self.resting.as_ref().is_none_or(|id| {
             FailingId::of(scenario, plan, &outcome.records, violation).is_some_and(|other| id.rests_like(&other))
         });
-        if rests_alike { Fate::Fails(violation.step) } else { Fate::Passes }
+        if rests_alike { CandidateOutcome::Fails(violation.step) } else { CandidateOutcome::Passes }
     }
 
     fn has_further_stuck(&self, outcome: &Outcome) -> bool {

@@ -12,12 +12,12 @@ use crate::simulation::{Exchange, Eye, Observation};
 /// One check's handle of what is gathered.
 #[derive(Clone)]
 pub(super) struct SharedGathering {
-    gathered: Arc<Mutex<Gathered>>,
+    gathered: Arc<Mutex<EndInputs>>,
     /// How many records this check was shown. All checks are shown the same, and the first one to get a record takes it.
     shown: u64,
 }
 
-pub(super) struct Gathered {
+pub(super) struct EndInputs {
     has_bus: bool,
     eye: Eye,
     /// How many records it has taken.
@@ -34,7 +34,8 @@ pub(super) struct Gathered {
 impl SharedGathering {
     pub(super) fn new(workload: &LuaWorkload, has_bus: bool) -> Self {
         let (eye, taken, events, others, position, time) = Default::default();
-        let gathered = Gathered { has_bus, eye, taken, events, others, mocks: MockCalls::of(workload), position, time };
+        let gathered =
+            EndInputs { has_bus, eye, taken, events, others, mocks: MockCalls::of(workload), position, time };
         Self { gathered: Arc::new(Mutex::new(gathered)), shown: 0 }
     }
 
@@ -46,12 +47,12 @@ impl SharedGathering {
         }
     }
 
-    pub(super) fn gathered(&self) -> MutexGuard<'_, Gathered> {
+    pub(super) fn gathered(&self) -> MutexGuard<'_, EndInputs> {
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Gathered {
+impl EndInputs {
     fn take(&mut self, record: &Record) {
         self.taken += 1;
         let mut eye = std::mem::take(&mut self.eye);
