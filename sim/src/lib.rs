@@ -88,7 +88,7 @@ pub mod campaign {
     pub use crate::simulator::explore;
 }
 
-/// The same plan twice: are the runs the same, record by record?
+/// One plan twice: are the runs the same, record by record?
 pub mod verify {
     pub use dacapo_harness::verify::*;
 

@@ -59,7 +59,7 @@ impl Rehearsal {
         self.code.rehearse(&mut log, after, &self.accepted)
     }
 
-    /// The same for a test. It prints the [warnings](Rehearsed::warnings) on stderr.
+    /// Runs the rehearsal in a test. It prints the [warnings](Rehearsed::warnings) on stderr.
     ///
     /// # Panics
     /// When a decision differs, or nobody can tell, or the store has no decision or cannot be read.
@@ -74,12 +74,12 @@ impl Rehearsal {
             let _ = writeln!(io::stderr(), "WARNING in the rehearsal of {}: {warning}", found.service);
         }
         let Rehearsed { service, decisions, different, cannot_tell, .. } = &found;
-        let mut told =
+        let mut text =
             format!("{service} has {decisions} decisions on record: {different} different, {cannot_tell} cannot tell");
         for finding in found.findings.iter().filter(|finding| finding.verdict != Verdict::Same) {
-            write!(told, "\n  {} {finding}", finding.count).expect("texts take all");
+            write!(text, "\n  {} {finding}", finding.count).expect("texts take all");
         }
-        assert!(found.verdict() == Verdict::Same, "{told}");
+        assert!(found.verdict() == Verdict::Same, "{text}");
         found
     }
 }

@@ -18,7 +18,7 @@ use dacapo_service::salt::Salted;
 
 use crate::{
     engine::{Engine, event, stack, turmoil},
-    outside::Connected,
+    outside::ConnectedScenario,
     plan::{Plan, PlanError},
 };
 
@@ -55,7 +55,7 @@ pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result
 
 fn run_once(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
     plan.check(scenario)?;
-    let connected = Connected::of(scenario, plan, options);
+    let connected = ConnectedScenario::of(scenario, plan, options);
     let (scenario, options) = connected.as_ref().map_or((scenario, options), |(scenario, options)| (scenario, options));
     hangs::watch();
     let _noted = logs::begin(plan.seed);

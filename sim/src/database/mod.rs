@@ -25,7 +25,7 @@ use dacapo_core::planted::Planted;
 
 use self::{
     client::{Answer, Call, Client},
-    primary::{Happened, Primary},
+    primary::{Primary, PrimaryEvent},
 };
 use crate::cast;
 
@@ -41,7 +41,7 @@ pub fn without_faults() -> Arc<dyn Database> {
                 primary.write(0, *write);
                 primary.confirm(u64::MAX);
                 match std::mem::take(&mut primary.happened).pop_back() {
-                    Some(Happened::Answered { written, .. }) => written.map(|written| Box::new(written) as Answer),
+                    Some(PrimaryEvent::Answered { written, .. }) => written.map(|written| Box::new(written) as Answer),
                     _ => unreachable!("a write that waits for nothing is answered"),
                 }
             }

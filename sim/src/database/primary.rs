@@ -30,7 +30,7 @@ pub(crate) enum Change {
 }
 
 /// What the primary has done.
-pub(crate) enum Happened {
+pub(crate) enum PrimaryEvent {
     Entered { call: u64, entry: Arc<Entry> },
     Replicated(Arc<Entry>),
     Answered { call: u64, written: Result<Written, StoreError> },
@@ -48,7 +48,7 @@ pub(crate) struct Primary {
     /// The call of the last write, while that holds the lock.
     locked_by: Option<u64>,
     waiting: VecDeque<(u64, Write)>,
-    pub(crate) happened: VecDeque<Happened>,
+    pub(crate) happened: VecDeque<PrimaryEvent>,
     /// Its clock, and the bus that took over last while its connection lasts. Only planted bugs go by them.
     pub(crate) clock_us: i64,
     pub(crate) session: Option<NodeName>,
@@ -96,7 +96,7 @@ impl Primary {
         let kind = write.kind();
         let Some(row) = self.mistaken(&write, has_waited, write.applied_to(self.server.row())) else {
             self.mark(kind == WriteKind::Commit, marks::COMMIT_FENCED);
-            return self.happened.push_back(Happened::Answered { call, written: Ok(Written::TooLate) });
+            return self.happened.push_back(PrimaryEvent::Answered { call, written: Ok(Written::TooLate) });
         };
         if self.locked_by.is_some() {
             self.mark(kind == WriteKind::Takeover, marks::TAKEOVER_WAITED);
@@ -105,13 +105,13 @@ impl Primary {
         let (number, commit) = (self.written + 1, write.commit().cloned());
         let entry = Arc::new(Entry { number, by: write.by, kind, row, commit, at_us: self.clock_us });
         if let Err(error) = self.server.append(&entry) {
-            return self.happened.push_back(Happened::Answered { call, written: Err(error) });
+            return self.happened.push_back(PrimaryEvent::Answered { call, written: Err(error) });
         }
         if kind == WriteKind::Takeover {
             self.session = Some(entry.by.clone());
         }
         (self.written, self.locked_by) = (number, Some(call));
-        self.happened.push_back(Happened::Entered { call, entry });
+        self.happened.push_back(PrimaryEvent::Entered { call, entry });
     }
 
     /// The replica has the writes up to this number.
@@ -119,7 +119,7 @@ impl Primary {
         let had = self.server.through(self.replicated).len();
         for entry in self.server.through(number).iter().skip(had) {
             self.replicated = entry.number;
-            self.happened.push_back(Happened::Replicated(Arc::clone(entry)));
+            self.happened.push_back(PrimaryEvent::Replicated(Arc::clone(entry)));
         }
         if number >= self.written {
             self.end_wait(Ok(Written::Acknowledged));
@@ -131,7 +131,7 @@ impl Primary {
         let Some(call) = self.locked_by.take() else { return };
         self.server.show_all();
         self.mark(self.has_commit_after(self.replicated), marks::UNREPLICATED_VISIBLE);
-        self.happened.push_back(Happened::Answered { call, written });
+        self.happened.push_back(PrimaryEvent::Answered { call, written });
         for (call, write) in std::mem::take(&mut self.waiting) {
             self.attempt(call, write, true);
         }
@@ -157,6 +157,6 @@ impl Primary {
     }
 
     fn mark(&mut self, is_reached: bool, name: &'static str) {
-        self.happened.extend(is_reached.then_some(Happened::Mark(name)));
+        self.happened.extend(is_reached.then_some(PrimaryEvent::Mark(name)));
     }
 }

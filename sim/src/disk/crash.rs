@@ -33,7 +33,7 @@ pub use fork::fork_run;
 
 use super::{
     Cut, Disk, Omissions, Trouble,
-    expected::{Difference, Expected},
+    expected::{Difference, ExpectedStore},
 };
 use crate::{draw::Stream, engine::chance::Chance};
 
@@ -47,9 +47,9 @@ pub enum Medium {
     /// What it says that it has synced survives a power cut.
     #[default]
     Honest,
-    /// The same, and its syncs fail now and then. What was to be synced is then anybody's guess, also to the system.
+    /// It keeps what it has synced, but syncs fail now and then. What was to be synced is then unknown, also to the system.
     Failing,
-    /// It says so and has not, now and then or for whole lives.
+    /// It says so and has not, now and then or for whole incarnations.
     Lying,
     /// It keeps what it has synced, and loses bits of it at rest.
     Rotting,
@@ -80,11 +80,11 @@ pub struct CrashOutcome {
     pub seed: u64,
     /// What came of it.
     pub verdict: Verdict,
-    /// Lives of the process.
+    /// Incarnations of the process.
     pub lives: u32,
     /// Power cuts.
     pub cuts: u32,
-    /// Lives that ended in the midst of a write or a sync.
+    /// Incarnations that ended in the midst of a write or a sync.
     pub torn: u32,
     /// Commits that were acknowledged.
     pub commits: u64,
@@ -111,7 +111,7 @@ pub fn crash_run(seed: u64, medium: Medium) -> CrashOutcome {
     run_with(seed, medium, Omissions::default())
 }
 
-/// The same with something left out of the store's syncs, for the harness's own test.
+/// Carries a crash run out with something left out of the store's syncs, for the harness's own test.
 fn run_with(seed: u64, medium: Medium, omissions: Omissions) -> CrashOutcome {
     let mut run = Run::new(seed, medium, omissions);
     let verdict = match run.go() {
@@ -168,7 +168,7 @@ fn commits_in(recovered: &Recovered) -> u32 {
     recovered.lanes.iter().find(is_marker).map_or(0, |lane| lane.failures)
 }
 
-/// How a life ends.
+/// How an incarnation ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Ending {
     Power,
@@ -176,7 +176,7 @@ enum Ending {
     Close,
 }
 
-/// Where a life ends by itself, if it comes that far.
+/// Where an incarnation ends by itself, if it comes that far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Death {
     /// While it opens and recovers.
@@ -192,7 +192,7 @@ struct Run {
     draw: Stream,
     medium: Medium,
     options: Options,
-    expected: Expected,
+    expected: ExpectedStore,
     /// How many commits there were. The marker says the same.
     commits: u32,
     doubtful: Option<Commit>,
@@ -202,7 +202,7 @@ struct Run {
     /// Backups and former schemas have streams of their own, so that they move no other draw.
     aside: Stream,
     /// A backup that lies beside the store, or may.
-    backup: Option<backup::Made>,
+    backup: Option<backup::BackupAttempt>,
     outcome: CrashOutcome,
 }
 
@@ -228,7 +228,7 @@ impl Run {
             draw,
             medium,
             options,
-            expected: Expected::default(),
+            expected: ExpectedStore::default(),
             commits: 0,
             doubtful: None,
             term: Term(0),
@@ -248,7 +248,7 @@ impl Run {
                 7..=8 => Ending::Kill,
                 _ => Ending::Close,
             };
-            self.life(ending)?;
+            self.run_incarnation(ending)?;
         }
         self.trouble(Trouble::default());
         self.outcome.lives += 1;
@@ -262,13 +262,13 @@ impl Run {
     }
 
     fn trouble(&mut self, trouble: Trouble) {
-        let met = self.disk.take_met();
+        let met = self.disk.take_counts();
         self.outcome.harm += met.lies + met.failed_syncs;
-        self.disk.set_trouble(trouble, u64::from(self.outcome.lives) * 1_000_000);
+        self.disk.set_faults(trouble, u64::from(self.outcome.lives) * 1_000_000);
         self.disk.begin(u64::from(self.outcome.lives) << 32 | u64::from(self.commits));
     }
 
-    /// What is wrong with the disk for a whole life.
+    /// What is wrong with the disk for a whole incarnation.
     fn standing(&mut self) -> Trouble {
         let syncs_lie_permille = match self.medium {
             Medium::Lying => *self.draw.pick(&[0, 100, 500, 1_000, 1_000]),
@@ -281,7 +281,7 @@ impl Run {
         Trouble { syncs_fail_permille, syncs_lie_permille, ..Trouble::default() }
     }
 
-    /// The same, and death in the midst of a write or a sync.
+    /// The lasting faults of the disk, and a crash in the midst of a write or a sync.
     fn deadly(&mut self, standing: &Trouble, writes: u64, syncs: u64) -> Trouble {
         let mut trouble = standing.clone();
         if self.draw.chance(700) {
@@ -292,7 +292,7 @@ impl Run {
         trouble
     }
 
-    fn life(&mut self, ending: Ending) -> Result<(), Difference> {
+    fn run_incarnation(&mut self, ending: Ending) -> Result<(), Difference> {
         self.outcome.lives += 1;
         let commits = self.draw.between(1, 6);
         let death = match self.draw.below(8) {
@@ -437,7 +437,7 @@ impl Run {
         self.outcome.events += commit.events.len() as u64;
     }
 
-    /// Ends the life. Whatever SQLite still does when it is closed must find a dead disk, unless it is closed in peace.
+    /// Ends the incarnation. Whatever SQLite still does when it is closed must find a dead disk, unless it is closed in peace.
     fn end(&mut self, store: Option<SqliteStore>, ending: Ending) {
         let torn = self.disk.is_frozen();
         self.outcome.torn += u32::from(torn);

@@ -29,28 +29,31 @@ impl From<StoreError> for Difference {
 
 /// Everything that was acknowledged.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Expected {
+pub(crate) struct ExpectedStore {
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) heads: BTreeMap<Key, Version>,
     pub(crate) completions: BTreeMap<(ServiceName, Position), Completion>,
     pub(crate) services: BTreeMap<ServiceName, ServiceRecord>,
     pub(crate) lanes: BTreeMap<(ServiceName, Key), LaneRecord>,
     /// What stood beside the log before each of the latest commits, as far back as they brought no events.
-    former: Vec<Beside>,
+    former: Vec<SideTables>,
     /// What each of those commits completed.
     latest: Vec<Vec<(ServiceName, Position)>>,
 }
 
 /// What stands beside the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Beside {
+struct SideTables {
     services: Vec<ServiceRecord>,
     lanes: Vec<LaneRecord>,
 }
 
-impl Expected {
-    fn beside(&self) -> Beside {
-        Beside { services: self.services.values().cloned().collect(), lanes: self.lanes.values().cloned().collect() }
+impl ExpectedStore {
+    fn beside(&self) -> SideTables {
+        SideTables {
+            services: self.services.values().cloned().collect(),
+            lanes: self.lanes.values().cloned().collect(),
+        }
     }
 
     pub(crate) fn end(&self) -> Position {
@@ -98,7 +101,7 @@ impl Expected {
         }
         same("the end of the log", &recovered.position, &self.end())?;
         let (expected, found) =
-            (self.beside(), Beside { services: recovered.services.clone(), lanes: recovered.lanes.clone() });
+            (self.beside(), SideTables { services: recovered.services.clone(), lanes: recovered.lanes.clone() });
         if found != expected && self.former.contains(&found) {
             return Err(Difference::Shorter("what stands beside the log is as it was some commits ago".to_owned()));
         }

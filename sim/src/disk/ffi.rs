@@ -19,9 +19,9 @@ use dacapo_backends::sqlite;
 use rusqlite::ffi;
 
 use super::{
-    files::Beside,
+    files::DirectFiles,
     locks::{Level, Slot},
-    model::{Handle, How, Model, Refused, sector_size},
+    model::{DiskError, Handle, Model, OpenMode, sector_size},
 };
 use crate::engine::EPOCH_US;
 
@@ -37,7 +37,7 @@ const SLOTS: c_int = 8;
 /// What the files of a disk share.
 pub(super) struct Shared {
     model: Mutex<Model>,
-    /// The shared memory of each file in a life, with the life.
+    /// The shared memory of each file in an incarnation, with the incarnation.
     memory: Mutex<(u64, BTreeMap<String, Arc<Memory>>)>,
     /// What others do while the next copy is made.
     meanwhile: Mutex<Option<sqlite::Pace>>,
@@ -54,12 +54,12 @@ impl Shared {
         self.meanwhile.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A file's shared memory of the life that is on now.
+    /// A file's shared memory of the incarnation that is on now.
     fn memory(&self, file: &str) -> Arc<Memory> {
-        let life = self.model().life();
+        let incarnation = self.model().incarnation();
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        if memory.0 != life {
-            *memory = (life, BTreeMap::new());
+        if memory.0 != incarnation {
+            *memory = (incarnation, BTreeMap::new());
         }
         Arc::clone(memory.1.entry(file.to_owned()).or_default())
     }
@@ -100,7 +100,7 @@ impl Vfs {
         leave_out_statistics();
         let name = format!("dacapo-disk-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
         let name = CString::new(name).expect("the name holds no zero");
-        let memory = Mutex::new((model.life(), BTreeMap::new()));
+        let memory = Mutex::new((model.incarnation(), BTreeMap::new()));
         let shared = Arc::new(Shared { model: Mutex::new(model), memory, meanwhile: Mutex::default(), name });
         let vfs = Box::into_raw(Box::new(ffi::sqlite3_vfs {
             iVersion: 2,
@@ -133,9 +133,9 @@ impl Vfs {
     }
 
     /// What a store is told to live on it.
-    pub(super) fn told(&self) -> sqlite::Vfs {
+    pub(super) fn for_store(&self) -> sqlite::Vfs {
         let name = self.shared.name.to_str().expect("the name is ASCII").to_owned();
-        sqlite::Vfs { name, files: Arc::new(Beside(Arc::clone(&self.shared))) }
+        sqlite::Vfs { name, files: Arc::new(DirectFiles(Arc::clone(&self.shared))) }
     }
 
     pub(super) fn model(&self) -> MutexGuard<'_, Model> {
@@ -228,14 +228,14 @@ static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
     xUnfetch: None,
 };
 
-fn code(result: Result<(), Refused>, medium: c_int) -> c_int {
+fn code(result: Result<(), DiskError>, medium: c_int) -> c_int {
     match result {
         Ok(()) => ffi::SQLITE_OK,
-        Err(Refused::Full) => ffi::SQLITE_FULL,
-        Err(Refused::Busy) => ffi::SQLITE_BUSY,
-        Err(Refused::ReadFailed) => ffi::SQLITE_IOERR_CORRUPTFS,
-        Err(Refused::SyncFailed) => ffi::SQLITE_IOERR_FSYNC,
-        Err(Refused::Dead | Refused::Missing | Refused::Taken) => medium,
+        Err(DiskError::Full) => ffi::SQLITE_FULL,
+        Err(DiskError::Busy) => ffi::SQLITE_BUSY,
+        Err(DiskError::ReadFailed) => ffi::SQLITE_IOERR_CORRUPTFS,
+        Err(DiskError::SyncFailed) => ffi::SQLITE_IOERR_FSYNC,
+        Err(DiskError::Dead | DiskError::Missing | DiskError::Taken) => medium,
     }
 }
 
@@ -283,10 +283,10 @@ unsafe extern "C" fn open(
     let is = |flag: c_int| flags & flag != 0;
     let is_log = is(ffi::SQLITE_OPEN_WAL);
     let is_journal = is_log || is(ffi::SQLITE_OPEN_MAIN_JOURNAL | ffi::SQLITE_OPEN_SUPER_JOURNAL);
-    let how = How { create: is(ffi::SQLITE_OPEN_CREATE), is_journal, is_log };
+    let mode = OpenMode { create: is(ffi::SQLITE_OPEN_CREATE), is_journal, is_log };
     // SAFETY: SQLite calls with the VFS that it found by name, and a name that ends with a zero.
     let (disk, name) = unsafe { (shared(vfs), text(name)) };
-    let Ok(handle) = disk.model().open(name, how) else { return ffi::SQLITE_CANTOPEN };
+    let Ok(handle) = disk.model().open(name, mode) else { return ffi::SQLITE_CANTOPEN };
     // SAFETY: `pAppData` came from `Arc::as_ptr` of an `Arc` that is alive, so it reaches the counts, which a pointer
     // made from `disk` would not. The new count is given back when the state is dropped.
     let disk = unsafe {
@@ -442,7 +442,7 @@ unsafe extern "C" fn delete(vfs: *mut ffi::sqlite3_vfs, name: *const c_char, syn
     // SAFETY: SQLite calls with the VFS of an open connection, and a name that ends with a zero.
     let (disk, name) = unsafe { (shared(vfs), text(name)) };
     match disk.model().delete(name, syncs_directory & 1 != 0) {
-        Err(Refused::Missing) => ffi::SQLITE_IOERR_DELETE_NOENT,
+        Err(DiskError::Missing) => ffi::SQLITE_IOERR_DELETE_NOENT,
         result => code(result, ffi::SQLITE_IOERR_DELETE),
     }
 }

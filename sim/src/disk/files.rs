@@ -11,19 +11,19 @@ use dacapo_backends::sqlite::{Files, Held, Pace};
 
 use super::{
     ffi::Shared,
-    model::{Handle, How, Model, Refused},
+    model::{DiskError, Handle, Model, OpenMode},
 };
 
 /// A way to the files that does not lead through SQLite.
-pub(super) struct Beside(pub(super) Arc<Shared>);
+pub(super) struct DirectFiles(pub(super) Arc<Shared>);
 
-impl fmt::Debug for Beside {
+impl fmt::Debug for DirectFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Beside")
     }
 }
 
-impl Files for Beside {
+impl Files for DirectFiles {
     fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
         self.read_at(path, 0, usize::MAX)
     }
@@ -31,42 +31,42 @@ impl Files for Beside {
     fn read_at(&self, path: &Path, at: u64, length: usize) -> io::Result<Option<Vec<u8>>> {
         let name = name(path)?;
         let at = usize::try_from(at).unwrap_or(usize::MAX);
-        match with(&mut self.0.model(), &name, How::default(), |model, handle| {
+        match with(&mut self.0.model(), &name, OpenMode::default(), |model, handle| {
             let mut content = vec![0; model.file_size(handle)?.saturating_sub(at).min(length)];
             model.read(handle, &mut content, at)?;
             Ok(content)
         }) {
             Ok(content) => Ok(Some(content)),
-            Err(Refused::Missing) => Ok(None),
-            Err(refused) => Err(told(refused)),
+            Err(DiskError::Missing) => Ok(None),
+            Err(error) => Err(io_error(error)),
         }
     }
 
     fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let name = name(path)?;
         // The first sync of a file that is opened as a journal is the directory's too.
-        let how = How { create: true, is_journal: true, is_log: name.ends_with("-wal") };
-        with(&mut self.0.model(), &name, how, |model, handle| {
+        let mode = OpenMode { create: true, is_journal: true, is_log: name.ends_with("-wal") };
+        with(&mut self.0.model(), &name, mode, |model, handle| {
             model.write(handle, content, 0)?;
             model.sync(handle)
         })
-        .map_err(told)
+        .map_err(io_error)
     }
 
     fn sync(&self, path: &Path) -> io::Result<()> {
         let name = name(path)?;
-        let how = How { is_log: name.ends_with("-wal"), ..How::default() };
-        with(&mut self.0.model(), &name, how, Model::sync).map_err(told)
+        let mode = OpenMode { is_log: name.ends_with("-wal"), ..OpenMode::default() };
+        with(&mut self.0.model(), &name, mode, Model::sync).map_err(io_error)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let name = name(path)?;
         let mut model = self.0.model();
         match model.delete(&name, true) {
-            Err(Refused::Missing) => model.sync_directory(),
+            Err(DiskError::Missing) => model.sync_directory(),
             done => done,
         }
-        .map_err(told)
+        .map_err(io_error)
     }
 
     fn exists(&self, path: &Path) -> bool {
@@ -75,18 +75,18 @@ impl Files for Beside {
 
     fn size(&self, path: &Path) -> io::Result<u64> {
         let name = name(path)?;
-        let size = with(&mut self.0.model(), &name, How::default(), Model::file_size);
-        size.map(|bytes| bytes as u64).map_err(told)
+        let size = with(&mut self.0.model(), &name, OpenMode::default(), Model::file_size);
+        size.map(|bytes| bytes as u64).map_err(io_error)
     }
 
     fn link(&self, path: &Path, other: &Path) -> io::Result<()> {
         let (name, other) = (name(path)?, name(other)?);
-        self.0.model().link(&name, &other).map_err(told)
+        self.0.model().link(&name, &other).map_err(io_error)
     }
 
     fn rename(&self, path: &Path, other: &Path) -> io::Result<()> {
         let (name, other) = (name(path)?, name(other)?);
-        self.0.model().rename(&name, &other).map_err(told)
+        self.0.model().rename(&name, &other).map_err(io_error)
     }
 
     /// There is no rate to keep here: time passes between calls.
@@ -107,10 +107,10 @@ impl Files for Beside {
 fn with<T>(
     model: &mut Model,
     name: &str,
-    how: How,
-    work: impl FnOnce(&mut Model, Handle) -> Result<T, Refused>,
-) -> Result<T, Refused> {
-    let handle = model.open(name, how)?;
+    mode: OpenMode,
+    work: impl FnOnce(&mut Model, Handle) -> Result<T, DiskError>,
+) -> Result<T, DiskError> {
+    let handle = model.open(name, mode)?;
     let done = work(model, handle);
     model.close(handle);
     done
@@ -121,11 +121,11 @@ fn name(path: &Path) -> io::Result<String> {
     Ok(name.to_owned())
 }
 
-fn told(refused: Refused) -> io::Error {
-    let kind = match refused {
-        Refused::Full => ErrorKind::StorageFull,
-        Refused::Taken => ErrorKind::AlreadyExists,
+fn io_error(error: DiskError) -> io::Error {
+    let kind = match error {
+        DiskError::Full => ErrorKind::StorageFull,
+        DiskError::Taken => ErrorKind::AlreadyExists,
         _ => ErrorKind::Other,
     };
-    io::Error::new(kind, format!("the disk refused ({refused:?})"))
+    io::Error::new(kind, format!("the disk refused ({error:?})"))
 }

@@ -18,7 +18,7 @@ use dacapo_core::{
 
 use super::{
     Cut, Disk, Omissions, Trouble,
-    restored::{self, Restored},
+    restored::{self, RestoredBackup},
 };
 use crate::engine::chance::Chance;
 
@@ -74,8 +74,8 @@ impl FollowerHost {
         for step in 0..self.chance.between("follower's steps", &identity, STEPS_OF_A_TURN) {
             let identity = digest_of(identity, &step);
             let crashes = self.chance.happens("follower crashes", &identity, crashes_permille);
-            self.disk.take_met();
-            self.disk.set_trouble(if crashes { self.death(identity) } else { Trouble::default() }, 0);
+            self.disk.take_counts();
+            self.disk.set_faults(if crashes { self.death(identity) } else { Trouble::default() }, 0);
             self.disk.begin(identity);
             let state = match self.step(store, identity) {
                 _ if self.disk.is_frozen() => FollowerState::Behind,
@@ -102,7 +102,7 @@ impl FollowerHost {
         if self.recorded.replace(now) == Some(now) && state != FollowerState::Current {
             return Ok(None);
         }
-        let Restored { recovered, events, completions } =
+        let RestoredBackup { recovered, events, completions } =
             restored::restore(&copy).map_err(|error| format!("the following backup cannot be restored: {error}"))?;
         Ok(Some(What::Followed { state, recovered: Box::new(recovered), events, completions }))
     }
@@ -117,7 +117,7 @@ impl FollowerHost {
             Some(follower) => follower,
             none => {
                 let bytes = REPLY_BYTES[self.chance.between("follower's replies", &identity, (0, 2)) as usize];
-                let mut follower = Follower::open(Path::new(FILE), &self.disk.told(&Options::default()))?;
+                let mut follower = Follower::open(Path::new(FILE), &self.disk.options(&Options::default()))?;
                 // Nothing that a crash leaves may pass for damage.
                 if let Some(damage) = follower.check()?.into_iter().next() {
                     return Err(StoreError::Damaged(damage));

@@ -25,7 +25,7 @@ impl Level {
 
 /// What one handle holds of a file and of its shared memory.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Held {
+pub(super) struct HeldLocks {
     pub(super) level: Level,
     /// A bit for each slot of the shared memory.
     pub(super) shared: u16,
@@ -40,7 +40,7 @@ pub(super) enum Slot {
     Free,
 }
 
-impl Held {
+impl HeldLocks {
     /// Takes the file up to a level, unless the others' locks forbid it.
     pub(super) fn lock(&mut self, wanted: Level, others: &[Self]) -> bool {
         let most = others.iter().map(|other| other.level).max().unwrap_or_default();
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_writer_waits_for_readers_and_lets_no_new_ones_in() {
-        let (mut reader, mut writer, mut late) = (Held::default(), Held::default(), Held::default());
+        let (mut reader, mut writer, mut late) = (HeldLocks::default(), HeldLocks::default(), HeldLocks::default());
         assert!(reader.lock(Level::Shared, &[]));
         assert!(writer.lock(Level::Shared, &[reader]) && writer.lock(Level::Reserved, &[reader]));
         assert!(!writer.lock(Level::Exclusive, &[reader]));
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn slots_are_shared_or_exclusive() {
-        let (mut one, mut other) = (Held::default(), Held::default());
+        let (mut one, mut other) = (HeldLocks::default(), HeldLocks::default());
         assert!(one.lock_slots(0b110, Slot::Shared, &[other]));
         assert!(other.lock_slots(0b010, Slot::Shared, &[one]));
         assert!(!other.lock_slots(0b100, Slot::Exclusive, &[one]));

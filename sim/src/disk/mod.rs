@@ -7,7 +7,7 @@
 //! | module | content |
 //! |---|---|
 //! | `locks` | file locks |
-//! | `trouble` | the current faults of the disk |
+//! | `faults` | the current faults of the disk |
 //! | `model` | the disk as a whole |
 //! | `ffi` | the VFS: the only unsafe code |
 //! | `files` | file operations outside SQLite |
@@ -24,6 +24,7 @@
 
 pub mod crash;
 pub(crate) mod expected;
+mod faults;
 mod ffi;
 mod files;
 pub(crate) mod follower;
@@ -31,7 +32,6 @@ mod locks;
 mod model;
 pub(crate) mod older;
 pub(crate) mod restored;
-mod trouble;
 
 use std::sync::{MutexGuard, OnceLock};
 
@@ -42,11 +42,11 @@ use dacapo_backends::{
 use dacapo_core::store::{Commit, Store as _, StoreError};
 use rusqlite::{Connection, OpenFlags};
 
-use self::{ffi::Vfs, model::Model};
 pub(crate) use self::{
+    faults::{DiskCounts, Trouble},
     model::Omissions,
-    trouble::{Met, Trouble},
 };
+use self::{ffi::Vfs, model::Model};
 use crate::engine::chance::Chance;
 pub(crate) use dacapo_disk::Cut;
 
@@ -74,7 +74,7 @@ impl Disk {
 
     /// A disk with a store on it that nobody has written to yet.
     pub(crate) fn with_store(chance: &Chance, omissions: Omissions) -> Self {
-        /// The same for every run: making the tables costs as much as a few hundred events.
+        /// All runs share one empty store: making the tables costs as much as a few hundred events.
         static TEMPLATE: OnceLock<Vec<(String, Vec<u8>)>> = OnceLock::new();
         let template = TEMPLATE.get_or_init(|| {
             let disk = Self::new(&Chance::new(0, None), Omissions::default());
@@ -97,7 +97,7 @@ impl Disk {
     fn make_newer(&self) -> Result<(), String> {
         let newer = || -> rusqlite::Result<()> {
             let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-            let connection = Connection::open_with_flags_and_vfs(FILE, flags, self.vfs.told().name.as_str())?;
+            let connection = Connection::open_with_flags_and_vfs(FILE, flags, self.vfs.for_store().name.as_str())?;
             connection.pragma_update(None, "user_version", former::SCHEMA + 1)
         };
         newer().map_err(|error| error.to_string())
@@ -148,12 +148,12 @@ impl Disk {
 
     /// Opens the store on it, as a process would.
     pub(crate) fn open(&self, options: &Options) -> Result<SqliteStore, StoreError> {
-        SqliteStore::open_with(FILE, self.told(options))
+        SqliteStore::open_with(FILE, self.options(options))
     }
 
     /// These settings, and that the store is on this disk.
-    pub(crate) fn told(&self, options: &Options) -> Options {
-        Options { vfs: Some(self.vfs.told()), ..options.clone() }
+    pub(crate) fn options(&self, options: &Options) -> Options {
+        Options { vfs: Some(self.vfs.for_store()), ..options.clone() }
     }
 
     /// A file as processes see it.
@@ -173,8 +173,8 @@ impl Disk {
     }
 
     /// What goes wrong from now on.
-    pub(crate) fn set_trouble(&self, trouble: Trouble, now_us: u64) {
-        self.model().set_trouble(trouble, now_us);
+    pub(crate) fn set_faults(&self, trouble: Trouble, now_us: u64) {
+        self.model().set_faults(trouble, now_us);
     }
 
     /// What the next calls are part of; draws depend on it.
@@ -183,8 +183,8 @@ impl Disk {
     }
 
     /// What calls have met since it was last asked.
-    pub(crate) fn take_met(&self) -> Met {
-        self.model().take_met()
+    pub(crate) fn take_counts(&self) -> DiskCounts {
+        self.model().take_counts()
     }
 
     /// No death in the midst of a call until the trouble is set again.
@@ -204,7 +204,7 @@ impl Disk {
 
     /// The process is gone; what it had written is in the system's hands.
     pub(crate) fn kill(&self) {
-        self.model().end_life();
+        self.model().end_incarnation();
     }
 
     /// The power is gone, and with it whatever was not synced and had no luck.

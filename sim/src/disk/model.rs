@@ -11,13 +11,13 @@ use dacapo_disk::{Content, Cut, Directory, Drawn, Inode, content::SECTOR};
 use crate::engine::chance::Chance;
 
 use super::{
-    locks::{Held, Level, Slot},
-    trouble::{Draws, Met, Trouble},
+    faults::{DiskCounts, Draws, Trouble},
+    locks::{HeldLocks, Level, Slot},
 };
 
 /// Why a call did not do what it was asked to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum DiskError {
     /// The process that opened the file is dead, or the machine has no power.
     Dead,
     /// The medium cannot be read here.
@@ -38,14 +38,14 @@ pub(super) enum Refused {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Handle {
     slot: usize,
-    /// The life of the machine's process that opened it.
-    life: u64,
+    /// The incarnation of the machine's process that opened it.
+    incarnation: u64,
 }
 
 #[derive(Debug, Clone)]
-struct Open {
+struct OpenFile {
     inode: Inode,
-    held: Held,
+    held: HeldLocks,
     /// The first sync also syncs the directory.
     syncs_directory: bool,
     is_log: bool,
@@ -65,7 +65,7 @@ const GROWTH_MAX: u64 = 1 << 28;
 
 /// How a file is opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct How {
+pub(super) struct OpenMode {
     pub(super) create: bool,
     /// A rollback journal or a write-ahead log: its first sync also syncs the directory.
     pub(super) is_journal: bool,
@@ -78,15 +78,15 @@ pub(super) struct Model {
     directory: Directory,
     files: BTreeMap<Inode, Content>,
     next_inode: u32,
-    open: Vec<Option<Open>>,
-    /// Counts the lives of the process; handles of former ones are dead.
-    life: u64,
+    open: Vec<Option<OpenFile>>,
+    /// Counts the incarnations of the process; handles of former ones are dead.
+    incarnation: u64,
     /// It died in the midst of a call, and nobody has said yet how.
     is_frozen: bool,
     cuts: u64,
     draws: Draws,
     trouble: Trouble,
-    met: Met,
+    met: DiskCounts,
     omissions: Omissions,
     /// The run's time, in microseconds.
     pub(super) now_us: u64,
@@ -99,12 +99,12 @@ impl Model {
             files: BTreeMap::new(),
             next_inode: 1,
             open: Vec::new(),
-            life: 1,
+            incarnation: 1,
             is_frozen: false,
             cuts: 0,
             draws: Draws { chance, context: 0, count: 0 },
             trouble: Trouble::default(),
-            met: Met::default(),
+            met: DiskCounts::default(),
             omissions,
             now_us: 0,
         }
@@ -125,7 +125,7 @@ impl Model {
         self.directory.names().map(|(name, inode)| (name.to_owned(), self.files[&inode].view().to_vec())).collect()
     }
 
-    pub(super) fn set_trouble(&mut self, trouble: Trouble, now_us: u64) {
+    pub(super) fn set_faults(&mut self, trouble: Trouble, now_us: u64) {
         self.trouble = trouble;
         self.now_us = now_us;
     }
@@ -142,7 +142,7 @@ impl Model {
         self.draws.count = 0;
     }
 
-    pub(super) fn take_met(&mut self) -> Met {
+    pub(super) fn take_counts(&mut self) -> DiskCounts {
         std::mem::take(&mut self.met)
     }
 
@@ -154,13 +154,13 @@ impl Model {
         self.directory.names().map(|(_, inode)| self.files[&inode].size() as u64).sum()
     }
 
-    pub(super) fn life(&self) -> u64 {
-        self.life
+    pub(super) fn incarnation(&self) -> u64 {
+        self.incarnation
     }
 
     /// Whatever happens next to this file must not reach it: its process is about to be dropped.
-    pub(super) fn end_life(&mut self) {
-        self.life += 1;
+    pub(super) fn end_incarnation(&mut self) {
+        self.incarnation += 1;
         self.is_frozen = false;
         self.open.clear();
         self.forget_nameless();
@@ -177,7 +177,7 @@ impl Model {
             content.cut(&mut Drawn { draws: &chance, identity: (number, inode.0), cut, is_powersafe: false });
         }
         self.directory.sync();
-        self.end_life();
+        self.end_incarnation();
     }
 
     /// Bits rot at rest in a file, drawn by this identity; where that was.
@@ -205,26 +205,26 @@ impl Model {
 
     fn forget_nameless(&mut self) {
         let (directory, open) = (&self.directory, &self.open);
-        let is_open = |inode| open.iter().flatten().any(|open: &Open| open.inode == inode);
+        let is_open = |inode| open.iter().flatten().any(|open: &OpenFile| open.inode == inode);
         self.files.retain(|inode, _| directory.may_name(*inode) || is_open(*inode));
     }
 
-    pub(super) fn open(&mut self, name: &str, how: How) -> Result<Handle, Refused> {
+    pub(super) fn open(&mut self, name: &str, mode: OpenMode) -> Result<Handle, DiskError> {
         if self.is_frozen {
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
         let inode = match self.directory.find(name) {
             Some(inode) => inode,
-            None if how.create => {
+            None if mode.create => {
                 let inode = self.next_inode();
                 self.directory.create(name, inode);
                 self.files.insert(inode, Content::default());
                 inode
             }
-            None => return Err(Refused::Missing),
+            None => return Err(DiskError::Missing),
         };
-        let syncs_directory = how.create && how.is_journal;
-        let open = Open { inode, held: Held::default(), syncs_directory, is_log: how.is_log };
+        let syncs_directory = mode.create && mode.is_journal;
+        let open = OpenFile { inode, held: HeldLocks::default(), syncs_directory, is_log: mode.is_log };
         let slot = if let Some(slot) = self.open.iter().position(Option::is_none) {
             slot
         } else {
@@ -232,11 +232,11 @@ impl Model {
             self.open.len() - 1
         };
         self.open[slot] = Some(open);
-        Ok(Handle { slot, life: self.life })
+        Ok(Handle { slot, incarnation: self.incarnation })
     }
 
     pub(super) fn close(&mut self, handle: Handle) {
-        if handle.life == self.life
+        if handle.incarnation == self.incarnation
             && let Some(open) = self.open.get_mut(handle.slot).and_then(Option::take)
             && !self.directory.may_name(open.inode)
         {
@@ -245,20 +245,20 @@ impl Model {
     }
 
     /// The open file, if whoever asks is alive.
-    fn alive(&mut self, handle: Handle) -> Result<&mut Open, Refused> {
-        if handle.life != self.life || self.is_frozen {
-            return Err(Refused::Dead);
+    fn alive(&mut self, handle: Handle) -> Result<&mut OpenFile, DiskError> {
+        if handle.incarnation != self.incarnation || self.is_frozen {
+            return Err(DiskError::Dead);
         }
-        self.open.get_mut(handle.slot).and_then(Option::as_mut).ok_or(Refused::Dead)
+        self.open.get_mut(handle.slot).and_then(Option::as_mut).ok_or(DiskError::Dead)
     }
 
-    fn content(&mut self, handle: Handle) -> Result<&mut Content, Refused> {
+    fn content(&mut self, handle: Handle) -> Result<&mut Content, DiskError> {
         let inode = self.alive(handle)?.inode;
-        self.files.get_mut(&inode).ok_or(Refused::Dead)
+        self.files.get_mut(&inode).ok_or(DiskError::Dead)
     }
 
     /// How many bytes there were.
-    pub(super) fn read(&mut self, handle: Handle, buffer: &mut [u8], offset: usize) -> Result<usize, Refused> {
+    pub(super) fn read(&mut self, handle: Handle, buffer: &mut [u8], offset: usize) -> Result<usize, DiskError> {
         if self.trouble.reads_fail_permille > 0 {
             self.draws.count += 1;
             if self.draws.happens("read fails", self.trouble.reads_fail_permille) {
@@ -266,45 +266,45 @@ impl Model {
                 // What came before the bad place is there.
                 let half = buffer.len() / 2;
                 self.content(handle)?.read(&mut buffer[..half], offset);
-                return Err(Refused::ReadFailed);
+                return Err(DiskError::ReadFailed);
             }
         }
         Ok(self.content(handle)?.read(buffer, offset))
     }
 
-    pub(super) fn write(&mut self, handle: Handle, data: &[u8], offset: usize) -> Result<(), Refused> {
+    pub(super) fn write(&mut self, handle: Handle, data: &[u8], offset: usize) -> Result<(), DiskError> {
         let room = self.trouble.room;
         let content = self.content(handle)?;
         let growth = (offset + data.len()).saturating_sub(content.size()) as u64;
         if let Some(room) = room {
             if growth > room {
                 self.met.refused_writes += 1;
-                return Err(Refused::Full);
+                return Err(DiskError::Full);
             }
             self.trouble.room = Some(room - growth);
         }
         if growth > GROWTH_MAX {
-            return Err(Refused::Full);
+            return Err(DiskError::Full);
         }
         self.content(handle)?.write(offset, data);
         self.met.writes += 1;
         self.met.extra_us += self.trouble.write_us;
         if self.trouble.dies_at_write == Some(self.met.writes) {
             self.is_frozen = true;
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
         Ok(())
     }
 
-    pub(super) fn truncate(&mut self, handle: Handle, size: usize) -> Result<(), Refused> {
+    pub(super) fn truncate(&mut self, handle: Handle, size: usize) -> Result<(), DiskError> {
         if size.saturating_sub(self.content(handle)?.size()) as u64 > GROWTH_MAX {
-            return Err(Refused::Full);
+            return Err(DiskError::Full);
         }
         self.content(handle)?.resize(size);
         Ok(())
     }
 
-    pub(super) fn sync(&mut self, handle: Handle) -> Result<(), Refused> {
+    pub(super) fn sync(&mut self, handle: Handle) -> Result<(), DiskError> {
         let is_log = self.alive(handle)?.is_log;
         self.met.syncs += 1;
         self.draws.count += 1;
@@ -314,7 +314,7 @@ impl Model {
         }
         if self.trouble.dies_at_sync == Some(self.met.syncs) {
             self.is_frozen = true;
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
         if self.draws.happens("sync fails", self.trouble.syncs_fail_permille) {
             self.met.failed_syncs += 1;
@@ -322,7 +322,7 @@ impl Model {
             let identity = (draws.context, draws.count);
             let reached = |index| draws.chance.happens("reached before the sync failed", &(identity, index), 500);
             self.content(handle)?.sync_failed(reached);
-            return Err(Refused::SyncFailed);
+            return Err(DiskError::SyncFailed);
         }
         if self.draws.happens("sync lies", self.trouble.syncs_lie_permille) {
             self.met.lies += 1;
@@ -338,39 +338,39 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn file_size(&mut self, handle: Handle) -> Result<usize, Refused> {
+    pub(super) fn file_size(&mut self, handle: Handle) -> Result<usize, DiskError> {
         Ok(self.content(handle)?.size())
     }
 
-    pub(super) fn delete(&mut self, name: &str, syncs_directory: bool) -> Result<(), Refused> {
+    pub(super) fn delete(&mut self, name: &str, syncs_directory: bool) -> Result<(), DiskError> {
         if self.is_frozen {
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
         if !self.directory.delete(name) {
-            return Err(Refused::Missing);
+            return Err(DiskError::Missing);
         }
         if syncs_directory { self.sync_directory() } else { Ok(()) }
     }
 
     /// Gives a file another name besides.
-    pub(super) fn link(&mut self, name: &str, other: &str) -> Result<(), Refused> {
+    pub(super) fn link(&mut self, name: &str, other: &str) -> Result<(), DiskError> {
         if self.is_frozen {
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
-        let inode = self.directory.find(name).ok_or(Refused::Missing)?;
+        let inode = self.directory.find(name).ok_or(DiskError::Missing)?;
         if self.directory.find(other).is_some() {
-            return Err(Refused::Taken);
+            return Err(DiskError::Taken);
         }
         self.directory.create(other, inode);
         Ok(())
     }
 
     /// Moves a file to another name, and syncs the directory. The process may die between the two.
-    pub(super) fn rename(&mut self, name: &str, other: &str) -> Result<(), Refused> {
+    pub(super) fn rename(&mut self, name: &str, other: &str) -> Result<(), DiskError> {
         if self.is_frozen {
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
-        let inode = self.directory.find(name).ok_or(Refused::Missing)?;
+        let inode = self.directory.find(name).ok_or(DiskError::Missing)?;
         self.directory.create(other, inode);
         self.directory.delete(name);
         self.directory.join();
@@ -389,9 +389,9 @@ impl Model {
         self.directory.find(name).map(|inode| self.files[&inode].view())
     }
 
-    pub(super) fn sync_directory(&mut self) -> Result<(), Refused> {
+    pub(super) fn sync_directory(&mut self) -> Result<(), DiskError> {
         if self.is_frozen {
-            return Err(Refused::Dead);
+            return Err(DiskError::Dead);
         }
         if !self.omissions.directory_syncs {
             self.directory.sync();
@@ -405,24 +405,24 @@ impl Model {
         self.directory.find(name).is_some_and(|inode| self.files[&inode].size() > 0)
     }
 
-    fn others(&self, handle: Handle, inode: Inode) -> Vec<Held> {
+    fn others(&self, handle: Handle, inode: Inode) -> Vec<HeldLocks> {
         let others = self.open.iter().enumerate().filter(|(slot, _)| *slot != handle.slot);
         others.filter_map(|(_, open)| open.as_ref()).filter(|open| open.inode == inode).map(|open| open.held).collect()
     }
 
-    pub(super) fn lock(&mut self, handle: Handle, level: Level) -> Result<(), Refused> {
+    pub(super) fn lock(&mut self, handle: Handle, level: Level) -> Result<(), DiskError> {
         let inode = self.alive(handle)?.inode;
         let others = self.others(handle, inode);
-        if self.alive(handle)?.held.lock(level, &others) { Ok(()) } else { Err(Refused::Busy) }
+        if self.alive(handle)?.held.lock(level, &others) { Ok(()) } else { Err(DiskError::Busy) }
     }
 
-    pub(super) fn unlock(&mut self, handle: Handle, level: Level) -> Result<(), Refused> {
+    pub(super) fn unlock(&mut self, handle: Handle, level: Level) -> Result<(), DiskError> {
         let held = &mut self.alive(handle)?.held;
         held.level = held.level.min(level);
         Ok(())
     }
 
-    pub(super) fn is_reserved(&mut self, handle: Handle) -> Result<bool, Refused> {
+    pub(super) fn is_reserved(&mut self, handle: Handle) -> Result<bool, DiskError> {
         let (inode, mine) = {
             let open = self.alive(handle)?;
             (open.inode, open.held.level)
@@ -431,10 +431,10 @@ impl Model {
         Ok(mine.max(most) >= Level::Reserved)
     }
 
-    pub(super) fn lock_slots(&mut self, handle: Handle, mask: u16, slot: Slot) -> Result<(), Refused> {
+    pub(super) fn lock_slots(&mut self, handle: Handle, mask: u16, slot: Slot) -> Result<(), DiskError> {
         let inode = self.alive(handle)?.inode;
         let others = self.others(handle, inode);
-        if self.alive(handle)?.held.lock_slots(mask, slot, &others) { Ok(()) } else { Err(Refused::Busy) }
+        if self.alive(handle)?.held.lock_slots(mask, slot, &others) { Ok(()) } else { Err(DiskError::Busy) }
     }
 
     /// Somebody waits: time passes for the caller.

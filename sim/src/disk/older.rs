@@ -96,7 +96,7 @@ pub(super) fn files(schema: i32) -> &'static [(String, Vec<u8>)] {
 
 fn make(schema: i32) -> Result<Template, StoreError> {
     let disk = Disk::new(&Chance::new(0, None), Omissions::default());
-    let options = disk.told(&Options::default());
+    let options = disk.options(&Options::default());
     let mut store = SqliteStore::open_with(LATER, options.clone())?;
     let term = store.recover()?.term;
     store.commit(&content(term))?;

@@ -13,13 +13,13 @@ use super::{Disk, FILE};
 
 /// Everything that a restored backup holds.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Restored {
+pub(crate) struct RestoredBackup {
     pub(crate) recovered: Recovered,
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) completions: Vec<Completion>,
 }
 
-impl Restored {
+impl RestoredBackup {
     /// For the trace.
     pub(crate) fn into_record(self) -> What {
         let Self { recovered, events, completions } = self;
@@ -28,10 +28,10 @@ impl Restored {
 }
 
 /// Opens a copy as its owner would.
-pub(crate) fn restore(copy: &[u8]) -> Result<Restored, StoreError> {
+pub(crate) fn restore(copy: &[u8]) -> Result<RestoredBackup, StoreError> {
     let disk = Disk::restored(copy);
     // Nothing is published to it, so it needs no filter of ids.
-    let options = disk.told(&Options { ids_kib: 1, ..Options::default() });
+    let options = disk.options(&Options { ids_kib: 1, ..Options::default() });
     let mut store = disk.open(&options)?;
     store.check()?;
     let chain = SqliteReader::open_read_only_with(FILE, &options)?.verify_chain(None)?;
@@ -53,5 +53,5 @@ pub(crate) fn restore(copy: &[u8]) -> Result<Restored, StoreError> {
     let completions = store.completions(&positions)?;
     // SQLite need not bring its log into the file when it is closed.
     disk.kill();
-    Ok(Restored { recovered, events, completions })
+    Ok(RestoredBackup { recovered, events, completions })
 }

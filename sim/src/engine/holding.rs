@@ -16,10 +16,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The machine of an instance of this service, behind the hold if the run has one.
 pub(crate) fn behind(hold: Option<&Hold>, service: &ServiceName, machine: Box<dyn Machine>) -> Box<dyn Machine> {
     let Some(hold) = hold.cloned() else { return machine };
-    Box::new(Holding { machine, service: service.clone(), hold, waiting: Vec::new(), looked_at: Timestamp::ZERO })
+    Box::new(HoldingMachine {
+        machine,
+        service: service.clone(),
+        hold,
+        waiting: Vec::new(),
+        looked_at: Timestamp::ZERO,
+    })
 }
 
-struct Holding {
+struct HoldingMachine {
     machine: Box<dyn Machine>,
     service: ServiceName,
     hold: Hold,
@@ -28,7 +34,7 @@ struct Holding {
     looked_at: Timestamp,
 }
 
-impl Machine for Holding {
+impl Machine for HoldingMachine {
     dacapo_service::forward_to! {
         machine: allow_early_deliveries, allow_narrow_guards, check_invariants, digest, failing_timers, header_names,
         incarnation, key_lifetime, logs_replaced, outsides, routes, timers, trace_request, undeclared

@@ -23,7 +23,7 @@ const UNREAD: u64 = 24;
 
 /// The token that the client uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shows {
+pub(crate) enum TokenChoice {
     Nothing,
     /// Its own token.
     Own,
@@ -33,7 +33,7 @@ pub(crate) enum Shows {
     Revoked,
 }
 
-impl Shows {
+impl TokenChoice {
     pub(crate) fn secret(self) -> Option<Secret> {
         match self {
             Self::Nothing => None,
@@ -52,7 +52,7 @@ impl Shows {
 /// One of its connections.
 #[derive(Debug, Clone)]
 pub(crate) struct Visit {
-    pub(crate) shows: Shows,
+    pub(crate) shows: TokenChoice,
     /// The frames, sent at once in this order; none: the connection is only held open.
     pub(crate) says: Vec<ToBus>,
     /// Whether it reads answers.
@@ -65,13 +65,13 @@ impl Visit {
         // Sometimes the client sends what its token allows, to test that the bus distinguishes the two.
         if number % 4 == 1 {
             let says = vec![publish(drawn, number, "Rumour", "rumour-1")];
-            return Self { shows: Shows::Own, says, reads: true };
+            return Self { shows: TokenChoice::Own, says, reads: true };
         }
         let shows = match (guarded, (drawn >> 8) % 6) {
-            (false, _) | (true, 0 | 1) => Shows::Nothing,
-            (true, 2) => Shows::Unknown,
-            (true, 3) => Shows::Revoked,
-            (true, _) => Shows::Own,
+            (false, _) | (true, 0 | 1) => TokenChoice::Nothing,
+            (true, 2) => TokenChoice::Unknown,
+            (true, 3) => TokenChoice::Revoked,
+            (true, _) => TokenChoice::Own,
         };
         let kinds = if guarded { 10 } else { 6 };
         let says = match drawn % kinds {

@@ -10,7 +10,7 @@ use dacapo_core::{
     store::{Commit, Query, Reader, Store, StoreError},
 };
 
-use super::store::Accusation;
+use super::store::StoreViolation;
 use crate::plan::BringsBack;
 
 /// Does so twice, as an operator who is in doubt. Returns the commits.
@@ -18,7 +18,7 @@ pub(super) fn bring_back(
     store: &mut dyn Store,
     former: &mut dyn Store,
     how: BringsBack,
-) -> Result<Vec<Commit>, Accusation> {
+) -> Result<Vec<Commit>, StoreViolation> {
     let failed = |error: StoreError| accusation(error.to_string());
     let commits = run_once(store, former, how).map_err(failed)?;
     if !run_once(store, former, how).map_err(failed)?.is_empty() {
@@ -73,7 +73,7 @@ fn export(log: &mut dyn Reader) -> Result<Vec<Arc<Event>>, StoreError> {
     }
 }
 
-fn accusation(message: String) -> Accusation {
+fn accusation(message: String) -> StoreViolation {
     let (property, sentence) = dacapo_harness::campaign::properties::LOST_EVENTS_COME_BACK;
-    Accusation { property, sentence, message }
+    StoreViolation { property, sentence, message }
 }

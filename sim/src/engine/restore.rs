@@ -12,7 +12,7 @@ pub(crate) use dacapo_harness::engine::pending_operations::TOLD_OF_FORMER_LOG;
 use crate::{engine::store::StoreBackup, liveness::LogProgress};
 
 /// A backup, and what the run's books said when it was made.
-pub(crate) struct Kept {
+pub(crate) struct BackupSnapshot {
     pub(crate) store: StoreBackup,
     pub(crate) progress: LogProgress,
     /// Operations that had ended.
@@ -21,7 +21,7 @@ pub(crate) struct Kept {
     pub(crate) as_of: u64,
 }
 
-impl Kept {
+impl BackupSnapshot {
     /// For the trace, when it is in place.
     pub(crate) fn record(&self) -> What {
         What::LogReplaced { as_of: self.as_of, position: self.progress.position() }
@@ -30,19 +30,19 @@ impl Kept {
 
 /// The backups that are to be put in place, by fault.
 #[derive(Default)]
-pub(crate) struct Backups(BTreeMap<u32, Kept>);
+pub(crate) struct Backups(BTreeMap<u32, BackupSnapshot>);
 
 impl Backups {
     pub(crate) fn has(&self, fault: u32) -> bool {
         self.0.contains_key(&fault)
     }
 
-    pub(crate) fn keep(&mut self, fault: u32, kept: Kept) {
+    pub(crate) fn keep(&mut self, fault: u32, kept: BackupSnapshot) {
         self.0.insert(fault, kept);
     }
 
     /// The backup that is put in place now. The others are of a log that is gone then, and worth nothing.
-    pub(crate) fn take(&mut self, fault: u32) -> Option<Kept> {
+    pub(crate) fn take(&mut self, fault: u32) -> Option<BackupSnapshot> {
         let kept = self.0.remove(&fault)?;
         self.0.clear();
         Some(kept)

@@ -83,16 +83,16 @@ pub(crate) fn server_config(plan: &Plan) -> ServerConfig {
     }
 }
 
-/// A life of an instance. It begins with a rebuild if it must, or if the plan's settings say so of this life.
+/// An incarnation of an instance. It begins with a rebuild if it must, or if the plan's settings say so of this incarnation.
 pub(crate) fn instance_config(
     plan: &Plan,
     chance: &Chance,
-    (host, life): (&NodeName, u64),
+    (host, start_number): (&NodeName, u64),
     rebuild: bool,
     handler_faults: Option<HandlerFaults>,
 ) -> InstanceConfig {
     let settings = &plan.settings;
-    let identity = (host.as_str(), life);
+    let identity = (host.as_str(), start_number);
     let incarnation = chance.number("incarnation", &identity) >> 11;
     let drawn = chance.happens("rebuild at start", &identity, settings.rebuild_permille);
     InstanceConfig {
@@ -134,9 +134,9 @@ pub(crate) fn handler_faults(
         if event.event_type.is_reserved() || healed.load(Ordering::Relaxed) {
             return None;
         }
-        let strikes = |(id, share, attempts): &&(u32, u32, u32)| {
+        let applies = |(id, share, attempts): &&(u32, u32, u32)| {
             attempt <= *attempts && chance.happens("handler fault", &(*id, event.id.as_str()), *share)
         };
-        failing.iter().find(strikes).map(|(id, ..)| HandlerFault::Fail(format!("fault {id} of the plan")))
+        failing.iter().find(applies).map(|(id, ..)| HandlerFault::Fail(format!("fault {id} of the plan")))
     }))
 }

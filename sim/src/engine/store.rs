@@ -4,7 +4,7 @@
 //! not the effect. Around each call, an engine sets the faults of the disk ([`RunStore::prepare`]) and reads which
 //! errors the call has met ([`RunStore::passed`]).
 //!
-//! The outcome of a failed commit is unknown until the next recovery. If the commit is in the log, [`Passed::proved`]
+//! The outcome of a failed commit is unknown until the next recovery. If the commit is in the log, [`StoreActivity::proved`]
 //! reports it before the bus starts.
 
 use std::{
@@ -24,7 +24,7 @@ use dacapo_core::{
 use crate::{
     disk::{
         BACKUP, Cut, Disk, Omissions, Trouble, UNFINISHED,
-        expected::{Difference, Expected},
+        expected::{Difference, ExpectedStore},
         follower::FollowerHost,
         older, restored,
     },
@@ -33,7 +33,7 @@ use crate::{
     plan::{BringsBack, Expects, Plan, StoreKind},
 };
 
-/// How a life of the bus ends, as its disk sees it.
+/// How an incarnation of the bus ends, as its disk sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ending {
     /// The process was killed: what it had written is still in the system's hands.
@@ -46,16 +46,16 @@ pub(crate) enum Ending {
 
 /// What came of a commit.
 #[derive(Debug)]
-pub(crate) struct Committed {
+pub(crate) struct CommitOutcome {
     /// It is in the store, whatever the bus is told.
     pub(crate) durable: bool,
     /// What the bus is told.
-    pub(crate) told: Result<(), StoreError>,
+    pub(crate) reported: Result<(), StoreError>,
 }
 
 /// What calls of the store have met on the disk.
 #[derive(Debug, Default)]
-pub(crate) struct Passed {
+pub(crate) struct StoreActivity {
     /// How often the bus's host has reached [`DISK_WRITE`](crate::fault::points::DISK_WRITE).
     pub(crate) writes: u64,
     /// How often it has reached [`DISK_SYNC`](crate::fault::points::DISK_SYNC).
@@ -73,27 +73,27 @@ pub(crate) struct Passed {
     /// How often it has reached [`BACKUP_WRITE`](crate::fault::points::BACKUP_WRITE).
     pub(crate) backup_writes: u64,
     /// What the files show that may not be.
-    pub(crate) broken: Option<Accusation>,
+    pub(crate) broken: Option<StoreViolation>,
 }
 
 /// What must hold of the store's files, in a sentence, and how it does not.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Accusation {
+pub(crate) struct StoreViolation {
     pub(crate) property: &'static str,
     pub(crate) sentence: &'static str,
     pub(crate) message: String,
 }
 
 /// What must hold of the files around a backup; what is in it is judged by a promise of the bus.
-pub(crate) fn no_backup(message: String) -> Accusation {
+pub(crate) fn no_backup(message: String) -> StoreViolation {
     let (property, sentence) = dacapo_harness::campaign::properties::BACKUPS_ARE_WHOLE;
-    Accusation { property, sentence, message }
+    StoreViolation { property, sentence, message }
 }
 
 /// A store of a former schema is not what it was any more.
-fn not_brought_forward(message: String) -> Accusation {
+fn not_brought_forward(message: String) -> StoreViolation {
     let (property, sentence) = dacapo_harness::campaign::properties::OLDER_STORES_ARE_KEPT;
-    Accusation { property, sentence, message }
+    StoreViolation { property, sentence, message }
 }
 
 /// What an operator keeps of a store, to put it in its place later.
@@ -103,8 +103,8 @@ pub(crate) struct StoreBackup {
     /// How many commits are in it, where there is none.
     commits: usize,
     term: Term,
-    expected: Option<Expected>,
-    older: Option<Expected>,
+    expected: Option<ExpectedStore>,
+    older: Option<ExpectedStore>,
 }
 
 /// The store of a run.
@@ -118,7 +118,7 @@ pub(crate) struct RunStore {
     terms_to_pass: u8,
     /// What was committed, where that may have to be done again: a store in memory has no file to copy.
     made: Option<Vec<Commit>>,
-    /// None until the first life of the bus opens it, and between the lives of a bus on a disk. Before the disk, so
+    /// None until the first incarnation of the bus opens it, and between the incarnations of a bus on a disk. Before the disk, so
     /// that it is dropped first.
     store: Option<Box<dyn Store>>,
     reader: Option<Box<dyn Reader>>,
@@ -127,8 +127,8 @@ pub(crate) struct RunStore {
     /// Questions are answered on a connection of their own.
     reads_apart: bool,
     /// Of the bus.
-    life: u64,
-    /// Calls within this life that nothing else tells apart.
+    incarnation: u64,
+    /// Calls within this incarnation that nothing else tells apart.
     calls: u64,
     cut: Cut,
     /// How large the disk is while a fault says that it is full.
@@ -143,14 +143,14 @@ pub(crate) struct RunStore {
     /// What is wrong with the disk, as the faults have it now, and with a backup besides.
     trouble: Trouble,
     now_us: u64,
-    backup_trouble: Option<Trouble>,
+    backup_faults: Option<Trouble>,
     backup_dies_at: Option<u64>,
     backing_up: bool,
-    broken: Option<Accusation>,
+    broken: Option<StoreViolation>,
     /// What is in the file of a former schema and what was committed since, until a bus has found it so.
-    older: Option<Expected>,
+    older: Option<ExpectedStore>,
     /// What was made durable, as long as nothing of it was seen to be gone; only where the disk may lose something.
-    expected: Option<Expected>,
+    expected: Option<ExpectedStore>,
     follower: Option<FollowerHost>,
     /// How often the follower crashes, in thousandths of its steps; none while it is away.
     pub(crate) follower_crashes: Option<u32>,
@@ -162,7 +162,7 @@ impl RunStore {
         Self::drawing_from(plan, &Chance::new(plan.seed, None))
     }
 
-    /// The same with a chance that may branch off.
+    /// The store of a plan, with a chance that may branch off.
     pub(crate) fn drawing_from(plan: &Plan, chance: &Chance) -> Self {
         let planted = plan.bug.map_or(Planted::NONE, Planted::bug);
         let omissions =
@@ -177,7 +177,7 @@ impl RunStore {
             }
         });
         let older = older::content_of(plan).map(|content| {
-            let mut expected = Expected::default();
+            let mut expected = ExpectedStore::default();
             expected.apply(&content);
             expected
         });
@@ -203,7 +203,7 @@ impl RunStore {
             reads_apart: !plan.rots() && chance.happens("reads apart", &0, 250),
             // So little that what is certainly new is looked up now and then.
             options: Options { checkpoint_pages, check_kib_max, ids_kib: 1, ..Options::default() },
-            life: 1,
+            incarnation: 1,
             calls: 0,
             cut: Cut::default(),
             capacities: BTreeMap::new(),
@@ -215,7 +215,7 @@ impl RunStore {
             stored_term: Term::default(),
             trouble: Trouble::default(),
             now_us: 0,
-            backup_trouble: None,
+            backup_faults: None,
             backup_dies_at: None,
             backing_up: false,
             broken: None,
@@ -252,7 +252,7 @@ impl RunStore {
         Ok(&mut **self.store.insert(store))
     }
 
-    /// What is wrong with the disk from here on. Before each call, and before the end of a life.
+    /// What is wrong with the disk from here on. Before each call, and before the end of an incarnation.
     pub(crate) fn prepare(&mut self, faults: &DiskFaults, now_us: u64) {
         let Some(disk) = &self.disk else { return };
         self.cut = faults.cut;
@@ -266,10 +266,10 @@ impl RunStore {
             }
         }
         self.trouble = Trouble { room, ..faults.trouble.clone() };
-        self.backup_trouble.clone_from(&faults.backup);
+        self.backup_faults.clone_from(&faults.backup);
         self.backup_dies_at = faults.backup_dies_at;
         self.now_us = now_us;
-        disk.set_trouble(self.trouble.clone(), now_us);
+        disk.set_faults(self.trouble.clone(), now_us);
         for (fault, bits) in &faults.rotten {
             if self.rotten.insert(*fault) {
                 for bit in 0..*bits {
@@ -280,8 +280,8 @@ impl RunStore {
     }
 
     /// What the calls since the last time have met.
-    pub(crate) fn passed(&mut self) -> Passed {
-        let met = self.disk.as_ref().map(Disk::take_met).unwrap_or_default();
+    pub(crate) fn passed(&mut self) -> StoreActivity {
+        let met = self.disk.as_ref().map(Disk::take_counts).unwrap_or_default();
         let marks = [
             (met.lies, crate::marks::SYNC_LIED),
             (met.failed_syncs, crate::marks::SYNC_FAILED),
@@ -289,7 +289,7 @@ impl RunStore {
             (met.refused_writes, crate::marks::DISK_WAS_FULL),
         ];
         self.marks.extend(marks.into_iter().filter(|(count, _)| *count > 0).map(|(_, mark)| mark));
-        Passed {
+        StoreActivity {
             writes: met.writes,
             syncs: met.syncs,
             extra_us: met.extra_us,
@@ -306,13 +306,13 @@ impl RunStore {
     /// files is looked at.
     pub(crate) fn back_up(&mut self) -> Result<BackedUp, StoreError> {
         self.calls += 1;
-        self.begin(digest_of(self.life, &("back up", self.calls)));
+        self.begin(digest_of(self.incarnation, &("back up", self.calls)));
         let Some(disk) = &self.disk else {
             return Err(StoreError::NotAStore("a store in memory has no backup".to_owned()));
         };
-        let own = self.backup_trouble.clone().unwrap_or_default();
+        let own = self.backup_faults.clone().unwrap_or_default();
         let dies_at = [self.trouble.dies_at_write, self.backup_dies_at].into_iter().flatten().min();
-        disk.set_trouble(
+        disk.set_faults(
             Trouble {
                 room: [self.trouble.room, own.room].into_iter().flatten().min(),
                 syncs_fail_permille: self.trouble.syncs_fail_permille + own.syncs_fail_permille,
@@ -373,7 +373,7 @@ impl RunStore {
 
     /// Puts a backup in the store's place, as an operator does: no process has the store open, and none of its files
     /// stays. Returns the commits that have brought back what was lost, if the plan asks for that.
-    pub(crate) fn put_in_place(&mut self, backup: StoreBackup) -> Result<Vec<Commit>, Accusation> {
+    pub(crate) fn put_in_place(&mut self, backup: StoreBackup) -> Result<Vec<Commit>, StoreViolation> {
         let StoreBackup { copy, commits, term, expected, older } = backup;
         self.reader = None;
         let former = self.store.take().zip(self.brings_back);
@@ -415,7 +415,7 @@ impl RunStore {
     /// A bus begins.
     pub(crate) fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.calls += 1;
-        self.begin(digest_of(self.life, &("recover", self.calls)));
+        self.begin(digest_of(self.incarnation, &("recover", self.calls)));
         let mut recovered = self.open().and_then(Store::recover);
         while recovered.is_ok() && self.terms_to_pass > 0 {
             self.terms_to_pass -= 1;
@@ -424,7 +424,7 @@ impl RunStore {
         if self.older.is_some() && self.disk.as_ref().is_some_and(Disk::is_frozen) {
             self.marks.push(crate::marks::MIGRATION_CUT);
         }
-        let recovered = recovered.inspect_err(|error| self.hear(error))?;
+        let recovered = recovered.inspect_err(|error| self.note_error(error))?;
         self.term = recovered.term;
         if let Some(commit) = self.doubtful.take() {
             let store = self.open()?;
@@ -463,7 +463,7 @@ impl RunStore {
     }
 
     /// The store refuses what is damaged.
-    fn hear(&mut self, error: &StoreError) {
+    fn note_error(&mut self, error: &StoreError) {
         if matches!(error, StoreError::Damaged(_) | StoreError::NotAStore(_)) {
             self.marks.push(crate::marks::DAMAGE_REFUSED);
         }
@@ -488,7 +488,7 @@ impl RunStore {
         match compared {
             Ok(()) => self.expected = Some(expected),
             Err(Difference::Refused(error)) => {
-                self.hear(&error);
+                self.note_error(&error);
                 self.expected = Some(expected);
             }
             Err(Difference::Shorter(_)) => self.marks.push(crate::marks::DISK_LOST),
@@ -499,10 +499,10 @@ impl RunStore {
     }
 
     /// Makes a commit. `fails` is a planned failure: whether it is made all the same.
-    pub(crate) fn commit(&mut self, commit: &Commit, fails: Option<bool>) -> Committed {
+    pub(crate) fn commit(&mut self, commit: &Commit, fails: Option<bool>) -> CommitOutcome {
         let failure = || Err(StoreError::Io("the medium failed, as planned".to_owned()));
         if fails == Some(false) {
-            return Committed { durable: false, told: failure() };
+            return CommitOutcome { durable: false, reported: failure() };
         }
         self.begin(digest_of(commit.term.0, &commit.sequence));
         let made = self.open().and_then(|store| store.commit(commit));
@@ -519,12 +519,12 @@ impl RunStore {
                     made.push(commit.clone());
                 }
             }
-            Err(error) => self.hear(error),
+            Err(error) => self.note_error(error),
         }
         if durable {
             self.let_follow(digest_of(commit.term.0, &commit.sequence));
         }
-        Committed { durable, told: if durable && fails.is_some() { failure() } else { made } }
+        CommitOutcome { durable, reported: if durable && fails.is_some() { failure() } else { made } }
     }
 
     /// After some commits the follower takes a turn, and its file is restored.
@@ -538,7 +538,7 @@ impl RunStore {
             Ok(record) => self.followed = record,
             Err(message) => {
                 let promise = &dacapo_properties::follower_holds_a_commit::PROMISE;
-                self.broken = Some(Accusation { property: promise.name, sentence: promise.sentence, message });
+                self.broken = Some(StoreViolation { property: promise.name, sentence: promise.sentence, message });
             }
         }
         if std::mem::take(&mut follower.went_on) {
@@ -552,9 +552,9 @@ impl RunStore {
         question: impl FnOnce(&mut dyn Reader) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         self.calls += 1;
-        self.begin(digest_of(self.life, &("ask", self.calls)));
+        self.begin(digest_of(self.incarnation, &("ask", self.calls)));
         let answer = self.reader().and_then(question);
-        answer.inspect_err(|error| self.hear(error))
+        answer.inspect_err(|error| self.note_error(error))
     }
 
     /// Who answers questions: a connection of its own in some runs, as in production, else the one that writes.
@@ -569,13 +569,13 @@ impl RunStore {
         Ok(&mut **self.reader.insert(reader))
     }
 
-    /// A life of the bus is over.
+    /// An incarnation of the bus is over.
     pub(crate) fn end(&mut self, ending: Ending) {
         // A store in memory has nothing to lose.
         let Some(disk) = &self.disk else { return };
-        self.life += 1;
+        self.incarnation += 1;
         self.calls = 0;
-        disk.begin(digest_of(self.life, "end"));
+        disk.begin(digest_of(self.incarnation, "end"));
         match ending {
             // SQLite writes when it is closed: it must find a dead disk.
             Ending::Process => disk.kill(),

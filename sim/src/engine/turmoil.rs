@@ -38,7 +38,7 @@ use crate::{
             hosts::Machines,
             links::Link,
             network::HostId,
-            run_loop::{self, Ended, RunLoop},
+            run_loop::{self, RunLoop, RunRemains},
             run_state::RunState,
         },
     },
@@ -56,18 +56,18 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     let run_state =
         run_loop::initial_state(scenario, plan, options, |links| Box::new(net.insert(Net::new(links)).clone()));
     let net = net.unwrap_or_else(|| panic!("a run has a network"));
-    run_state.tell_time(0);
-    let mut ended = Ended::new(&run_state);
+    run_state.set_time(0);
+    let mut ended = RunRemains::new(&run_state);
     // The hosts are dropped in there, too.
     let finished = catch_unwind(AssertUnwindSafe(|| {
-        let mut run_loop = RunLoop::begin(scenario, &watch, Crate::new(&run_state, net), &mut ended);
+        let mut run_loop = RunLoop::begin(scenario, &watch, TurmoilHosts::new(&run_state, net), &mut ended);
         while let Some(next_us) = run_loop.look() {
             while run_loop.ended.now_us < next_us {
                 if run_loop.hosts.machines.sim.step().is_err() {
                     return false;
                 }
                 let now_us = run_loop.hosts.machines.sim.elapsed().as_micros() as u64;
-                run_state.tell_time(now_us);
+                run_state.set_time(now_us);
                 run_loop.ended.now_us = now_us;
                 if run_state.take_attention()
                     || run_state.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true)
@@ -85,25 +85,25 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
 }
 
 /// The process that a host is to run next.
-type Next = Rc<RefCell<Option<BoxFuture<'static, ()>>>>;
+type NextProcess = Rc<RefCell<Option<BoxFuture<'static, ()>>>>;
 
 /// Both ways of a link between two hosts, the one with the lower number first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Both {
+struct LinkPair {
     there: LinkState,
     back: LinkState,
     latency_us: u64,
 }
 
 /// The hosts and links of the crate.
-struct Crate {
+struct TurmoilHosts {
     sim: Sim<'static>,
     net: Net,
     /// By host.
-    next: Vec<Next>,
+    next: Vec<NextProcess>,
     addresses: Vec<IpAddr>,
     /// How the links are set, in the order of [`pairs`], and the faults' count of changes when they were.
-    links: Vec<Both>,
+    links: Vec<LinkPair>,
     changes: Option<u64>,
 }
 
@@ -112,7 +112,7 @@ fn pairs(hosts: usize) -> impl Iterator<Item = (HostId, HostId)> {
     (0..hosts).flat_map(move |a| (a + 1..hosts).map(move |b| (HostId(a), HostId(b))))
 }
 
-impl Crate {
+impl TurmoilHosts {
     fn new(run_state: &RunState, net: Net) -> Self {
         let mut sim = Builder::new()
             .rng_seed(run_state.plan.seed)
@@ -123,7 +123,7 @@ impl Crate {
             .build();
         let (mut next, mut addresses) = (Vec::new(), Vec::new());
         for name in run_state.names() {
-            let process = Next::default();
+            let process = NextProcess::default();
             next.push(Rc::clone(&process));
             sim.host(name.as_str(), move || {
                 let process = process.take();
@@ -139,13 +139,13 @@ impl Crate {
             addresses.push(sim.lookup(name.as_str()));
         }
         net.set_addresses(&addresses);
-        let open = Both { there: LinkState::Open, back: LinkState::Open, latency_us: 0 };
+        let open = LinkPair { there: LinkState::Open, back: LinkState::Open, latency_us: 0 };
         let links = pairs(addresses.len()).map(|_| open).collect();
         Self { sim, net, next, addresses, links, changes: None }
     }
 
     /// Sets a link.
-    fn set(&self, (a, b): (HostId, HostId), before: Both, after: Both) {
+    fn set(&self, (a, b): (HostId, HostId), before: LinkPair, after: LinkPair) {
         let (a, b) = (self.addresses[a.0], self.addresses[b.0]);
         if before.latency_us != after.latency_us {
             self.sim.set_link_latency(a, b, Duration::from_micros(after.latency_us));
@@ -171,17 +171,17 @@ impl Crate {
 }
 
 /// What the faults make of a link. The crate cannot cut one way of it and hold the other.
-fn both(there: Link, back: Link) -> Both {
+fn both(there: Link, back: Link) -> LinkPair {
     let latency_us = there.latency_us;
     match (there.state, back.state) {
         (LinkState::Cut, LinkState::Held) | (LinkState::Held, LinkState::Cut) => {
-            Both { there: LinkState::Cut, back: LinkState::Cut, latency_us }
+            LinkPair { there: LinkState::Cut, back: LinkState::Cut, latency_us }
         }
-        (there, back) => Both { there, back, latency_us },
+        (there, back) => LinkPair { there, back, latency_us },
     }
 }
 
-impl Machines for Crate {
+impl Machines for TurmoilHosts {
     fn start(&mut self, host: HostId, process: BoxFuture<'static, ()>) {
         self.next[host.0].replace(Some(process));
         self.sim.bounce(self.addresses[host.0]);
@@ -206,7 +206,7 @@ impl Machines for Crate {
         }
     }
 
-    fn tend_network(&mut self, run_state: &RunState) {
+    fn advance_network(&mut self, run_state: &RunState) {
         let faults = run_state.faults();
         if self.changes == Some(faults.changes()) {
             return;

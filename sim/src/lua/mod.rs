@@ -125,7 +125,7 @@ impl LuaScenario {
         Self::read_with(services, workload, |name, scripts| Self::of(name, scripts, &Script::read(workload)?))
     }
 
-    /// The same for [recorded requests](crate::recorded): a workload need not have requests, and there need be none.
+    /// Reads scripts for [recorded requests](crate::recorded): a workload need not have requests, and there need be none.
     pub fn without_requests(services: &Path, workload: Option<&Path>) -> Result<Self, LuaScenarioError> {
         let script = workload.map_or_else(|| Ok(Script::of("the workload", "")), Script::read)?;
         Self::read_with(services, workload.unwrap_or(Path::new("")), |name, scripts| {
@@ -165,7 +165,7 @@ impl LuaScenario {
         scripts_in(&former, workload)?.into_iter().try_fold(scenario, Self::updated_from)
     }
 
-    /// The same with the former release of one of its services, for the fault `rolling-update`.
+    /// This scenario with the former release of one of its services, for the fault `rolling-update`.
     pub fn updated_from(mut self, former: Script) -> Result<Self, LuaScenarioError> {
         let former = meant(former, self.meaning.as_ref());
         let name = LuaService::load(&former, &self.settings)?.name();

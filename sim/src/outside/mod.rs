@@ -17,7 +17,7 @@ use dacapo_service::{
     outside::{Courier, courier_name},
 };
 
-use self::transport::{Outsides, Simulated};
+use self::transport::{Outsides, SimulatedTransport};
 use crate::{plan::Plan, run::RunOptions};
 
 /// Which of these services calls which outside.
@@ -26,7 +26,7 @@ pub(crate) fn calls(services: &[ServiceSpec]) -> Vec<(ServiceName, ServiceName)>
     calls.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The services and their couriers, which reach nothing before they are [`Connected`].
+/// The services and their couriers, which reach nothing before they are [`ConnectedScenario`].
 pub(crate) fn with_couriers(services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)]) -> Vec<ServiceSpec> {
     connect(services, calls, &Outsides::none())
 }
@@ -44,7 +44,7 @@ fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)],
         let name = courier_name(&service, &outside).unwrap_or_else(|error| panic!("{error}"));
         let caller = services.iter().find(|spec| spec.name == service);
         let instances = caller.map_or(1, |spec| spec.instances);
-        let transport = Simulated::new(to.clone(), service.clone(), outside.clone());
+        let transport = SimulatedTransport::new(to.clone(), service.clone(), outside.clone());
         let behaviour = to.behaviour();
         // A sample is costly, and only the couriers of a run need it.
         let sample = behaviour.and(caller).map(ServiceSpec::sample);
@@ -72,13 +72,13 @@ fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)],
 }
 
 /// A scenario whose couriers reach the outsides of one run.
-pub(crate) struct Connected<'a> {
+pub(crate) struct ConnectedScenario<'a> {
     scenario: &'a dyn Scenario,
     outsides: Outsides,
     plan: &'a Plan,
 }
 
-impl<'a> Connected<'a> {
+impl<'a> ConnectedScenario<'a> {
     /// With the options that the run needs; none if nothing is called.
     pub(crate) fn of(scenario: &'a dyn Scenario, plan: &'a Plan, options: &RunOptions) -> Option<(Self, RunOptions)> {
         if scenario.calls().is_empty() {
@@ -106,7 +106,7 @@ macro_rules! unchanged {
 pub(crate) use unchanged;
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
-impl Scenario for Connected<'_> {
+impl Scenario for ConnectedScenario<'_> {
     fn services(&self) -> Vec<ServiceSpec> {
         connect(self.scenario.services(), &self.calls(), &self.outsides)
     }

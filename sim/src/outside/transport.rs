@@ -144,30 +144,30 @@ fn identity_of(attempt: &Attempt) -> AttemptId {
 }
 
 #[derive(Clone)]
-enum Travelling {
+enum MessageInFlight {
     Request { attempt: Attempt, fate: Fate, way: Duration },
     Answer(Heard),
 }
 
 /// The way of one courier.
 #[derive(Clone)]
-pub(super) struct Simulated {
+pub(super) struct SimulatedTransport {
     outsides: Outsides,
     from: ServiceName,
     to: ServiceName,
     /// By the time of arrival, then in the order of sending.
-    travelling: BTreeMap<(Timestamp, u64), Travelling>,
+    travelling: BTreeMap<(Timestamp, u64), MessageInFlight>,
     sent: u64,
     /// So much was sent before the faults ended, and is held up no longer.
     released: Option<u64>,
 }
 
-impl Simulated {
+impl SimulatedTransport {
     pub(super) fn new(outsides: Outsides, from: ServiceName, to: ServiceName) -> Self {
         Self { outsides, from, to, travelling: BTreeMap::new(), sent: 0, released: None }
     }
 
-    fn put(&mut self, arrives: Timestamp, what: Travelling) {
+    fn put(&mut self, arrives: Timestamp, what: MessageInFlight) {
         self.sent += 1;
         self.travelling.insert((arrives, self.sent), what);
     }
@@ -197,7 +197,7 @@ impl Simulated {
             Returned::Nothing => (NEVER, Vec::new()),
         };
         for heard in headers.into_iter().chain(answer) {
-            self.put(if self.released.is_some() { now } else { arrives }, Travelling::Answer(heard));
+            self.put(if self.released.is_some() { now } else { arrives }, MessageInFlight::Answer(heard));
         }
         self.called(request, served, mishap)
     }
@@ -219,7 +219,7 @@ impl Simulated {
     }
 }
 
-impl Transport for Simulated {
+impl Transport for SimulatedTransport {
     fn send(&mut self, now: Now, mut attempt: Attempt) {
         if let Some(delivered) = delivered_at(&attempt.event) {
             self.outsides.lock().keys.pass(&self.to, &attempt.event, delivered, &mut attempt.request);
@@ -227,7 +227,7 @@ impl Transport for Simulated {
         show_key_header(&attempt.event, &mut attempt.request);
         let (way, fates) = self.outsides.lock().draw(&self.to, &attempt);
         for fate in fates {
-            self.put(now.monotonic + way, Travelling::Request { attempt: attempt.clone(), fate, way });
+            self.put(now.monotonic + way, MessageInFlight::Request { attempt: attempt.clone(), fate, way });
         }
     }
 
@@ -241,8 +241,8 @@ impl Transport for Simulated {
         let is_there = |(at, number): &&(Timestamp, u64)| *at <= now.monotonic || Some(*number) <= self.released;
         let next = *self.travelling.keys().find(is_there)?;
         Some(match self.travelling.remove(&next)? {
-            Travelling::Answer(heard) => heard,
-            Travelling::Request { attempt, fate, way } => {
+            MessageInFlight::Answer(heard) => heard,
+            MessageInFlight::Request { attempt, fate, way } => {
                 Heard::Record(What::Called { called: Box::new(self.serve(now.monotonic, &attempt, fate, way)) })
             }
         })

@@ -110,7 +110,7 @@ pub fn search(scope: Scope, go_on: &mut dyn FnMut(&Standing) -> bool) -> Report 
             let shortest = below.len() <= 1;
             let mut path = search.path_to(state);
             path.extend(below);
-            let told = search.tell(&path);
+            let told = search.describe(&path);
             SearchEnd::Found(Box::new(Finding { violation: *violation, path, told, shortest }))
         }
     };
@@ -260,7 +260,7 @@ impl Search<'_> {
     }
 
     /// The path in words, with what the bus said.
-    fn tell(&self, path: &[Taken]) -> Vec<PathStep> {
+    fn describe(&self, path: &[Taken]) -> Vec<PathStep> {
         let Ok(mut world) = self.begin() else { return Vec::new() };
         world.story.listen();
         for taken in path {
@@ -268,8 +268,8 @@ impl Search<'_> {
             ended.begin(&taken.step);
             match catch_unwind(AssertUnwindSafe(|| world.retake(taken))) {
                 Ok((next, Ok(()))) => world = next,
-                Ok((next, Err(_))) => return next.story.into_told(),
-                Err(_) => return ended.into_told(),
+                Ok((next, Err(_))) => return next.story.into_steps(),
+                Err(_) => return ended.into_steps(),
             }
         }
         if let Some(ways) = ways_to_heal(&world) {
@@ -277,11 +277,11 @@ impl Search<'_> {
                 let mut healing = world.clone();
                 let healed = catch_unwind(AssertUnwindSafe(|| heal(&mut healing, hung)));
                 if !matches!(healed, Ok(Ok(()))) {
-                    return healing.story.into_told();
+                    return healing.story.into_steps();
                 }
             }
         }
-        world.story.into_told()
+        world.story.into_steps()
     }
 }
 

@@ -65,10 +65,10 @@ fn requests_count_once(world: &World) -> Verdict {
         let message = format!("{asked} customers asked, each for one event, and {counted} events are in the log");
         return COUNT.broken_at_end(message, &[]);
     }
-    let mut told = BTreeSet::new();
+    let mut answers = BTreeSet::new();
     for (index, customer) in world.customers.iter().enumerate().filter(|(_, customer)| customer.attempts > 0) {
         let key = peers::key(&world.scope, index);
-        if !told.insert((key.clone(), customer.answer.clone())) {
+        if !answers.insert((key.clone(), customer.answer.clone())) {
             let message = format!("two customers were told {:?} of {key}", customer.answer);
             return COUNT.broken_at_end(message, &[]);
         }

@@ -27,7 +27,7 @@ use super::{
 pub(super) struct Node {
     index: usize,
     machine: Box<dyn Machine>,
-    /// The digest of all that it was told in this life.
+    /// The digest of all that it was told in this incarnation.
     history: u64,
     pub(super) conn: Option<ConnId>,
     pub(super) connections: u64,
@@ -42,7 +42,7 @@ pub(super) struct Node {
 
 /// What came of telling an instance something, besides frames.
 #[derive(Default)]
-pub(super) struct Came {
+pub(super) struct NodeOutputs {
     pub(super) records: Vec<What>,
     /// By the number of the request.
     pub(super) answers: Vec<(u64, Response)>,
@@ -67,8 +67,8 @@ impl Clone for Node {
 }
 
 impl Node {
-    /// An instance that has started, in its n-th life.
-    pub(super) fn start(scope: &Scope, index: usize, incarnation: u64, now: Now) -> (Self, Came) {
+    /// An instance that has started, in its n-th incarnation.
+    pub(super) fn start(scope: &Scope, index: usize, incarnation: u64, now: Now) -> (Self, NodeOutputs) {
         let config = InstanceConfig {
             credit: scope.credit,
             request_deadline: limits().delivery_deadline * 2,
@@ -91,8 +91,8 @@ impl Node {
             to_bus: VecDeque::new(),
             from_bus: VecDeque::new(),
         };
-        let came = node.tell(now, Input::Started);
-        (node, came)
+        let outputs = node.feed(now, Input::Started);
+        (node, outputs)
     }
 
     /// The node of its records.
@@ -100,13 +100,13 @@ impl Node {
         NodeName::of(peers::instance_name(self.index).as_str().to_owned())
     }
 
-    /// Which life this is.
+    /// Which incarnation this is.
     pub(super) fn incarnation(&self) -> u64 {
         self.incarnation
     }
 
     /// Tells it something.
-    pub(super) fn tell(&mut self, now: Now, input: Input) -> Came {
+    pub(super) fn feed(&mut self, now: Now, input: Input) -> NodeOutputs {
         let mut hasher = StableHasher::new(self.history);
         now.monotonic.hash(&mut hasher);
         match &input {
@@ -116,7 +116,7 @@ impl Node {
         }
         self.history = hasher.finish();
         self.machine.handle_input(now, input);
-        let mut came = Came::default();
+        let mut outputs = NodeOutputs::default();
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Connect => self.wants = true,
@@ -125,12 +125,12 @@ impl Node {
                     self.closing = self.conn.is_some();
                     self.from_bus.clear();
                 }
-                Output::Respond { id, response } => came.answers.push((id, response)),
-                Output::Record(what) => came.records.push(what),
+                Output::Respond { id, response } => outputs.answers.push((id, response)),
+                Output::Record(what) => outputs.records.push(what),
                 Output::Exit => {}
             }
         }
-        came
+        outputs
     }
 
     /// A connection of its own: its number does not tell in which order others came.

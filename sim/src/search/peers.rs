@@ -42,7 +42,7 @@ pub(super) fn event(scope: &Scope, index: usize) -> NewEvent {
 
 /// A delivery that an instance knows of.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Held {
+pub(super) struct HeldDelivery {
     pub(super) position: Position,
     pub(super) key: Key,
     pub(super) version: Version,
@@ -51,7 +51,7 @@ pub(super) struct Held {
     pub(super) stale: bool,
 }
 
-impl Held {
+impl HeldDelivery {
     /// The completion: it produces one event, which nobody takes.
     pub(super) fn complete(&self) -> Complete {
         let event = NewEvent::new(
@@ -78,7 +78,7 @@ pub(super) struct Peer {
     incarnation: u64,
     pub(super) welcomed: bool,
     pub(super) ready: bool,
-    pub(super) held: Vec<Held>,
+    pub(super) held: Vec<HeldDelivery>,
 }
 
 impl Peer {
@@ -128,13 +128,13 @@ impl Peer {
     }
 
     /// A frame of the bus.
-    pub(super) fn heard(&mut self, frame: &FromBus) {
+    pub(super) fn receive(&mut self, frame: &FromBus) {
         match frame {
             FromBus::Welcome(_) => self.welcomed = true,
             FromBus::Deliver(deliver) => {
                 let event = &deliver.event;
                 self.held.iter_mut().filter(|held| held.position == event.position).for_each(|held| held.stale = true);
-                self.held.push(Held {
+                self.held.push(HeldDelivery {
                     position: event.position,
                     key: event.key.clone(),
                     version: event.version,
@@ -150,7 +150,7 @@ impl Peer {
     }
 
     pub(super) fn mark(&mut self, position: Position, token: Token, stale: bool) {
-        let same = |held: &&mut Held| held.position == position && held.token == token;
+        let same = |held: &&mut HeldDelivery| held.position == position && held.token == token;
         self.held.iter_mut().filter(same).for_each(|held| held.stale = stale);
     }
 

@@ -31,7 +31,7 @@ pub fn reach(bug: Bug) -> Reach {
         Bug::RedeliveryUnordered => scope(2, 1, 1, Budget { nacks: 1, ..none }),
         Bug::NoDeadline | Bug::LastEventLost => scope(1, 1, 2, Budget { timeouts: 1, ..none }),
         Bug::OldEpochAccepted => scope(1, 1, 2, Budget { timeouts: 2, late: 1, ..none }),
-        // The window is what a bus remembers of its own life: a crash empties it.
+        // The window is what a bus remembers of its own incarnation: a crash empties it.
         Bug::IdWindow => scope(1, 1, 1, Budget { crashes: 1, repeats: 1, ..none }),
         Bug::RebuildOverlaps | Bug::RebuildOffByOne => scope(1, 1, 1, Budget { rebuilds: 1, ..none }),
         Bug::ParkedLaneLeaks => scope(2, 1, 1, Budget { nacks: 2, timeouts: 1, ..none }),

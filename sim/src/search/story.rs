@@ -32,27 +32,27 @@ impl Story {
     }
 
     /// What was heard.
-    pub(super) fn into_told(self) -> Vec<PathStep> {
+    pub(super) fn into_steps(self) -> Vec<PathStep> {
         self.0.unwrap_or_default()
     }
 
     /// A step begins.
     pub(super) fn begin(&mut self, step: &Step) {
-        if let Some(told) = &mut self.0 {
-            told.push(PathStep { sentence: step.to_string(), then: Vec::new() });
+        if let Some(steps) = &mut self.0 {
+            steps.push(PathStep { sentence: step.to_string(), then: Vec::new() });
         }
     }
 
     pub(super) fn say(&mut self, line: impl FnOnce() -> String) {
-        if let Some(last) = self.0.as_mut().and_then(|told| told.last_mut()) {
+        if let Some(last) = self.0.as_mut().and_then(|steps| steps.last_mut()) {
             last.then.push(line());
         }
     }
 
     /// A sentence that stands by itself.
     pub(super) fn chapter(&mut self, sentence: impl FnOnce() -> String) {
-        if let Some(told) = &mut self.0 {
-            told.push(PathStep { sentence: sentence(), then: Vec::new() });
+        if let Some(steps) = &mut self.0 {
+            steps.push(PathStep { sentence: sentence(), then: Vec::new() });
         }
     }
 
@@ -62,7 +62,7 @@ impl Story {
 
     pub(super) fn output(&mut self, output: &Output) {
         self.say(|| match output {
-            Output::Send { conn, frame } => format!("the bus to {}: {}", who(*conn), frame_told(frame)),
+            Output::Send { conn, frame } => format!("the bus to {}: {}", who(*conn), describe_frame(frame)),
             Output::Answer { answer, .. } => match answer {
                 AdminAnswer::Done(position) => format!("the bus to the administrator: done, at position {position}"),
                 AdminAnswer::Error(error) => format!("the bus to the administrator: {}", error.message),
@@ -115,7 +115,7 @@ fn contents(commit: &Commit) -> String {
     if parts.is_empty() { "the service".to_owned() } else { parts.join("; ") }
 }
 
-fn frame_told(frame: &FromBus) -> String {
+fn describe_frame(frame: &FromBus) -> String {
     match frame {
         FromBus::Receipts(receipts) => {
             let each = receipts.receipts.iter().map(|receipt| match receipt {

@@ -28,7 +28,7 @@ use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::{Service, invariants::Declarations};
 
-use self::scenario::{Composed, StandIns, Words};
+use self::scenario::{ComposedScenario, StandIns, Words};
 use crate::{engine::Engine, plan::Plan, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
@@ -43,7 +43,7 @@ const FULL_STACK_EVERY: u64 = 10;
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 type LimitsChange = Arc<dyn Fn(&mut Limits) + Send + Sync>;
-type Failing = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
+type FailureRule = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
 
 /// Services, customers and properties. [`check`](Self::check) runs them, and reports what is missing.
 #[derive(Clone)]
@@ -53,7 +53,7 @@ pub struct Simulation {
     services: Vec<ServiceSpec>,
     former: Vec<ServiceSpec>,
     limits: Vec<LimitsChange>,
-    failing: Option<Failing>,
+    failing: Option<FailureRule>,
     untested: Vec<String>,
     words: Words,
     stand_ins: StandIns,
@@ -215,14 +215,14 @@ impl Simulation {
     }
 
     /// Events in the words of your domain, such as `ada booked seat 7`, for the story of a failure.
-    pub fn words(mut self, tell: impl Fn(&Event) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.words.event = Some(Arc::new(tell));
+    pub fn words(mut self, describe: impl Fn(&Event) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.words.event = Some(Arc::new(describe));
         self
     }
 
-    /// The same for what the events of a key make of it, such as `seat 7 was free`.
-    pub fn state_words(mut self, tell: impl Fn(&Key, &[&Event]) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.words.state = Some(Arc::new(tell));
+    /// The state of a key in the words of your domain, such as `seat 7 was free`.
+    pub fn state_words(mut self, describe: impl Fn(&Key, &[&Event]) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.words.state = Some(Arc::new(describe));
         self
     }
 
@@ -341,10 +341,10 @@ impl Simulation {
     }
 
     /// The scenario for an engine. It checks everything that can be wrong before a plan is generated.
-    fn composed(&self) -> Result<Composed, SetupError> {
+    fn composed(&self) -> Result<ComposedScenario, SetupError> {
         let cast: Vec<_> = self.services.iter().map(|spec| (&spec.name, spec.instances)).collect();
         self.definition.validate(&cast, dacapo_properties::PROMISES.iter().map(|promise| promise.name).collect())?;
-        Ok(Composed {
+        Ok(ComposedScenario {
             definition: self.definition.clone(),
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             untested: self.untested.clone(),

@@ -27,7 +27,7 @@ pub(super) struct Words {
 
 /// The parts of a simulation that a run is made of.
 #[derive(Clone)]
-pub(super) struct Composed {
+pub(super) struct ComposedScenario {
     pub(super) definition: Definition,
     pub(super) services: Vec<ServiceSpec>,
     pub(super) former: Vec<ServiceSpec>,
@@ -39,7 +39,7 @@ pub(super) struct Composed {
     pub(super) has_read_models: bool,
 }
 
-impl Scenario for Composed {
+impl Scenario for ComposedScenario {
     fn name(&self) -> &'static str {
         self.definition.name
     }

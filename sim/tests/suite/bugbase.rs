@@ -141,7 +141,7 @@ fn a_file_of_another_version_or_none_at_all_is_refused_with_a_sentence_and_spoil
 }
 
 #[test]
-fn an_id_that_is_not_there_or_means_several_is_told_so() {
+fn an_id_that_is_not_there_or_means_several_is_reported() {
     let directory = Directory::new("ids");
     let base = directory.base();
     for seed in 1..=20 {

@@ -163,7 +163,7 @@ fn an_async_handler_does_each_step_once_under_every_fault() {
 }
 
 #[test]
-fn an_async_handler_that_does_what_is_not_allowed_is_told() {
+fn an_async_handler_that_does_what_is_not_allowed_is_reported() {
     let waits: Handle = |event, context| context.flow(event, answered(), async |_, _| std::future::pending().await);
     let is_deaf: Handle = |event, context| context.flow(event, EventType::of("Other"), async |_, _| Ok(()));
     let differs: Handle = |event, context| {

@@ -59,7 +59,7 @@ fn without_faults_one_bus_leads_and_the_others_answer_reads() {
 }
 
 #[test]
-fn another_bus_takes_over_whatever_strikes_the_leader() {
+fn another_bus_takes_over_whatever_fault_hits_the_leader() {
     let when = during(1_000, 3_500);
     let lease = 1_800..2_300;
     for (fault, within) in [

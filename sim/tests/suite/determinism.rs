@@ -36,12 +36,12 @@ fn threads_change_nothing() {
     let seeds: Vec<u64> = (1..=dacapo_testkit::repeats(4, 8)).collect();
     let explored = |jobs| {
         let campaign = Campaign { profile: short(), jobs, keep_going: true, ..Campaign::default() };
-        let mut told = 0;
+        let mut reported = 0;
         let report = explore(&Tally(Flaw::None), &seeds, &campaign, &mut |progress| {
-            told = progress.done;
+            reported = progress.done;
             ControlFlow::Continue(())
         });
-        assert_eq!(told, seeds.len());
+        assert_eq!(reported, seeds.len());
         report.expect("the plans are right")
     };
     let (one, many) = (explored(1), explored(3));

@@ -224,7 +224,7 @@ fn bits_that_rot_are_refused_and_never_served() {
 }
 
 #[test]
-fn a_plan_with_trouble_on_the_disk_is_the_same_twice_and_beside_others() {
+fn a_plan_with_disk_faults_is_the_same_twice_and_beside_others() {
     let profile = Profile { disk_permille: 1_000, ..Profile { name: "disk".to_owned(), ..short() } };
     let fingerprints = || -> Vec<_> {
         let of = |seed| carry_out(&Plan::draw(&Tally(Flaw::None), seed, &profile), Engine::Event).fingerprint;

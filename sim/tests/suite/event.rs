@@ -90,7 +90,7 @@ fn a_panic_in_a_machine_fails_the_run() {
 }
 
 #[test]
-fn what_never_ends_is_told() {
+fn what_never_ends_is_reported() {
     let plan = sequential(1);
     let outcome = run(&Tally(Flaw::NeverAnswers), &plan, &options(Engine::Event)).expect("the plan is right");
     assert_eq!(outcome.end, End::Stuck);

@@ -273,9 +273,10 @@ fn a_peer_that_is_cut_off_gets_the_frame_that_was_too_much() {
             _ => None,
         })
         .collect();
-    let is_told = |frame: &&FromBus| matches!(frame, FromBus::Error(error) if error.code == ErrorCode::SlowReader);
-    let told = received.iter().position(is_told).expect("the peer is told why");
-    assert_eq!(received[told - 1], &**too_much);
+    let is_slow_reader =
+        |frame: &&FromBus| matches!(frame, FromBus::Error(error) if error.code == ErrorCode::SlowReader);
+    let place = received.iter().position(is_slow_reader).expect("the peer is told why");
+    assert_eq!(received[place - 1], &**too_much);
 }
 
 #[test]
@@ -351,7 +352,7 @@ fn a_panic_in_a_process_fails_the_run() {
 }
 
 #[test]
-fn what_never_ends_is_told() {
+fn what_never_ends_is_reported() {
     let outcome = run(&Tally(Flaw::NeverAnswers), &plan(vec![]), &RunOptions::default()).expect("the plan is right");
     assert_eq!(outcome.end, End::Stuck);
     assert!(outcome.violation.is_some());

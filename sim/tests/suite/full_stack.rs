@@ -133,6 +133,6 @@ fn an_idle_hour_passes_in_few_jumps_of_time() {
     // Heartbeats need about 2,300.
     assert!((1..2 * hour.as_secs()).contains(&parks), "the runtime parked {parks} times");
     let service = ServiceName::of("tallies");
-    let told = |record: &&dacapo_core::trace::Record| record.node.as_str().starts_with(service.as_str());
-    assert!(outcome.records.iter().filter(told).count() > 100, "its instances go on saying that they live");
+    let is_of_service = |record: &&dacapo_core::trace::Record| record.node.as_str().starts_with(service.as_str());
+    assert!(outcome.records.iter().filter(is_of_service).count() > 100, "its instances go on saying that they live");
 }

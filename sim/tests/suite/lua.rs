@@ -106,7 +106,7 @@ fn a_handler_that_fails_is_found_with_its_line() {
 }
 
 #[test]
-fn a_workload_that_asks_what_is_not_there_is_told_before_anything_runs() {
+fn a_workload_that_asks_what_is_not_there_is_reported_before_anything_runs() {
     let workload = "bus:workload(function() return { { service = 'shop', path = '/' } } end)";
     let scripts = vec![Script::of("purses.lua", PURSES)];
     let error = LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap_err().to_string();

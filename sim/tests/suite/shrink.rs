@@ -60,8 +60,8 @@ fn one_fault_and_one_operation_are_left_of_many() {
     assert_eq!(shrunk.minimality, Minimality::Minimal);
     assert_eq!((shrunk.plan.operations.len(), shrunk.plan.faults.len()), (1, 1), "{:#?}", shrunk.plan);
     let [fault] = &shrunk.plan.faults[..] else { panic!("one is left") };
-    let strikes_the_bus = fault.what.hosts().iter().any(|host| host.as_str() == "bus");
-    assert!(strikes_the_bus || matches!(fault.what, Harm::StoreFails { .. }), "{fault:?}");
+    let hits_the_bus = fault.what.hosts().iter().any(|host| host.as_str() == "bus");
+    assert!(hits_the_bus || matches!(fault.what, Harm::StoreFails { .. }), "{fault:?}");
     assert_eq!(shrunk.plan.mask, [(fault.family, 1)].into());
     assert_eq!(shrunk.plan.settings.customers, 1);
 

@@ -96,81 +96,81 @@ fn scratch(name: &str) -> PathBuf {
 }
 
 #[track_caller]
-fn is_told(simulation: &Simulation, which: dacapo_sim::simulation::Which, words: &Expect) {
+fn assert_refused(simulation: &Simulation, which: dacapo_sim::simulation::Which, words: &Expect) {
     let error = simulation.try_check(which).expect_err("something is wrong with it");
     words.assert_eq(&error.to_string());
 }
 
 #[test]
-fn a_simulation_that_makes_no_sense_is_told_why() {
+fn a_simulation_that_makes_no_sense_is_refused_with_a_reason() {
     let nothing = |_: &mut dyn Draw, _: Shape| Vec::new();
-    is_told(
+    assert_refused(
         &Simulation::of([]).workload(nothing),
         seeds(1),
         &expect!["the simulation has no services; add at least one: `Simulation::of([service(MyService, 2)])`"],
     );
-    is_told(
+    assert_refused(
         &Simulation::of([service(BOARDS, 1), service(ECHO, 1)]).workload(nothing),
         seeds(1),
         &expect!["two services have the name `boards`; rename one of them"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).instances(0),
         seeds(1),
         &expect!["the service `boards` has no instances; it needs at least one"],
     );
-    is_told(
+    assert_refused(
         &Simulation::of([service(BOARDS, 1)]),
         seeds(1),
         &expect!["the simulation has no workload; add the requests of customers: `.workload(|draw, shape| …)`"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).workload(nothing),
         seeds(1),
         &expect!["the workload of seed 1 has no operations; return at least one, or set `.operations(n)`"],
     );
-    is_told(&boards(BOARDS), seeds(0), &expect!["there are no seeds to run; use for example `seeds(100)`"]);
-    is_told(&boards(BOARDS).customers(0), seeds(1), &expect!["there cannot be 0 customers; use 1 to 100"]);
-    is_told(
+    assert_refused(&boards(BOARDS), seeds(0), &expect!["there are no seeds to run; use for example `seeds(100)`"]);
+    assert_refused(&boards(BOARDS).customers(0), seeds(1), &expect!["there cannot be 0 customers; use 1 to 100"]);
+    assert_refused(
         &boards(BOARDS).lasting(Duration::ZERO),
         seeds(1),
         &expect!["the simulation lasts only 0ns; use at least a second"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).workload(|_, _| vec![Operation::get("boards", "/"), Operation::get("bords", "/")]),
         seeds(1),
         &expect!["operation 2 asks the service `bords`, which does not exist; the services are: boards"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).workload(|_, _| vec![Operation::get("boards", "/").by(2)]),
         seeds(1),
         &expect![
             "operation 1 has the customer 2, but there are only 2, numbered from 0; use `shape.customer(draw)`, or set `.customers(n)`"
         ],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).workload(|_, _| vec![Operation::get("boards", "/").numbered(1).after(1)]),
         seeds(1),
         &expect!["cannot run the plan of seed 1: operation 1 waits for itself through its `after`; remove that"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).always(said_once()).always(said_once()),
         seeds(1),
         &expect!["two properties or situations have the name `said_once`; rename one of them"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).always(promise("lane_order", "of its own").events((), |(), _| Ok(()))),
         seeds(1),
         &expect!["two properties or situations have the name `lane_order`; rename one of them"],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS).regressions("no/such/folder"),
         seeds(1),
         &expect![
             "cannot read no/such/folder: No such file or directory (os error 2); relative paths start at the package's directory"
         ],
     );
-    is_told(
+    assert_refused(
         &boards(BOARDS),
         plan("no-such-plan.json"),
         &expect![
@@ -247,7 +247,7 @@ fn what_never_happened_makes_a_check_inconclusive() {
         .faults(Faults::calm())
         .always(|| Idle)
         .sometimes(situation("the boards burnt").events((), |(), event| event.event_type.as_str() == "Burnt"));
-    is_told(
+    assert_refused(
         &simulation,
         seeds(2),
         &expect![
@@ -310,7 +310,7 @@ fn a_broken_promise_panics_with_its_story() {
 }
 
 #[test]
-fn a_saved_plan_breaks_the_same_promise_in_the_same_step_until_it_is_mended() {
+fn a_saved_plan_breaks_the_same_promise_in_the_same_step_until_it_is_fixed() {
     let folder = scratch("regressions");
     let simulation = |service| boards(service).always(said_once()).save_plans_in(&folder);
     let error = simulation(ECHO).limits(|limits| limits.failures_max = 9).try_check(seeds(3)).expect_err("it echoes");
@@ -327,8 +327,8 @@ fn a_saved_plan_breaks_the_same_promise_in_the_same_step_until_it_is_mended() {
     assert_eq!(kept.broken().expect("a promise is broken").regression.as_deref(), Some(file.as_path()));
     assert!(kept.to_string().contains("this bug was fixed before"), "{kept}");
 
-    let mended = simulation(BOARDS).regressions(&folder).check(seeds(1));
-    assert_eq!((mended.regressions, mended.seeds.len()), (1, 1));
+    let fixed = simulation(BOARDS).regressions(&folder).check(seeds(1));
+    assert_eq!((fixed.regressions, fixed.seeds.len()), (1, 1));
     assert!(simulation(BOARDS).check(plan(&file)).seeds.is_empty());
     let stranger = simulation(BOARDS).named("other").try_check(plan(&file)).expect_err("it is for another").to_string();
     assert!(stranger.contains("the plan is for the scenario \"simulation\", not for \"other\""), "{stranger}");

@@ -46,11 +46,11 @@ fn load(post: &str, rules: &str) -> Result<LuaScenario, String> {
 }
 
 /// The title, the first line to look at, and the story. It is empty if the run passes.
-fn told(post: &str, rules: &str) -> String {
-    told_of(&load(post, rules).expect("the scripts load"))
+fn story_of(post: &str, rules: &str) -> String {
+    story_with(&load(post, rules).expect("the scripts load"))
 }
 
-fn told_of(scenario: &LuaScenario) -> String {
+fn story_with(scenario: &LuaScenario) -> String {
     let plan = Plan::draw(scenario, 1, &Profile::calm());
     let (outcome, detail) = run_in_detail(&Simulator(scenario), &plan, Engine::Event).expect("runs");
     let plain = run(scenario, &plan, &RunOptions { engine: Engine::Event, ..RunOptions::default() }).expect("runs");
@@ -70,7 +70,7 @@ fn assert_has(story: &str, all: &[&str]) {
 }
 
 #[test]
-fn an_event_that_comes_before_its_state_is_told_with_the_read() {
+fn an_event_that_comes_before_its_state_is_reported_with_the_read() {
     let rule = r#"bus:followed_by("franked", "Labelled", "Franked", "Refused")"#;
     let expected = [
         "label-1 has Labelled, and no Franked or Refused follows at post.lua:3",
@@ -79,33 +79,33 @@ fn an_event_that_comes_before_its_state_is_told_with_the_read() {
         "post.lua:3: bus:add_event_listener",
         "It emits nothing.",
     ];
-    assert_has(&told(EARLY, rule), &expected);
-    assert_eq!(told(&EARLY.replace("return end", "end"), rule), "", "a follower counts for its cause");
+    assert_has(&story_of(EARLY, rule), &expected);
+    assert_eq!(story_of(&EARLY.replace("return end", "end"), rule), "", "a follower counts for its cause");
 }
 
 #[test]
 fn a_follower_counts_only_on_its_key_or_for_its_cause() {
-    assert_eq!(told(EARLY, r#"bus:followed_by("weighed", "Booked", "Weighed")"#), "");
-    assert_has(&told(EARLY, r#"bus:followed_by("weighed", "Labelled", "Weighed")"#), &["no Weighed follows"]);
-    assert_has(&told(EARLY, r#"bus:followed_by("booked", "Weighed", "Booked")"#), &["no Booked follows"]);
+    assert_eq!(story_of(EARLY, r#"bus:followed_by("weighed", "Booked", "Weighed")"#), "");
+    assert_has(&story_of(EARLY, r#"bus:followed_by("weighed", "Labelled", "Weighed")"#), &["no Weighed follows"]);
+    assert_has(&story_of(EARLY, r#"bus:followed_by("booked", "Weighed", "Booked")"#), &["no Booked follows"]);
 }
 
 #[test]
-fn a_late_event_is_told_with_what_has_overtaken_it() {
+fn a_late_event_is_reported_with_what_has_overtaken_it() {
     let rules = r#"bus:invariant("in_time", { on = { Weighed = function(state) state.gone = true end,
           Cancelled = function(state) return not state.gone, "is gone" end } })
         bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
     let expected =
         ["Late Booked is handled after Weighed in post at post.lua:3", "Weighed on parcel-1 has overtaken it"];
-    assert_has(&told(LATE, rules), &expected);
-    assert_eq!(told(&LATE.replace(", key, false", ", 'parcel-2', false"), rules), "");
+    assert_has(&story_of(LATE, rules), &expected);
+    assert_eq!(story_of(&LATE.replace(", key, false", ", 'parcel-2', false"), rules), "");
 }
 
 #[test]
 fn a_fault_that_is_not_needed_gives_no_title() {
     let rules = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")
         bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
-    let story = told(LATE, rules);
+    let story = story_of(LATE, rules);
     assert!(story.starts_with("Cancelled on parcel-1@4 follows Weighed at post.lua:3"), "{story}");
     assert_has(&story, &["follows Weighed\nNo fault is needed", "The requests, in order:"]);
 }
@@ -132,13 +132,13 @@ fn a_title_blames_the_form_of_another_release_only_if_it_differs() {
         (NEW.replace("1000", "1"), "Refused on parcel-1@4 follows Booked"),
     ] {
         let scenario = LuaScenario::of("lua:test", vec![Script::of("depot.lua", NEW)], &workload).unwrap();
-        let story = told_of(&scenario.updated_from(Script::of("former/depot.lua", &former)).unwrap());
+        let story = story_with(&scenario.updated_from(Script::of("former/depot.lua", &former)).unwrap());
         assert!(story.starts_with(title) && story.contains("Another release has written Booked"), "{story}");
     }
 }
 
 #[test]
-fn a_fold_is_told_with_its_states_its_causes_and_its_line() {
+fn a_fold_is_reported_with_its_states_its_causes_and_its_line() {
     let rules = r#"local function count(state) state.steps = state.steps + 1
           assert(state.steps < 2, "takes too long") end
         bus:invariant("short", { start = { steps = 0 }, on = { Booked = count, Weighed = count } })"#;
@@ -150,25 +150,25 @@ fn a_fold_is_told_with_its_states_its_causes_and_its_line() {
         r#"→ parcel-1: {"steps":2}"#,
         "short fails for parcel-1 at Weighed. [workload.lua:3]",
     ];
-    assert_has(&told(EARLY, rules), &expected);
+    assert_has(&story_of(EARLY, rules), &expected);
 }
 
 #[test]
-fn a_stuck_workflow_is_told_with_those_who_take_its_last_step() {
+fn a_stuck_workflow_is_reported_with_those_who_take_its_last_step() {
     let rule = r#"bus:workflow("label", { begins = "Labelled", ends = "Franked" })"#;
-    assert_has(&told(EARLY, rule), &["post handles it: it emits nothing. [post.lua:3]"]);
-    assert_has(&told(LATE, rule), &["No service takes Labelled."]);
+    assert_has(&story_of(EARLY, rule), &["post handles it: it emits nothing. [post.lua:3]"]);
+    assert_has(&story_of(LATE, rule), &["No service takes Labelled."]);
 }
 
 #[test]
-fn wrappers_are_told_with_their_callers() {
+fn wrappers_are_reported_with_their_callers() {
     let post = r#"bus:register("post")
         local function send(kind, key) bus:send(kind, key, false, nil, {}) end
         local function on(kind, react) bus:add_event_listener(kind, function(_, key) react(key) end) end
         on("Weighed", function(key)
           send("Cancelled", key)
         end)"#;
-    let story = told(post, r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#);
+    let story = story_of(post, r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#);
     assert_has(&story, &["follows Weighed at post.lua:5", "[through post.lua:2]", r#"post.lua:4: on("Weighed""#]);
 }
 
@@ -239,7 +239,7 @@ fn a_check_at_the_end_that_names_an_id_has_its_story_and_shrinks_to_it_at_once()
     for (prefix, message) in [("pay_", "2 amounts of pay_3 differ"), ("", "2 lines of payment 3"), ("", "r73 is void")]
     {
         let scenario = payments(prefix, "", message);
-        assert_has(&told_of(&scenario), &["at shop.lua:7", r#"emits Requested {"amount":3"#, "It emits Abandoned"]);
+        assert_has(&story_with(&scenario), &["at shop.lua:7", r#"emits Requested {"amount":3"#, "It emits Abandoned"]);
         let run = RunOptions { engine: Engine::Event, ..RunOptions::default() };
         let options = ShrinkOptions { run, ..ShrinkOptions::default() };
         let shrunk = shrink(&Simulator(&scenario), &Plan::draw(&scenario, 1, &Profile::calm()), &options).unwrap();
@@ -278,7 +278,7 @@ fn both_steps_that_are_out_of_order_are_lines_to_look_at() {
 }
 
 #[test]
-fn a_violation_at_a_response_is_told_with_the_line_of_its_call() {
+fn a_violation_at_a_response_is_reported_with_the_line_of_its_call() {
     let post = r#"bus:register("post") bus:outside("bank")
         bus:add_event_listener("Weighed", function(_, key)
           bus:call("bank", key, { path = "/charges", answer = "Charged" })
@@ -286,16 +286,16 @@ fn a_violation_at_a_response_is_told_with_the_line_of_its_call() {
         bus:add_event_listener("Charged", function() end)"#;
     let rules = r#"bus:outside("bank", function() return 201, {} end)
         bus:invariant("free", { on = { Charged = function() return false, "is charged" end } })"#;
-    assert_has(&told(post, rules), &["is charged at post.lua:3", "bank gets POST /charges", "201, as Charged"]);
+    assert_has(&story_of(post, rules), &["is charged at post.lua:3", "bank gets POST /charges", "201, as Charged"]);
 }
 
 #[test]
-fn a_timer_that_still_waits_or_a_needed_jump_is_told_first() {
+fn a_timer_that_still_waits_or_a_needed_jump_is_reported_first() {
     let post = r#"bus:register("post")
         bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 86400 }) end)"#;
-    assert_has(&told(post, r#"bus:followed_by("due", "Booked", "Due")"#), &["follows\nThe run was cut short."]);
+    assert_has(&story_of(post, r#"bus:followed_by("due", "Booked", "Due")"#), &["follows\nThe run was cut short."]);
     let rules = r#"bus:at_most_one("never", "Booked", "Due") bus:time_passes(3, 90000)"#;
-    assert_has(&told(post, rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
+    assert_has(&story_of(post, rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn the_timer_of_another_id_does_not_excuse_a_stuck_workflow() {
           return { { service = "depot", path = "/clock" }, { service = "depot", path = "/parcels" } }
         end)"#;
     let scripts = vec![Script::of("depot.lua", depot)];
-    let story = told_of(&LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap());
+    let story = story_with(&LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap());
     assert!(story.contains("1 timer still waits") && !story.contains("cut short"), "{story}");
 }
 
@@ -352,8 +352,9 @@ fn a_shrunk_plan_keeps_the_requests_that_end_its_workflows() {
 }
 
 #[test]
-fn a_failure_is_told_with_its_line_and_without_its_secret() {
-    let story = told(&EARLY.replace("return end", r#"local password = "h7Kq2mZp91xT"; error("no weight") end"#), "");
+fn a_failure_is_reported_with_its_line_and_without_its_secret() {
+    let story =
+        story_of(&EARLY.replace("return end", r#"local password = "h7Kq2mZp91xT"; error("no weight") end"#), "");
     assert_has(&story, &["Labelled cannot be handled in post at post.lua:4", r#"password = "***""#]);
 }
 
@@ -404,7 +405,7 @@ impl Service for Shipping {
 }
 
 #[test]
-fn a_test_in_rust_is_told_the_handler_that_emits_nothing() {
+fn a_test_in_rust_reports_the_handler_that_emits_nothing() {
     let simulation = Simulation::of([service(Shipping, 1)])
         .workload(|_, _| vec![Operation::post("shipping", "/orders")])
         .always(at_most_one("ordered_once", &["Ordered"]))
@@ -425,11 +426,11 @@ fn a_timer_that_fires_long_after_it_was_due_says_why() {
     let post = r#"bus:register("post")
         bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 3600 }) end)"#;
     let rules = r#"bus:at_most_one("never", "Booked", "Due") bus:time_passes(3, 90000)"#;
-    assert_has(&told(post, rules), &["earlier, but the clocks have jumped past it."]);
+    assert_has(&story_of(post, rules), &["earlier, but the clocks have jumped past it."]);
 }
 
 #[test]
-fn a_handler_that_reads_a_later_change_of_another_workflow_is_told_so() {
+fn a_handler_that_reads_a_later_change_of_another_workflow_is_reported() {
     let post = r#"bus:register("post")
         bus:add_rebuild_handler("Closed", function(_, key) redis:set(key, true) end)
         bus:add_event_listener("Labelled", function(_, key)
@@ -442,6 +443,6 @@ fn a_handler_that_reads_a_later_change_of_another_workflow_is_told_so() {
           { at = 2.3, service = "town", path = "/events", body = { type = "Closed", key = "office", data = {} } } } end)
         bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
     let scripts = vec![Script::of("depot.lua", DEPOT), Script::of("post.lua", post)];
-    let story = told_of(&LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap());
+    let story = story_with(&LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap());
     assert_has(&story, &["post handles it only after Closed on office"]);
 }

@@ -17,7 +17,7 @@ fn carry_out(engine: Engine, plan: &Plan) -> Outcome {
 }
 
 /// What was done, by whom and when; without steps, which a record that is gone shifts.
-fn deeds(records: &[Record], counts: impl Fn(&Record) -> bool) -> Vec<(Timestamp, NodeName, What)> {
+fn actions(records: &[Record], counts: impl Fn(&Record) -> bool) -> Vec<(Timestamp, NodeName, What)> {
     let counted = records.iter().filter(|record| counts(record));
     counted.map(|record| (record.at, record.node.clone(), record.what.clone())).collect()
 }
@@ -54,7 +54,7 @@ fn a_fault_that_never_fired_was_not_there() {
                     continue;
                 }
                 let without = carry_out(engine, &plan.clone().without_fault(never.id));
-                let rest = |outcome: &Outcome| deeds(&outcome.records, |record| !is_about(record, never.id));
+                let rest = |outcome: &Outcome| actions(&outcome.records, |record| !is_about(record, never.id));
                 assert_eq!(rest(&whole), rest(&without), "{engine:?}, seed {seed}, fault {}", never.id);
                 taken_out += 1;
             }
@@ -147,7 +147,7 @@ fn what_happens_to_a_host_without_part_in_anything_touches_nobody_else() {
             let without = carry_out(engine, &plan.clone().without_fault(9_999));
             assert_eq!(whole.faults.last().map(|fault| fault.begun), Some(1), "{engine:?}: it happened");
             let of_others =
-                |outcome: &Outcome| deeds(&outcome.records, |record| record.node != idle && !is_about(record, 9_999));
+                |outcome: &Outcome| actions(&outcome.records, |record| record.node != idle && !is_about(record, 9_999));
             assert_eq!(of_others(&whole), of_others(&without), "{engine:?}: {}", what.describe());
         }
     }

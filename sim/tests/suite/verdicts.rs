@@ -88,7 +88,7 @@ fn asking(tickets: Tickets, paths: &'static [&str]) -> Simulation {
         .lasting(Duration::from_secs(1))
 }
 
-fn told(simulation: &Simulation, count: usize) -> String {
+fn error_text(simulation: &Simulation, count: usize) -> String {
     simulation.try_check(seeds(count)).expect_err("it does not pass").to_string()
 }
 
@@ -97,7 +97,7 @@ fn broken(simulation: &Simulation) -> Failure {
 }
 
 #[test]
-fn a_test_is_told_each_declared_invariant_that_it_breaks_in_any_engine() {
+fn a_test_reports_each_declared_invariant_that_it_breaks_in_any_engine() {
     for engine in [Engine::Event, Engine::Stack] {
         let simulation = asking(TICKETS, &["/tickets/1"])
             .declare(Workflow::new("loan", ["Sold"], ["Returned"]))
@@ -108,11 +108,11 @@ fn a_test_is_told_each_declared_invariant_that_it_breaks_in_any_engine() {
         assert!(failure.to_string().contains("loan: ticket-1: stuck after Sold"), "{failure}");
     }
     let misspelt = asking(TICKETS, &["/tickets/1"]).declare(Workflow::new("loan", ["Sould"], ["Returned"]));
-    assert!(told(&misspelt, 2).contains("`loan` has judged no id"));
+    assert!(error_text(&misspelt, 2).contains("`loan` has judged no id"));
 }
 
 #[test]
-fn a_failure_is_told_in_the_words_of_the_test_and_its_page_says_the_same() {
+fn a_failure_is_reported_in_the_words_of_the_test_and_its_page_says_the_same() {
     let simulation = asking(CARELESS, &["/tickets/1"; 3])
         .words(|event| Some(format!("{} went over the counter", event.key)))
         .state_words(|_, events| Some(format!("{} people had it", events.len())));
@@ -161,12 +161,12 @@ fn a_regression_that_passes_by_its_timing_alone_fails() {
 #[test]
 fn what_was_not_tested_is_named_unless_it_was_meant_so() {
     let typo = || asking(TICKETS, &["/tickets/1", "/tikets/1"]).strict();
-    let text = told(&typo(), 10);
+    let text = error_text(&typo(), 10);
     assert!(text.contains("tickets has no route for POST /tikets/1"), "{text}");
     assert!(text.contains("the handler of tickets for Returned was never called"), "{text}");
     assert!(asking(TICKETS, &["/tickets/1", "/tikets/1"]).try_check(seeds(10)).is_ok(), "it is only warned of");
     assert!(typo().untested(["/tikets/*", "Returned"]).try_check(seeds(10)).is_ok());
-    let text = told(&asking(TICKETS, &["/tikets/1"]).untested(["*"]), 2);
+    let text = error_text(&asking(TICKETS, &["/tikets/1"]).untested(["*"]), 2);
     assert!(text.contains("no request succeeded (POST /tikets/1 got 404)"), "{text}");
 }
 
@@ -190,7 +190,7 @@ fn what_differs_in_the_first_run_alone_is_named() {
     // As a file does that the first run writes.
     static WRITTEN: AtomicBool = AtomicBool::new(false);
     let number = || if WRITTEN.swap(true, Ordering::Relaxed) { 11 } else { 1 };
-    let text = told(&asking(Tickets { number, ..TICKETS }, &["/tickets/1"]), 2);
+    let text = error_text(&asking(Tickets { number, ..TICKETS }, &["/tickets/1"]), 2);
     let field = text.lines().last().expect("there are some");
     assert!(field.starts_with("they differ in ") && field.contains(":1}") && field.contains(":11}"), "{text}");
 }
@@ -223,7 +223,7 @@ fn apart(test: &str, besides: fn()) -> Option<Command> {
     apart_with(test, besides, 3)
 }
 
-/// The same with so many seeds.
+/// Like [`apart`], with so many seeds.
 fn apart_with(test: &str, besides: fn(), count: usize) -> Option<Command> {
     const WITHIN: &str = "DACAPO_TEST_APART";
     if env::var_os(WITHIN).is_some() {

@@ -11,25 +11,25 @@ use dacapo_core::{
     store::{Commit, Store as _, StoreError},
 };
 
-use super::{Difference, Expected, Medium, Run};
+use super::{Difference, ExpectedStore, Medium, Run};
 use crate::disk::{
     BACKUP, UNFINISHED,
-    restored::{self, Restored},
+    restored::{self, RestoredBackup},
 };
 
 /// One commit in so many is followed by a backup, in thousandths.
 const BACKUPS_PERMILLE: u32 = 60;
 
 /// A backup that was begun.
-pub(super) struct Made {
+pub(super) struct BackupAttempt {
     /// The store said that it is made.
     said: bool,
     /// The moments that it may be of.
-    moments: Vec<Expected>,
+    moments: Vec<ExpectedStore>,
 }
 
 /// What others did while a backup was made: each commit, and what was said to it.
-type Done = Arc<Mutex<Vec<(Commit, Result<(), StoreError>)>>>;
+type ConcurrentCommits = Arc<Mutex<Vec<(Commit, Result<(), StoreError>)>>>;
 
 impl Run {
     /// Now and then: makes a backup, while others commit.
@@ -61,7 +61,7 @@ impl Run {
             moments.push(self.expected.clone());
         }
         self.outcome.backups += u32::from(made.is_ok());
-        self.backup = Some(Made { said: made.is_ok(), moments });
+        self.backup = Some(BackupAttempt { said: made.is_ok(), moments });
         match made {
             Err(error) if !self.disk.is_frozen() => Err(error.into()),
             _ => {
@@ -72,7 +72,7 @@ impl Run {
     }
 
     /// Has others commit in the midst of the next copy, as many as are drawn.
-    fn others(&mut self, store: &SqliteStore, term: Term) -> Done {
+    fn others(&mut self, store: &SqliteStore, term: Term) -> ConcurrentCommits {
         let (expected, commits) = (self.expected.clone(), self.commits);
         let mut waiting = Vec::new();
         for _ in 0..self.aside.between(0, 3) {
@@ -83,11 +83,11 @@ impl Run {
         }
         (self.expected, self.commits) = (expected, commits);
         waiting.reverse();
-        let (done, mut store) = (Done::default(), store.clone());
-        let told = Arc::clone(&done);
+        let (done, mut store) = (ConcurrentCommits::default(), store.clone());
+        let shared = Arc::clone(&done);
         let steps = self.aside.between(20, 400) as i32;
         self.disk.meanwhile(steps, move || {
-            let mut done = told.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut done = shared.lock().unwrap_or_else(PoisonError::into_inner);
             if done.last().is_none_or(|(_, said)| said.is_ok())
                 && let Some(commit) = waiting.pop()
             {
@@ -98,9 +98,9 @@ impl Run {
         done
     }
 
-    /// The life is over: what bears a backup's name is one, and what was said to be made is there.
+    /// The incarnation is over: what bears a backup's name is one, and what was said to be made is there.
     pub(super) fn look_at_backup(&mut self) -> Result<(), Difference> {
-        let Some(Made { said, moments }) = self.backup.take() else { return Ok(()) };
+        let Some(BackupAttempt { said, moments }) = self.backup.take() else { return Ok(()) };
         let Some(copy) = self.disk.file(BACKUP) else {
             return if said {
                 Err(Difference::Wrong("a backup that was reported as done is missing".to_owned()))
@@ -122,7 +122,7 @@ impl Run {
     }
 }
 
-fn is_of(restored: &Restored, moment: &Expected) -> bool {
+fn is_of(restored: &RestoredBackup, moment: &ExpectedStore) -> bool {
     moment.check_recovered(&restored.recovered).is_ok()
         && restored.events == moment.events
         && restored.completions.len() == moment.completions.len()

@@ -68,7 +68,7 @@ impl Run {
         self.outcome.lives += 1;
         let standing = self.standing();
         let trouble = if self.draw.chance(700) { self.deadly(&standing, 250, 16) } else { standing.clone() };
-        let options = self.disk.told(&self.options);
+        let options = self.disk.options(&self.options);
         let mut source =
             Source { reader: SqliteReader::open_read_only_with(FILE, &options)?.into(), name: FILE.to_owned() };
         self.trouble(trouble);

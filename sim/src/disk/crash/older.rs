@@ -14,7 +14,7 @@ use crate::{
 const OLDER_PERMILLE: u32 = 150;
 
 impl Run {
-    /// Before the first life, in some runs.
+    /// Before the first incarnation, in some runs.
     pub(super) fn begin_with_older_file(&mut self, chance: &Chance, omissions: Omissions) {
         if !self.aside.chance(OLDER_PERMILLE) {
             return;
@@ -29,7 +29,7 @@ impl Run {
         self.outcome.migrations = 1;
     }
 
-    /// The life that finds the older file may die at any write or sync of the steps.
+    /// The incarnation that finds the older file may die at any write or sync of the steps.
     pub(super) fn cut_migration_short(&mut self, trouble: &mut Trouble) {
         if self.outcome.migrations == 0 || self.outcome.lives > 2 || !self.aside.chance(700) {
             return;

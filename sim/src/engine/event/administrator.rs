@@ -7,7 +7,7 @@ use dacapo_core::bus::Admin;
 
 use super::{
     hosts::BUS,
-    network::{self, Asked, Heard, Speech},
+    network::{self, HttpRequest, Protocol, SocketEvent},
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
@@ -16,7 +16,7 @@ use crate::engine::{asking, setup};
 /// How often the administrator looks.
 const LOOK_AGAIN_US: u64 = 200_000;
 
-/// A life of the administrator's host.
+/// An incarnation of the administrator's host.
 pub(super) struct AdministratorProcess {
     host: HostId,
     requests: VecDeque<Admin>,
@@ -31,14 +31,14 @@ impl AdministratorProcess {
         Self { host, requests: VecDeque::new(), asking: None, asked: 0, looks_at_us: 0 }
     }
 
-    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
+    pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
         if self.asking.is_none_or(|(asking, _)| asking != connection) {
             return;
         }
-        match (heard, self.requests.front()) {
-            (Heard::Opened, Some(admin)) => {
+        match (event, self.requests.front()) {
+            (SocketEvent::Opened, Some(admin)) => {
                 let admin = admin.clone();
-                run_state.request(connection, Asked::Bus(admin));
+                run_state.request(connection, HttpRequest::Bus(admin));
             }
             // Whatever the answer is, the log will tell whether the lane is still parked.
             _ => self.next(run_state),
@@ -66,9 +66,9 @@ impl AdministratorProcess {
         }
         if self.asking.is_none() && !self.requests.is_empty() {
             self.asked += 1;
-            let life = run_state.incarnations[self.host].number;
-            let identity = network::identity(&("administrator", life, self.asked));
-            let connection = run_state.connect(self.host, BUS, Speech::Http, identity);
+            let incarnation = run_state.incarnations[self.host].number;
+            let identity = network::identity(&("administrator", incarnation, self.asked));
+            let connection = run_state.connect(self.host, BUS, Protocol::Http, identity);
             if run_state.plan.settings.guarded {
                 run_state.network.show(connection, Some(setup::secret(setup::ADMINISTRATOR)));
             }

@@ -29,9 +29,9 @@ use dacapo_service::Response;
 
 use self::clients::{Arrival, Clients};
 use super::{
-    hosts::{INVARIANTS_EVERY, Returned},
-    network::{Asked, Heard},
-    port::{Answered, BusId},
+    hosts::{INVARIANTS_EVERY, ProcessExit},
+    network::{HttpRequest, SocketEvent},
+    port::{BusId, StoreReply},
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
@@ -54,7 +54,7 @@ enum State {
 }
 
 /// What waits at the door, which a process that stands still does not open.
-enum Knock {
+enum WaitingRequest {
     Upgrade(ConnectionId),
     Ask(ConnectionId, Admin),
     Read(ConnectionId),
@@ -68,13 +68,13 @@ enum BusExit {
 }
 
 /// How far carrying out has come.
-enum Drained {
+enum DrainProgress {
     All,
     /// What is next waits until then.
     Until(u64),
 }
 
-/// A life of the bus's host.
+/// An incarnation of the bus's host.
 pub(super) struct BusProcess {
     host: HostId,
     config: ServerConfig,
@@ -82,13 +82,13 @@ pub(super) struct BusProcess {
     bus: Option<Bus>,
     began_us: u64,
     back_off: Duration,
-    /// Which of the buses of this life runs.
+    /// Which of the buses of this incarnation runs.
     number: u64,
     access: Arc<Access>,
     connections: Connections<ConnectionId>,
     clients: Clients,
-    door: VecDeque<Knock>,
-    answers: VecDeque<Answered>,
+    door: VecDeque<WaitingRequest>,
+    answers: VecDeque<StoreReply>,
     answers_due: u64,
     /// The commit that the store has not answered yet.
     committing: Option<Arc<Commit>>,
@@ -147,22 +147,22 @@ impl BusProcess {
     }
 
     /// Takes in what came on a connection.
-    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: Heard) {
-        match heard {
-            Heard::Upgrade => self.door.push_back(Knock::Upgrade(connection)),
-            Heard::Request(asked) => match *asked {
-                Asked::Bus(admin) => self.door.push_back(Knock::Ask(connection, admin)),
-                Asked::Log => self.door.push_back(Knock::Read(connection)),
-                Asked::Service { .. } => {}
+    pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
+        match event {
+            SocketEvent::Upgrade => self.door.push_back(WaitingRequest::Upgrade(connection)),
+            SocketEvent::Request(asked) => match *asked {
+                HttpRequest::Bus(admin) => self.door.push_back(WaitingRequest::Ask(connection, admin)),
+                HttpRequest::Log => self.door.push_back(WaitingRequest::Read(connection)),
+                HttpRequest::Service { .. } => {}
             },
-            Heard::ToBus(frame) => self.clients.hear(run_state, connection, frame),
-            Heard::Ended => self.clients.ended(connection),
-            Heard::Opened | Heard::Refused(_) | Heard::FromBus(..) | Heard::Response(_) => {}
+            SocketEvent::ToBus(frame) => self.clients.receive(run_state, connection, frame),
+            SocketEvent::Ended => self.clients.ended(connection),
+            SocketEvent::Opened | SocketEvent::Refused(_) | SocketEvent::FromBus(..) | SocketEvent::Response(_) => {}
         }
     }
 
-    /// Takes in an answer of the store, unless a former bus of this life asked.
-    pub(super) fn answered(&mut self, bus: u64, answer: Answered) {
+    /// Takes in an answer of the store, unless a former bus of this incarnation asked.
+    pub(super) fn answered(&mut self, bus: u64, answer: StoreReply) {
         if bus == self.number {
             self.answers_due -= 1;
             self.answers.push_back(answer);
@@ -170,25 +170,25 @@ impl BusProcess {
     }
 
     /// Goes on as far as it can; how the process ended, if it did.
-    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
+    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         loop {
             if self.bus.is_some() {
                 match self.drain(run_state) {
-                    Ok(Drained::All) => {}
-                    Ok(Drained::Until(until_us)) => {
+                    Ok(DrainProgress::All) => {}
+                    Ok(DrainProgress::Until(until_us)) => {
                         run_state.wake_at(self.host, until_us);
                         return None;
                     }
-                    Err(BusExit::Died) => return Some(Returned::Died),
+                    Err(BusExit::Died) => return Some(ProcessExit::Died),
                     Err(BusExit::TakenOver(error)) => {
                         return Some(match self.close_all(run_state, &error.to_string()) {
                             Ok(()) => self.end(run_state, Some(error.to_string())),
-                            Err(_) => Returned::Died,
+                            Err(_) => ProcessExit::Died,
                         });
                     }
                     Err(BusExit::Stopped(reason)) => {
                         if self.stop(run_state, &reason).is_err() {
-                            return Some(Returned::Died);
+                            return Some(ProcessExit::Died);
                         }
                     }
                 }
@@ -198,7 +198,7 @@ impl BusProcess {
                 return None;
             }
             if !self.open_door(run_state) {
-                return Some(Returned::Died);
+                return Some(ProcessExit::Died);
             }
             self.clients.expire_questions(run_state);
             if self.is_full {
@@ -208,18 +208,18 @@ impl BusProcess {
                 State::Begins => {
                     let point = Point { name: "bus recover", identity: Identity::None };
                     if run_state.before(self.host, None, point) == Verdict::Die {
-                        return Some(Returned::Died);
+                        return Some(ProcessExit::Died);
                     }
                     self.answers_due += 1;
                     if !run_state.store_recovers(self.id()) {
-                        return Some(Returned::Died);
+                        return Some(ProcessExit::Died);
                     }
                     self.state = State::Recovers;
                     continue;
                 }
                 State::Recovers | State::Waits { .. } if self.asked_to_end => return Some(self.end(run_state, None)),
                 State::Recovers => match self.answers.pop_front() {
-                    Some(Answered::Recovered(recovered)) => match *recovered {
+                    Some(StoreReply::Recovered(recovered)) => match *recovered {
                         Ok(recovered) => {
                             self.leave_full_disk(run_state);
                             self.begin(run_state, recovered);
@@ -237,7 +237,7 @@ impl BusProcess {
                             return Some(self.end(run_state, Some(reason)));
                         }
                     },
-                    Some(Answered::Input(_)) => continue,
+                    Some(StoreReply::Input(_)) => continue,
                     None => return None,
                 },
                 State::Waits { until_us } if until_us <= run_state.now_us => {
@@ -275,11 +275,11 @@ impl BusProcess {
                     input
                 }
                 State::Closes { until_us } => match self.answers.pop_front() {
-                    Some(answered) => self.heard(run_state, answered)?,
+                    Some(answered) => self.take_reply(run_state, answered)?,
                     None if self.answers_due == 0 || until_us <= run_state.now_us => {
                         return Some(match self.close_all(run_state, "the bus is shutting down") {
                             Ok(()) => self.end(run_state, None),
-                            Err(_) => Returned::Died,
+                            Err(_) => ProcessExit::Died,
                         });
                     }
                     None => {
@@ -339,9 +339,9 @@ impl BusProcess {
         self.back_off = (self.back_off * 2).min(self.config.restart_max);
     }
 
-    fn end(&mut self, run_state: &mut RunState, reason: Option<String>) -> Returned {
+    fn end(&mut self, run_state: &mut RunState, reason: Option<String>) -> ProcessExit {
         self.leave_full_disk(run_state);
-        let returned = if reason.is_some() { Returned::Because } else { Returned::Quietly };
+        let returned = if reason.is_some() { ProcessExit::Because } else { ProcessExit::Quietly };
         let said = reason.unwrap_or_else(|| "it was asked to".to_owned());
         run_state.record(self.host, What::Stopped { reason: said });
         returned
@@ -351,14 +351,16 @@ impl BusProcess {
     fn open_door(&mut self, run_state: &mut RunState) -> bool {
         while let Some(knock) = self.door.pop_front() {
             let runs = matches!(self.state, State::Runs | State::Drains { .. }) || self.is_full;
-            let (Knock::Upgrade(connection) | Knock::Ask(connection, _) | Knock::Read(connection)) = knock;
+            let (WaitingRequest::Upgrade(connection)
+            | WaitingRequest::Ask(connection, _)
+            | WaitingRequest::Read(connection)) = knock;
             let speaker = runs.then(|| self.speaker(run_state, connection, &knock));
             match (knock, speaker) {
-                (Knock::Upgrade(_), Some(Ok(speaker))) => {
+                (WaitingRequest::Upgrade(_), Some(Ok(speaker))) => {
                     run_state.admit(connection, true);
                     self.clients.let_in(connection, speaker);
                 }
-                (Knock::Upgrade(_), refused) => {
+                (WaitingRequest::Upgrade(_), refused) => {
                     if refused.is_some() {
                         run_state.mark(self.host, marks::TURNED_AWAY_AT_THE_DOOR);
                     }
@@ -369,14 +371,14 @@ impl BusProcess {
                     let error = denied.to_frame(None);
                     run_state.respond(connection, Response::error(status_of(error.code), &error.message));
                 }
-                (Knock::Ask(_, mut admin), Some(Ok(speaker))) => {
+                (WaitingRequest::Ask(_, mut admin), Some(Ok(speaker))) => {
                     if let Admin::Forget { persons, affected } = &mut admin {
                         *affected = run_state.progress.keys_about(persons);
                     }
                     let until_us = run_state.now_us + self.config.request_deadline.as_micros() as u64;
                     self.clients.ask(connection, speaker, admin, until_us);
                 }
-                (Knock::Read(_), Some(Ok(_))) => {
+                (WaitingRequest::Read(_), Some(Ok(_))) => {
                     if !self.read_for(run_state, connection) {
                         return false;
                     }
@@ -387,14 +389,19 @@ impl BusProcess {
     }
 
     /// Who it is that knocks, if its token has the right that the server's route needs.
-    fn speaker(&self, run_state: &mut RunState, connection: ConnectionId, knock: &Knock) -> Result<Speaker, Denied> {
+    fn speaker(
+        &self,
+        run_state: &mut RunState,
+        connection: ConnectionId,
+        knock: &WaitingRequest,
+    ) -> Result<Speaker, Denied> {
         let now = run_state.clock(self.host).wall;
         let speaker = self.access.speaker(run_state.network.shown(connection), now)?;
         match knock {
             // Frames are judged one by one, and the token may still come with the hello.
-            Knock::Upgrade(_) => {}
-            Knock::Ask(..) => speaker.may_administer(now)?,
-            Knock::Read(_) => speaker.may_read(now)?,
+            WaitingRequest::Upgrade(_) => {}
+            WaitingRequest::Ask(..) => speaker.may_administer(now)?,
+            WaitingRequest::Read(_) => speaker.may_read(now)?,
         }
         Ok(speaker)
     }
@@ -405,7 +412,7 @@ impl BusProcess {
             return Some(input);
         }
         if let Some(answered) = self.answers.pop_front() {
-            return self.heard(run_state, answered);
+            return self.take_reply(run_state, answered);
         }
         let now = run_state.clock(self.host).monotonic;
         if self.bus.as_ref().and_then(Bus::poll_timeout).is_some_and(|due| due <= now) {
@@ -444,8 +451,8 @@ impl BusProcess {
     }
 
     /// Takes note of an answer of the store on its way to the machine.
-    fn heard(&mut self, run_state: &mut RunState, answered: Answered) -> Option<Input> {
-        let Answered::Input(input) = answered else { return None };
+    fn take_reply(&mut self, run_state: &mut RunState, answered: StoreReply) -> Option<Input> {
+        let StoreReply::Input(input) = answered else { return None };
         if matches!(*input, Input::Committed { .. })
             && let Some(commit) = self.committing.take()
             && let Some(last) = commit.events.last()
@@ -457,11 +464,11 @@ impl BusProcess {
         Some(*input)
     }
 
-    fn drain(&mut self, run_state: &mut RunState) -> Result<Drained, BusExit> {
+    fn drain(&mut self, run_state: &mut RunState) -> Result<DrainProgress, BusExit> {
         match self.delayed.take() {
             Some((until_us, output)) if until_us > run_state.now_us => {
                 self.delayed = Some((until_us, output));
-                return Ok(Drained::Until(until_us));
+                return Ok(DrainProgress::Until(until_us));
             }
             Some((_, output)) => self.carry_out(run_state, output)?,
             None => {}
@@ -474,7 +481,7 @@ impl BusProcess {
                     Verdict::Delay(wait) => {
                         let until_us = run_state.now_us + wait.as_micros() as u64;
                         self.delayed = Some((until_us, output));
-                        return Ok(Drained::Until(until_us));
+                        return Ok(DrainProgress::Until(until_us));
                     }
                     Verdict::Go | Verdict::Lose | Verdict::Twice | Verdict::Fail(_) => {}
                 }
@@ -488,7 +495,7 @@ impl BusProcess {
         {
             bus.check_invariants();
         }
-        Ok(Drained::All)
+        Ok(DrainProgress::All)
     }
 
     fn carry_out(&mut self, run_state: &mut RunState, output: Output) -> Result<(), BusExit> {
@@ -505,7 +512,7 @@ impl BusProcess {
             }
             Output::LookUp { id, look_up } => return self.called(run_state.store_looks_up(bus, id, &look_up)),
             Output::Read { id, read } => return self.called(run_state.store_reads(bus, id, &read)),
-            Output::CheckTerm => return self.called(run_state.store_tells_term(bus)),
+            Output::CheckTerm => return self.called(run_state.check_term(bus)),
             Output::Record(what) => run_state.record(self.host, what),
             Output::Stop { reason } => {
                 return Err(match self.stop_cause.taken_over() {
@@ -517,7 +524,7 @@ impl BusProcess {
         Ok(())
     }
 
-    /// The store was called: an answer will come, unless the call was the end of this life.
+    /// The store was called: an answer will come, unless the call was the end of this incarnation.
     fn called(&mut self, alive: bool) -> Result<(), BusExit> {
         self.answers_due += u64::from(alive);
         if alive { Ok(()) } else { Err(BusExit::Died) }

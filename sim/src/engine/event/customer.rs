@@ -8,8 +8,8 @@ use dacapo_properties::Operation;
 use dacapo_service::Response;
 
 use super::{
-    hosts::Returned,
-    network::{self, Asked, Heard, Speech},
+    hosts::ProcessExit,
+    network::{self, HttpRequest, Protocol, SocketEvent},
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
@@ -26,19 +26,19 @@ struct Attempt {
     connection: ConnectionId,
     until_us: u64,
     /// Until it is sent.
-    asked: Option<Asked>,
+    asked: Option<HttpRequest>,
     /// Which log the instance went by when it was asked, if that was the present one.
     log: Option<usize>,
 }
 
-/// A life of a customer's host.
+/// An incarnation of a customer's host.
 pub(super) struct CustomerProcess {
     host: HostId,
     number: u32,
     attempt: Option<Attempt>,
     /// Requests that a fault sends a second time; nobody waits for their answers.
-    twice: Vec<(ConnectionId, Asked)>,
-    heard: VecDeque<(ConnectionId, Heard)>,
+    twice: Vec<(ConnectionId, HttpRequest)>,
+    inbox: VecDeque<(ConnectionId, SocketEvent)>,
     /// It does nothing before this time.
     rests_until_us: u64,
 }
@@ -52,23 +52,23 @@ impl CustomerProcess {
             let error = "the customer crashed".to_owned();
             run_state.record(host, What::OperationUnknown { operation, attempt, error });
         }
-        Self { host, number, attempt: None, twice: Vec::new(), heard: VecDeque::new(), rests_until_us: 0 }
+        Self { host, number, attempt: None, twice: Vec::new(), inbox: VecDeque::new(), rests_until_us: 0 }
     }
 
     /// Takes in what came on a connection.
-    pub(super) fn hear(&mut self, connection: ConnectionId, heard: Heard) {
-        self.heard.push_back((connection, heard));
+    pub(super) fn receive(&mut self, connection: ConnectionId, event: SocketEvent) {
+        self.inbox.push_back((connection, event));
     }
 
     /// Goes on as far as it can; how the process ended, if it did.
-    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
+    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         loop {
             if let Some(until_us) = run_state.paused_until_us(self.host) {
                 run_state.wake_at(self.host, until_us);
                 return None;
             }
-            while let Some((connection, heard)) = self.heard.pop_front() {
-                self.listen(run_state, connection, heard);
+            while let Some((connection, event)) = self.inbox.pop_front() {
+                self.listen(run_state, connection, event);
             }
             if let Some(attempt) = &self.attempt {
                 let until_us = attempt.until_us;
@@ -83,7 +83,7 @@ impl CustomerProcess {
                 return None;
             }
             match run_state.pending.next(self.number, run_state.now_us) {
-                Next::Finished => return Some(Returned::Quietly),
+                Next::Finished => return Some(ProcessExit::Quietly),
                 Next::Wait => {
                     // What an operation of another customer lets begin is told by the run.
                     if let Some(at_us) = run_state.pending.next_due_us(self.number, run_state.now_us) {
@@ -118,7 +118,7 @@ impl CustomerProcess {
         };
         run_state.faults.observe_request(&run_state.names[self.host], &sent);
         run_state.record(self.host, sent);
-        let asked = Asked::Service {
+        let asked = HttpRequest::Service {
             method,
             path: std::mem::take(&mut operation.path),
             body: std::mem::take(&mut operation.body),
@@ -127,7 +127,7 @@ impl CustomerProcess {
             at_least,
         };
         let identity = network::identity(&("operation", operation.id, number));
-        let connection = run_state.connect(self.host, to, Speech::Http, identity);
+        let connection = run_state.connect(self.host, to, Protocol::Http, identity);
         if run_state.faults.duplicates(operation.id, number) {
             self.ask_twice(run_state, &operation, number, asked.clone());
         }
@@ -137,19 +137,19 @@ impl CustomerProcess {
             Some(Attempt { operation: operation.id, number, to, connection, until_us, asked: Some(asked), log });
     }
 
-    fn ask_twice(&mut self, run_state: &mut RunState, operation: &Operation, number: u32, asked: Asked) {
+    fn ask_twice(&mut self, run_state: &mut RunState, operation: &Operation, number: u32, asked: HttpRequest) {
         let among = run_state.instances_of(&operation.service);
         let to = asking::second_instance(&run_state.chance, operation, number, among);
         if let Some(to) = run_state.id(&to) {
             let identity = network::identity(&("operation twice", operation.id, number));
-            let connection = run_state.connect(self.host, to, Speech::Http, identity);
+            let connection = run_state.connect(self.host, to, Protocol::Http, identity);
             self.twice.push((connection, asked));
         }
     }
 
-    fn listen(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: Heard) {
+    fn listen(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
         if let Some(index) = self.twice.iter().position(|(twice, _)| *twice == connection) {
-            if matches!(heard, Heard::Opened) {
+            if matches!(event, SocketEvent::Opened) {
                 run_state.request(connection, self.twice[index].1.clone());
                 run_state.mark(self.host, marks::ATTEMPT_TWICE);
             } else {
@@ -159,22 +159,24 @@ impl CustomerProcess {
             return;
         }
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.connection == connection) else { return };
-        match heard {
-            Heard::Opened => run_state.request(connection, attempt.asked.take().expect("a connection opens once")),
+        match event {
+            SocketEvent::Opened => {
+                run_state.request(connection, attempt.asked.take().expect("a connection opens once"));
+            }
             // What rests on a log that a backup has replaced says nothing about the present one.
-            Heard::Response(_)
+            SocketEvent::Response(_)
                 if attempt.log.is_none() || attempt.log != run_state.recorder.log_of(&run_state.names[attempt.to]) =>
             {
                 self.learn_nothing(run_state, "answered by a log that was replaced");
             }
-            Heard::Response(response) if asking::is_known(response.status) => self.learn(run_state, *response),
-            Heard::Response(response) => {
+            SocketEvent::Response(response) if asking::is_known(response.status) => self.learn(run_state, *response),
+            SocketEvent::Response(response) => {
                 let error = asking::unsettled(&run_state.names[attempt.to], response.status, &response.body);
                 self.give_up(run_state, error);
             }
-            Heard::Refused(why) => self.learn_nothing(run_state, why),
-            Heard::Ended => self.learn_nothing(run_state, "broke the connection off"),
-            Heard::Upgrade | Heard::ToBus(_) | Heard::FromBus(..) | Heard::Request(_) => {}
+            SocketEvent::Refused(why) => self.learn_nothing(run_state, why),
+            SocketEvent::Ended => self.learn_nothing(run_state, "broke the connection off"),
+            SocketEvent::Upgrade | SocketEvent::ToBus(_) | SocketEvent::FromBus(..) | SocketEvent::Request(_) => {}
         }
     }
 

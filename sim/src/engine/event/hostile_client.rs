@@ -7,7 +7,7 @@ use dacapo_core::hashed::Hashed;
 
 use super::{
     hosts::BUS,
-    network::{self, Heard, Speech},
+    network::{self, Protocol, SocketEvent},
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
@@ -18,7 +18,7 @@ const PAUSE_MS: (u64, u64) = (5, 120);
 /// How many connections it holds open.
 const OPEN_MAX: usize = 24;
 
-/// A life of the stranger's host.
+/// An incarnation of the stranger's host.
 pub(super) struct StrangerProcess {
     host: HostId,
     visits: u64,
@@ -31,10 +31,10 @@ impl StrangerProcess {
         Self { host, visits: 0, open: VecDeque::new(), comes_us: 0 }
     }
 
-    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
+    pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
         let Some(index) = self.open.iter().position(|(open, _)| *open == connection) else { return };
-        match heard {
-            Heard::Opened => {
+        match event {
+            SocketEvent::Opened => {
                 let guarded = run_state.plan.settings.guarded;
                 let (_, visit) = &mut self.open[index];
                 if guarded && visit.shows.is_refused_at_the_door() {
@@ -49,10 +49,10 @@ impl StrangerProcess {
                     run_state.send_to_bus(connection, Hashed::new(frame));
                 }
             }
-            Heard::FromBus(_, bytes) if self.open[index].1.reads => {
+            SocketEvent::FromBus(_, bytes) if self.open[index].1.reads => {
                 run_state.network.read(connection, self.host, *bytes);
             }
-            Heard::Refused(_) | Heard::Ended => {
+            SocketEvent::Refused(_) | SocketEvent::Ended => {
                 self.open.remove(index);
                 run_state.close(connection, self.host);
             }
@@ -69,7 +69,7 @@ impl StrangerProcess {
             let drawn = run_state.chance.number("stranger visits", &identity);
             let visit = Visit::of(drawn, self.visits, run_state.plan.settings.guarded);
             let connection =
-                run_state.connect(self.host, BUS, Speech::Frames, network::identity(&("stranger", identity)));
+                run_state.connect(self.host, BUS, Protocol::Frames, network::identity(&("stranger", identity)));
             if run_state.plan.settings.guarded {
                 run_state.network.show(connection, visit.shows.secret());
             }

@@ -12,10 +12,10 @@ use super::{
     customer::CustomerProcess,
     hostile_client::StrangerProcess,
     instance::InstanceProcess,
-    network::Heard,
+    network::SocketEvent,
     operator::OperatorProcess,
     queue::{ConnectionId, Event, HostId},
-    run_state::{Reachable, RunState},
+    run_state::{Reachability, RunState},
 };
 use crate::engine::{
     faults::Down,
@@ -56,7 +56,7 @@ impl Role {
 
 /// How a process ended by itself.
 #[derive(Debug)]
-pub(super) enum Returned {
+pub(super) enum ProcessExit {
     /// It was asked to, or had done its work.
     Quietly,
     /// It could not go on, and has said why.
@@ -75,7 +75,7 @@ enum Process {
 }
 
 impl Process {
-    fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
+    fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         match self {
             Self::Bus(process) => process.run(run_state),
             Self::Instance(process) => process.run(run_state),
@@ -105,7 +105,7 @@ impl Process {
 }
 
 /// Where a host is.
-enum Standing {
+enum HostState {
     Up {
         process: Process,
         leaving: bool,
@@ -120,8 +120,8 @@ enum Standing {
 
 struct Host {
     role: Role,
-    standing: Standing,
-    /// Its next life plays the past.
+    state: HostState,
+    /// Its next incarnation plays the past.
     rebuild: bool,
 }
 
@@ -134,21 +134,21 @@ pub(super) struct Hosts {
 impl Hosts {
     /// Adds a host, which is down until [`tend`](Self::tend) starts it.
     pub(super) fn add(&mut self, role: Role) {
-        self.hosts.push(Host { role, standing: Standing::Down { restart_us: 0 }, rebuild: false });
+        self.hosts.push(Host { role, state: HostState::Down { restart_us: 0 }, rebuild: false });
     }
 
     /// Starts the customers again that had done their work, since there is more.
     pub(super) fn wake_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
-            if matches!(self.hosts[id].standing, Standing::Finished) {
-                self.hosts[id].standing = Standing::Down { restart_us: 0 };
-                self.tend(run_state, id);
+            if matches!(self.hosts[id].state, HostState::Finished) {
+                self.hosts[id].state = HostState::Down { restart_us: 0 };
+                self.reconcile(run_state, id);
             }
         }
     }
 
     /// Lets customers look again: what they have waited for may have come.
-    pub(super) fn tell_customers(&mut self, run_state: &mut RunState) {
+    pub(super) fn poll_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             if matches!(self.hosts[id].role, Role::Customer { .. }) {
                 self.run(run_state, id);
@@ -157,23 +157,29 @@ impl Hosts {
     }
 
     /// Brings every host to where it is wanted, and lets each look how it stands.
-    pub(super) fn tend_all(&mut self, run_state: &mut RunState) {
+    pub(super) fn reconcile_all(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
-            self.tend(run_state, id);
+            self.reconcile(run_state, id);
             self.run(run_state, id);
         }
     }
 
     /// A host hears something.
-    pub(super) fn hear(&mut self, run_state: &mut RunState, id: HostId, connection: ConnectionId, heard: Heard) {
-        if let Standing::Up { process, .. } = &mut self.hosts[id].standing {
+    pub(super) fn receive(
+        &mut self,
+        run_state: &mut RunState,
+        id: HostId,
+        connection: ConnectionId,
+        event: SocketEvent,
+    ) {
+        if let HostState::Up { process, .. } = &mut self.hosts[id].state {
             match process {
-                Process::Bus(process) => process.hear(run_state, connection, heard),
-                Process::Instance(process) => process.hear(run_state, connection, heard),
-                Process::Customer(process) => process.hear(connection, heard),
-                Process::Administrator(process) => process.hear(run_state, connection, &heard),
-                Process::Stranger(process) => process.hear(run_state, connection, &heard),
-                Process::Operator(process) => process.hear(run_state, connection, &heard),
+                Process::Bus(process) => process.receive(run_state, connection, event),
+                Process::Instance(process) => process.receive(run_state, connection, event),
+                Process::Customer(process) => process.receive(connection, event),
+                Process::Administrator(process) => process.receive(run_state, connection, &event),
+                Process::Stranger(process) => process.receive(run_state, connection, &event),
+                Process::Operator(process) => process.receive(run_state, connection, &event),
             }
             self.run(run_state, id);
         }
@@ -183,8 +189,8 @@ impl Hosts {
     pub(super) fn answer(&mut self, run_state: &mut RunState, slot: usize) {
         let Some(answer) = run_state.answers.take(slot) else { return };
         let id = answer.host;
-        if run_state.incarnations[id].number == answer.life
-            && let Standing::Up { process: Process::Bus(process), .. } = &mut self.hosts[id].standing
+        if run_state.incarnations[id].number == answer.incarnation
+            && let HostState::Up { process: Process::Bus(process), .. } = &mut self.hosts[id].state
         {
             process.answered(answer.bus, answer.what);
             self.run(run_state, id);
@@ -193,30 +199,35 @@ impl Hosts {
 
     /// Lets a process go on.
     pub(super) fn run(&mut self, run_state: &mut RunState, id: HostId) {
-        let Standing::Up { process, leaving } = &mut self.hosts[id].standing else { return };
+        let HostState::Up { process, leaving } = &mut self.hosts[id].state else { return };
         let Some(returned) = process.run(run_state) else { return };
         let leaving = *leaving;
         match returned {
-            Returned::Died => {
+            ProcessExit::Died => {
                 let silent = run_state.incarnations[id].died == Some(Down::Silent);
                 self.take_down(run_state, id, silent, "died at a point of the plan");
             }
-            Returned::Quietly | Returned::Because => {
+            ProcessExit::Quietly | ProcessExit::Because => {
                 let is_customer = matches!(self.hosts[id].role, Role::Customer { .. });
-                let life = run_state.incarnations[id].number;
+                let incarnation = run_state.incarnations[id].number;
                 let restart_us = if leaving || is_customer {
                     run_state.now_us
                 } else {
                     run_state.now_us
-                        + times::restart_us(&run_state.plan.settings, &run_state.chance, &run_state.names[id], life)
+                        + times::restart_us(
+                            &run_state.plan.settings,
+                            &run_state.chance,
+                            &run_state.names[id],
+                            incarnation,
+                        )
                 };
                 run_state.abandon(id, false);
                 if id == BUS {
-                    let quietly = matches!(returned, Returned::Quietly);
+                    let quietly = matches!(returned, ProcessExit::Quietly);
                     run_state.end_store(if quietly { Ending::Orderly } else { Ending::Process });
                 }
-                run_state.incarnations[id].reachable = Reachable::Refuses;
-                self.hosts[id].standing = if is_customer { Standing::Finished } else { Standing::Down { restart_us } };
+                run_state.incarnations[id].reachable = Reachability::Refuses;
+                self.hosts[id].state = if is_customer { HostState::Finished } else { HostState::Down { restart_us } };
                 run_state.queue.put(restart_us, Event::Start(id));
             }
         }
@@ -224,7 +235,7 @@ impl Hosts {
 
     /// Somebody makes a backup, if the bus is at work.
     pub(super) fn back_up(&mut self, run_state: &mut RunState) {
-        let Standing::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].standing else { return };
+        let HostState::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].state else { return };
         if process.is_at_work() && !run_state.store_backs_up(BUS) {
             let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
             self.take_down(run_state, BUS, silent, "died at a point of the plan");
@@ -234,7 +245,7 @@ impl Hosts {
     /// Somebody makes the backups that will take the store's place, if the bus is at work.
     pub(super) fn keep_backups(&mut self, run_state: &mut RunState) {
         for fault in run_state.faults.will_restore() {
-            let Standing::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].standing else { return };
+            let HostState::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].state else { return };
             if process.is_at_work() && !run_state.backups.has(fault) && !run_state.store_keeps(BUS, fault) {
                 let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
                 self.take_down(run_state, BUS, silent, "died at a point of the plan");
@@ -245,7 +256,7 @@ impl Hosts {
     /// The backup that was made for this fault, if there is one, takes the store's place.
     pub(super) fn put_backup_in_place(&mut self, run_state: &mut RunState, fault: u32) {
         let Some(kept) = run_state.backups.take(fault) else { return };
-        if matches!(self.hosts[BUS].standing, Standing::Up { .. }) {
+        if matches!(self.hosts[BUS].state, HostState::Up { .. }) {
             self.take_down(run_state, BUS, false, "killed, since a backup takes the store's place");
         }
         run_state.replace_log(kept);
@@ -253,7 +264,7 @@ impl Hosts {
     }
 
     /// Brings a host to where it is wanted.
-    pub(super) fn tend(&mut self, run_state: &mut RunState, id: HostId) {
+    pub(super) fn reconcile(&mut self, run_state: &mut RunState, id: HostId) {
         let host = &mut self.hosts[id];
         let survivors = run_state.plan.settings.survivors;
         let wanted = wanted_state::wanted(
@@ -263,30 +274,30 @@ impl Hosts {
             &run_state.names[id],
             run_state.now_us,
         );
-        match (&mut host.standing, wanted) {
-            (Standing::Up { .. }, Some(Down::Silent)) => self.take_down(run_state, id, true, "power cut"),
-            (Standing::Up { .. }, Some(Down::Killed)) => self.take_down(run_state, id, false, "killed"),
-            (Standing::Up { process, leaving }, Some(Down::Leaving)) if !*leaving => {
+        match (&mut host.state, wanted) {
+            (HostState::Up { .. }, Some(Down::Silent)) => self.take_down(run_state, id, true, "power cut"),
+            (HostState::Up { .. }, Some(Down::Killed)) => self.take_down(run_state, id, false, "killed"),
+            (HostState::Up { process, leaving }, Some(Down::Leaving)) if !*leaving => {
                 *leaving = true;
                 process.ask_to_end();
                 self.run(run_state, id);
             }
             // Its time to end in peace is over.
-            (Standing::Up { leaving: true, .. }, None) => {
+            (HostState::Up { leaving: true, .. }, None) => {
                 self.take_down(run_state, id, false, "killed, since it did not end");
             }
-            (Standing::Down { restart_us }, None) if *restart_us <= run_state.now_us => self.start(run_state, id),
+            (HostState::Down { restart_us }, None) if *restart_us <= run_state.now_us => self.start(run_state, id),
             _ => {}
         }
     }
 
     fn take_down(&mut self, run_state: &mut RunState, id: HostId, silent: bool, reason: &str) {
-        self.hosts[id].standing = Standing::Down { restart_us: run_state.now_us };
+        self.hosts[id].state = HostState::Down { restart_us: run_state.now_us };
         run_state.abandon(id, silent);
         if id == BUS {
             run_state.end_store(if silent { Ending::Power } else { Ending::Process });
         }
-        run_state.incarnations[id].reachable = if silent { Reachable::Gone } else { Reachable::Refuses };
+        run_state.incarnations[id].reachable = if silent { Reachability::Gone } else { Reachability::Refuses };
         run_state.record(id, What::Stopped { reason: reason.to_owned() });
         if run_state.faults.destroys_state(&run_state.names[id]) {
             self.hosts[id].rebuild = true;
@@ -295,7 +306,7 @@ impl Hosts {
     }
 
     fn start(&mut self, run_state: &mut RunState, id: HostId) {
-        run_state.begin_life(id);
+        run_state.begin_incarnation(id);
         let host = &mut self.hosts[id];
         let rebuild = std::mem::take(&mut host.rebuild);
         let process = match &host.role {
@@ -308,7 +319,7 @@ impl Hosts {
             Role::Stranger => Process::Stranger(Box::new(StrangerProcess::start(id))),
             Role::Operator => Process::Operator(Box::new(OperatorProcess::start(id))),
         };
-        host.standing = Standing::Up { process, leaving: false };
+        host.state = HostState::Up { process, leaving: false };
         self.run(run_state, id);
     }
 }

@@ -16,33 +16,33 @@ use dacapo_service::{
 };
 
 use super::{
-    hosts::{BUS, INVARIANTS_EVERY, Returned},
-    network::{self, Asked, Heard, Speech},
+    hosts::{BUS, INVARIANTS_EVERY, ProcessExit},
+    network::{self, HttpRequest, Protocol, SocketEvent},
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
 use crate::engine::setup;
 
 /// What the socket says, in order.
-enum Said {
+enum BusSocketEvent {
     Opened(ConnectionId),
     Frame(ConnectionId, Hashed<FromBus>, usize),
     Ended(ConnectionId),
 }
 
 /// What callers say, in order.
-enum Called {
+enum CallerEvent {
     Request { id: u64, connection: ConnectionId, request: Request },
     Gone { id: u64 },
 }
 
 /// An open request of HTTP.
-struct Open {
+struct OpenRequest {
     connection: ConnectionId,
     identity: Identity,
 }
 
-/// A life of an instance's host.
+/// An incarnation of an instance's host.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct InstanceProcess {
     host: HostId,
@@ -55,13 +55,13 @@ pub(super) struct InstanceProcess {
     attempts: u64,
     /// Connections opened so far; the last is the number of the socket.
     connections: u64,
-    said: VecDeque<Said>,
-    called: VecDeque<Called>,
+    said: VecDeque<BusSocketEvent>,
+    called: VecDeque<CallerEvent>,
     requests: u64,
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, OpenRequest>,
     started: bool,
     asked_to_end: bool,
-    told_to_end: bool,
+    has_forwarded_end: bool,
     exit: bool,
     delayed: Option<(u64, Output)>,
     turns: u64,
@@ -70,15 +70,20 @@ pub(super) struct InstanceProcess {
 }
 
 /// The simulated process died at a point.
-struct Died;
+struct ProcessDeath;
 
 impl InstanceProcess {
     /// The process starts.
     pub(super) fn start(run_state: &mut RunState, host: HostId, service: &ServiceSpec, rebuild: bool) -> Self {
         let faults = setup::handler_faults(&run_state.plan, &run_state.chance, &service.name, &run_state.healed);
-        let life = run_state.incarnations[host].number;
-        let config =
-            setup::instance_config(&run_state.plan, &run_state.chance, (&run_state.names[host], life), rebuild, faults);
+        let incarnation = run_state.incarnations[host].number;
+        let config = setup::instance_config(
+            &run_state.plan,
+            &run_state.chance,
+            (&run_state.names[host], incarnation),
+            rebuild,
+            faults,
+        );
         let machine = run_state.releases.make(service, config, run_state.now_us);
         let mut machine = crate::engine::holding::behind(run_state.faults.hold(), &service.name, machine);
         // The others stand for clients of older releases.
@@ -104,7 +109,7 @@ impl InstanceProcess {
             open: BTreeMap::new(),
             started: false,
             asked_to_end: false,
-            told_to_end: false,
+            has_forwarded_end: false,
             exit: false,
             delayed: None,
             turns: 0,
@@ -117,30 +122,30 @@ impl InstanceProcess {
     }
 
     /// Takes in what came on a connection.
-    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: Heard) {
-        match heard {
-            Heard::Opened => self.said.push_back(Said::Opened(connection)),
-            Heard::Refused(_) => self.said.push_back(Said::Ended(connection)),
-            Heard::FromBus(frame, bytes) => self.said.push_back(Said::Frame(connection, frame, bytes)),
-            Heard::Request(asked) => self.called(run_state, connection, *asked),
-            Heard::Ended => {
+    pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
+        match event {
+            SocketEvent::Opened => self.said.push_back(BusSocketEvent::Opened(connection)),
+            SocketEvent::Refused(_) => self.said.push_back(BusSocketEvent::Ended(connection)),
+            SocketEvent::FromBus(frame, bytes) => self.said.push_back(BusSocketEvent::Frame(connection, frame, bytes)),
+            SocketEvent::Request(asked) => self.called(run_state, connection, *asked),
+            SocketEvent::Ended => {
                 let waiting = self.called.iter().find_map(|called| match called {
-                    Called::Request { id, connection: of, .. } if *of == connection => Some(*id),
+                    CallerEvent::Request { id, connection: of, .. } if *of == connection => Some(*id),
                     _ => None,
                 });
                 let open = || self.open.iter().find(|(_, open)| open.connection == connection).map(|(id, _)| *id);
                 match waiting.or_else(open) {
-                    Some(id) => self.called.push_back(Called::Gone { id }),
-                    None => self.said.push_back(Said::Ended(connection)),
+                    Some(id) => self.called.push_back(CallerEvent::Gone { id }),
+                    None => self.said.push_back(BusSocketEvent::Ended(connection)),
                 }
             }
-            Heard::Upgrade | Heard::ToBus(_) | Heard::Response(_) => {}
+            SocketEvent::Upgrade | SocketEvent::ToBus(_) | SocketEvent::Response(_) => {}
         }
     }
 
     /// Finds the route, as HTTP does before the machine is asked.
-    fn called(&mut self, run_state: &mut RunState, connection: ConnectionId, asked: Asked) {
-        let Asked::Service { method, path, body, idempotency_key, caller, at_least } = asked else { return };
+    fn called(&mut self, run_state: &mut RunState, connection: ConnectionId, asked: HttpRequest) {
+        let HttpRequest::Service { method, path, body, idempotency_key, caller, at_least } = asked else { return };
         let (path, query) = path.split_once('?').unwrap_or((&path, ""));
         match find(&self.routes, &method, path, query) {
             Ok((route, parameters)) => {
@@ -148,14 +153,14 @@ impl InstanceProcess {
                 let (idempotency_key, caller) = (Some(idempotency_key), Some(caller));
                 let (method, route) = (route.method, route.path);
                 let request = Request { method, route, parameters, idempotency_key, caller, at_least, body };
-                self.called.push_back(Called::Request { id: self.requests, connection, request });
+                self.called.push_back(CallerEvent::Request { id: self.requests, connection, request });
             }
             Err(unrouted) => run_state.respond(connection, unrouted.response),
         }
     }
 
     /// Goes on as far as it can; how the process ended, if it did.
-    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
+    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         loop {
             match self.drain(run_state) {
                 Ok(None) => {}
@@ -163,14 +168,14 @@ impl InstanceProcess {
                     run_state.wake_at(self.host, until_us);
                     return None;
                 }
-                Err(Died) => return Some(Returned::Died),
+                Err(ProcessDeath) => return Some(ProcessExit::Died),
             }
             if self.exit {
                 if let Some(socket) = self.socket.take() {
                     run_state.close(socket, self.host);
                 }
                 run_state.record(self.host, What::Stopped { reason: "it was asked to end".to_owned() });
-                return Some(Returned::Quietly);
+                return Some(ProcessExit::Quietly);
             }
             if let Some(until_us) = run_state.paused_until_us(self.host) {
                 run_state.wake_at(self.host, until_us);
@@ -190,7 +195,7 @@ impl InstanceProcess {
         if !std::mem::replace(&mut self.started, true) {
             return Some(Input::Started);
         }
-        if self.asked_to_end && !std::mem::replace(&mut self.told_to_end, true) {
+        if self.asked_to_end && !std::mem::replace(&mut self.has_forwarded_end, true) {
             return Some(Input::Shutdown);
         }
         while run_state.view(self.host).reads
@@ -208,11 +213,11 @@ impl InstanceProcess {
             return Some(Input::Disconnected);
         }
         Some(match self.called.pop_front()? {
-            Called::Request { id, connection, request } => {
-                self.open.insert(id, Open { connection, identity: identity_of_request(&request) });
+            CallerEvent::Request { id, connection, request } => {
+                self.open.insert(id, OpenRequest { connection, identity: identity_of_request(&request) });
                 Input::Request { id, request }
             }
-            Called::Gone { id } => {
+            CallerEvent::Gone { id } => {
                 self.open.remove(&id);
                 Input::RequestGone { id }
             }
@@ -233,33 +238,33 @@ impl InstanceProcess {
         None
     }
 
-    fn listen(&mut self, run_state: &mut RunState, said: Said) -> Option<Input> {
+    fn listen(&mut self, run_state: &mut RunState, said: BusSocketEvent) -> Option<Input> {
         let is_attempt = |connecting: Option<(ConnectionId, u64)>, connection: ConnectionId| {
             connecting.is_some_and(|(attempt, _)| attempt == connection)
         };
         match said {
-            Said::Opened(connection) if is_attempt(self.connecting, connection) => {
+            BusSocketEvent::Opened(connection) if is_attempt(self.connecting, connection) => {
                 self.connecting = None;
                 self.connections += 1;
                 self.socket = Some(connection);
                 run_state.record(self.host, What::Connected { connection: self.connections });
                 Some(Input::Connected)
             }
-            Said::Frame(connection, frame, bytes) if self.socket == Some(connection) => {
+            BusSocketEvent::Frame(connection, frame, bytes) if self.socket == Some(connection) => {
                 run_state.network.read(connection, self.host, bytes);
                 let recorded = Frame::FromBus(frame.clone());
                 run_state.record(self.host, What::FrameReceived { connection: self.connections, frame: recorded });
                 Some(Input::Frame(frame.into_inner()))
             }
-            Said::Ended(connection) if self.socket == Some(connection) => {
+            BusSocketEvent::Ended(connection) if self.socket == Some(connection) => {
                 self.drop_socket(run_state);
                 Some(Input::Disconnected)
             }
-            Said::Ended(connection) if is_attempt(self.connecting, connection) => {
+            BusSocketEvent::Ended(connection) if is_attempt(self.connecting, connection) => {
                 self.connecting = None;
                 Some(Input::Disconnected)
             }
-            Said::Opened(_) | Said::Frame(..) | Said::Ended(_) => None,
+            BusSocketEvent::Opened(_) | BusSocketEvent::Frame(..) | BusSocketEvent::Ended(_) => None,
         }
     }
 
@@ -271,7 +276,7 @@ impl InstanceProcess {
     }
 
     /// Carries out what the machine wants done; until when the next thing waits, if it does.
-    fn drain(&mut self, run_state: &mut RunState) -> Result<Option<u64>, Died> {
+    fn drain(&mut self, run_state: &mut RunState) -> Result<Option<u64>, ProcessDeath> {
         match self.delayed.take() {
             Some((until_us, output)) if until_us > run_state.now_us => {
                 self.delayed = Some((until_us, output));
@@ -299,7 +304,7 @@ impl InstanceProcess {
                         self.lose(&output);
                         continue;
                     }
-                    Verdict::Die => return Err(Died),
+                    Verdict::Die => return Err(ProcessDeath),
                 }
             }
             self.carry_out(run_state, output);
@@ -316,7 +321,7 @@ impl InstanceProcess {
             Output::Respond { id, .. } => drop(self.open.remove(id)),
             Output::Connect => {
                 self.connecting = Some((ConnectionId::MAX, u64::MAX));
-                self.said.push_back(Said::Ended(ConnectionId::MAX));
+                self.said.push_back(BusSocketEvent::Ended(ConnectionId::MAX));
             }
             _ => {}
         }
@@ -326,9 +331,9 @@ impl InstanceProcess {
         match output {
             Output::Connect => {
                 self.attempts += 1;
-                let life = run_state.incarnations[self.host].number;
-                let identity = network::identity(&(run_state.names[self.host].as_str(), life, self.attempts));
-                let connection = run_state.connect(self.host, BUS, Speech::Frames, identity);
+                let incarnation = run_state.incarnations[self.host].number;
+                let identity = network::identity(&(run_state.names[self.host].as_str(), incarnation, self.attempts));
+                let connection = run_state.connect(self.host, BUS, Protocol::Frames, identity);
                 self.connecting = Some((connection, run_state.now_us + CONNECT_DEADLINE.as_micros() as u64));
             }
             Output::Send(frame) => self.send(run_state, frame),

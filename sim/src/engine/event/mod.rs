@@ -168,7 +168,7 @@ impl RunLoop {
             }
             while std::mem::take(&mut self.run_state.progressed) {
                 if std::mem::take(&mut self.run_state.customers_have_news) {
-                    self.hosts.tell_customers(&mut self.run_state);
+                    self.hosts.poll_customers(&mut self.run_state);
                 }
                 self.look_whether_done();
             }
@@ -199,10 +199,10 @@ impl RunLoop {
                     hosts.run(run_state, host);
                 }
             }
-            Event::Start(host) => hosts.tend(run_state, host),
+            Event::Start(host) => hosts.reconcile(run_state, host),
             Event::Arrive(connection, side) => {
-                if let Some((host, heard)) = run_state.arrive(connection, side) {
-                    hosts.hear(run_state, host, connection, heard);
+                if let Some((host, event)) = run_state.arrive(connection, side) {
+                    hosts.receive(run_state, host, connection, event);
                 }
             }
             Event::Answer(slot) => hosts.answer(run_state, slot),
@@ -217,7 +217,7 @@ impl RunLoop {
         let ended = self.run_state.faults.end_due(now_us);
         for fault in begun {
             self.run_state.record_own(What::FaultBegun { fault });
-            self.strike_once(fault);
+            self.begin_fault(fault);
         }
         self.hosts.keep_backups(&mut self.run_state);
         for fault in ended {
@@ -231,13 +231,13 @@ impl RunLoop {
             self.run_state.queue.put(at_us, Event::Faults);
         }
         self.run_state.resume_links();
-        self.hosts.tend_all(&mut self.run_state);
+        self.hosts.reconcile_all(&mut self.run_state);
     }
 
     /// What a fault does when it begins, and not while it lasts.
-    fn strike_once(&mut self, fault: u32) {
+    fn begin_fault(&mut self, fault: u32) {
         let what = self.run_state.faults.fault(fault).map(|fault| fault.what.clone());
-        let told = match what {
+        let affected = match what {
             Some(Harm::Reset { a, b }) => {
                 let (Some(a), Some(b)) = (self.run_state.id(&a), self.run_state.id(&b)) else { return };
                 self.run_state.break_off(a, b)
@@ -251,8 +251,8 @@ impl RunLoop {
             Some(Harm::Backup { .. }) => return self.hosts.back_up(&mut self.run_state),
             _ => return,
         };
-        for (host, connection) in told {
-            self.hosts.hear(&mut self.run_state, host, connection, network::Heard::Ended);
+        for (host, connection) in affected {
+            self.hosts.receive(&mut self.run_state, host, connection, network::SocketEvent::Ended);
         }
     }
 
@@ -284,7 +284,7 @@ impl RunLoop {
                 self.phase = Phase::Healed { until_us };
                 self.run_state.queue.put(until_us, Event::Phase);
                 self.run_state.resume_links();
-                self.hosts.tend_all(&mut self.run_state);
+                self.hosts.reconcile_all(&mut self.run_state);
                 self.look_whether_done();
             }
             Phase::Settling { until_us } if until_us <= now_us => self.end_settling(scenario),
@@ -296,11 +296,11 @@ impl RunLoop {
 
     fn heal(&mut self) -> u64 {
         self.run_state.healed.store(true, Ordering::Relaxed);
-        let mut told = Vec::new();
+        let mut records = Vec::new();
         let RunState { plan, now_us, faults, progress, pending, .. } = &mut self.run_state;
         let ended = phases::end_faults(faults, progress, *now_us);
-        let bound_us = phases::heal(&plan.settings, ended, progress, pending, |what| told.push(what));
-        for what in told {
+        let bound_us = phases::heal(&plan.settings, ended, progress, pending, |what| records.push(what));
+        for what in records {
             self.run_state.record_own(what);
         }
         bound_us

@@ -19,15 +19,15 @@ use dacapo_service::Response;
 
 use super::{
     queue::{ConnectionId, Event, HostId},
-    run_state::{Reachable, RunState},
+    run_state::{Reachability, RunState},
 };
 use crate::engine::{faults::LinkState, side::Side};
 
-/// The first wait before a lost parcel is sent again; it doubles.
+/// The first wait before a lost packet is sent again; it doubles.
 const RESEND_FIRST_US: u64 = 200_000;
 /// The longest wait. TCP's own is two minutes; hardly anybody here would live to see that.
 const RESEND_MAX_US: u64 = 1_000_000;
-/// One parcel in so many travels along the slow tail.
+/// One packet in so many travels along the slow tail.
 const SLOW_TAIL_ONE_IN: u64 = 1_000;
 /// How much longer that takes at most.
 const SLOW_TAIL_US: u64 = 60_000;
@@ -37,7 +37,7 @@ pub(super) const WINDOW_BYTES: usize = 4 << 10;
 
 /// What is spoken on a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Speech {
+pub(super) enum Protocol {
     /// Frames, between an instance and the bus.
     Frames,
     /// One request and its answer.
@@ -46,7 +46,7 @@ pub(super) enum Speech {
 
 /// A request of HTTP.
 #[derive(Debug, Clone)]
-pub(super) enum Asked {
+pub(super) enum HttpRequest {
     /// Of a customer to a service.
     Service {
         method: String,
@@ -64,7 +64,7 @@ pub(super) enum Asked {
 
 /// What travels.
 #[derive(Debug)]
-enum Parcel {
+enum Packet {
     Open,
     Opened,
     Refused,
@@ -74,7 +74,7 @@ enum Parcel {
     Unavailable,
     ToBus(Hashed<ToBus>),
     FromBus(Hashed<FromBus>, usize),
-    Request(Box<Asked>),
+    Request(Box<HttpRequest>),
     Response(Box<Response>),
     End,
     Reset,
@@ -82,7 +82,7 @@ enum Parcel {
 
 /// What a process hears of a connection.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum SocketEvent {
     /// Somebody wants to speak frames.
     Upgrade,
     /// The connection that it wanted is open.
@@ -92,7 +92,7 @@ pub(super) enum Heard {
     ToBus(Hashed<ToBus>),
     /// With its size.
     FromBus(Hashed<FromBus>, usize),
-    Request(Box<Asked>),
+    Request(Box<HttpRequest>),
     Response(Box<Response>),
     /// The peer closed it, or it broke.
     Ended,
@@ -101,13 +101,13 @@ pub(super) enum Heard {
 #[derive(Debug)]
 struct End {
     host: HostId,
-    life: u64,
+    incarnation: u64,
     closed: bool,
 }
 
 #[derive(Debug, Default)]
 struct Direction {
-    travelling: VecDeque<(u64, Parcel)>,
+    travelling: VecDeque<(u64, Packet)>,
     last_us: u64,
     sent: u64,
     /// Since when the first has been waiting for the link to open.
@@ -126,7 +126,7 @@ struct Direction {
 
 #[derive(Debug)]
 struct Connection {
-    speech: Speech,
+    protocol: Protocol,
     identity: u64,
     /// The token that whoever opened it shows with its first words.
     shown: Option<Secret>,
@@ -212,44 +212,44 @@ impl Network {
 }
 
 impl RunState {
-    /// Begins to open a connection; [`Heard::Opened`] or [`Heard::Refused`] follows, or nothing.
-    pub(super) fn connect(&mut self, from: HostId, to: HostId, speech: Speech, identity: u64) -> ConnectionId {
+    /// Begins to open a connection; [`SocketEvent::Opened`] or [`SocketEvent::Refused`] follows, or nothing.
+    pub(super) fn connect(&mut self, from: HostId, to: HostId, protocol: Protocol, identity: u64) -> ConnectionId {
         let id = self.network.connections.len();
-        let life = self.incarnations[from].number;
-        let ends = [End { host: from, life, closed: false }, End { host: to, life: 0, closed: false }];
+        let incarnation = self.incarnations[from].number;
+        let ends = [End { host: from, incarnation, closed: false }, End { host: to, incarnation: 0, closed: false }];
         let directions = [Direction::default(), Direction::default()];
-        self.network.connections.push(Some(Box::new(Connection { speech, identity, shown: None, ends, directions })));
+        self.network.connections.push(Some(Box::new(Connection { protocol, identity, shown: None, ends, directions })));
         self.network.of_host[from].push(id);
-        self.post(id, Side::Caller, Parcel::Open);
+        self.post(id, Side::Caller, Packet::Open);
         id
     }
 
     /// The server lets somebody speak frames, or not.
     pub(super) fn admit(&mut self, id: ConnectionId, admitted: bool) {
-        self.post(id, Side::Listener, if admitted { Parcel::Upgraded } else { Parcel::Unavailable });
+        self.post(id, Side::Listener, if admitted { Packet::Upgraded } else { Packet::Unavailable });
         if !admitted && let Some(connection) = self.network.get(id) {
             connection.ends[1].closed = true;
         }
     }
 
     pub(super) fn send_to_bus(&mut self, id: ConnectionId, frame: Hashed<ToBus>) {
-        self.post(id, Side::Caller, Parcel::ToBus(frame));
+        self.post(id, Side::Caller, Packet::ToBus(frame));
     }
 
     pub(super) fn send_from_bus(&mut self, id: ConnectionId, frame: Hashed<FromBus>, bytes: usize) {
         if let Some(connection) = self.network.get(id) {
             connection.directions[1].unread += bytes;
         }
-        self.post(id, Side::Listener, Parcel::FromBus(frame, bytes));
+        self.post(id, Side::Listener, Packet::FromBus(frame, bytes));
     }
 
-    pub(super) fn request(&mut self, id: ConnectionId, asked: Asked) {
-        self.post(id, Side::Caller, Parcel::Request(Box::new(asked)));
+    pub(super) fn request(&mut self, id: ConnectionId, asked: HttpRequest) {
+        self.post(id, Side::Caller, Packet::Request(Box::new(asked)));
     }
 
     /// Answers a request, after which the server is done with the connection.
     pub(super) fn respond(&mut self, id: ConnectionId, response: Response) {
-        self.post(id, Side::Listener, Parcel::Response(Box::new(response)));
+        self.post(id, Side::Listener, Packet::Response(Box::new(response)));
         if let Some(connection) = self.network.get(id) {
             connection.ends[1].closed = true;
         }
@@ -267,12 +267,12 @@ impl RunState {
             return;
         }
         if !connection.ends[1 - end].closed {
-            self.post(id, if end == 0 { Side::Caller } else { Side::Listener }, Parcel::End);
+            self.post(id, if end == 0 { Side::Caller } else { Side::Listener }, Packet::End);
         }
         self.network.settle(id);
     }
 
-    /// A life is over. Its system closes its connections; if that is gone too, nobody hears a thing.
+    /// An incarnation is over. Its system closes its connections; if that is gone too, nobody hears a thing.
     pub(super) fn abandon(&mut self, host: HostId, silently: bool) {
         for id in std::mem::take(&mut self.network.of_host[host]) {
             let Some(end) = self.network.end_of(id, host) else { continue };
@@ -288,36 +288,36 @@ impl RunState {
 
     /// Breaks off all connections between two hosts: both ends hear of it at once, and what was under way is lost.
     pub(super) fn break_off(&mut self, a: HostId, b: HostId) -> Vec<(HostId, ConnectionId)> {
-        let mut told = Vec::new();
+        let mut affected = Vec::new();
         for id in self.between(a, b) {
             let Some(connection) = self.network.get(id) else { continue };
             for end in &mut connection.ends {
-                if !std::mem::replace(&mut end.closed, true) && end.life > 0 {
-                    told.push((end.host, id));
+                if !std::mem::replace(&mut end.closed, true) && end.incarnation > 0 {
+                    affected.push((end.host, id));
                 }
             }
             connection.directions.iter_mut().for_each(|direction| direction.travelling.clear());
             self.network.settle(id);
         }
-        told
+        affected
     }
 
     /// All connections of a host with another end there. The other hears nothing of it, and what it sends is swallowed.
     pub(super) fn forget_at(&mut self, host: HostId, unaware: HostId) -> Vec<(HostId, ConnectionId)> {
-        let mut told = Vec::new();
+        let mut affected = Vec::new();
         for id in self.between(host, unaware) {
             let Some(end) = self.network.end_of(id, host) else { continue };
             let Some(connection) = self.network.get(id) else { continue };
-            if connection.ends[1].life == 0 || connection.ends.iter().any(|end| end.closed) {
+            if connection.ends[1].incarnation == 0 || connection.ends.iter().any(|end| end.closed) {
                 continue;
             }
             connection.ends[end].closed = true;
             connection.directions[1 - end].swallowed = true;
             connection.directions.iter_mut().for_each(|direction| direction.travelling.clear());
             self.mark(unaware, crate::marks::HALF_OPEN);
-            told.push((host, id));
+            affected.push((host, id));
         }
-        told
+        affected
     }
 
     fn between(&mut self, a: HostId, b: HostId) -> Vec<ConnectionId> {
@@ -334,7 +334,7 @@ impl RunState {
         found
     }
 
-    fn post(&mut self, id: ConnectionId, side: Side, parcel: Parcel) {
+    fn post(&mut self, id: ConnectionId, side: Side, packet: Packet) {
         let now_us = self.now_us;
         let Some(connection) = self.network.look(id) else { return };
         let (sender, receiver) = ends_of(side);
@@ -361,7 +361,7 @@ impl RunState {
         }
         at_us = at_us.max(direction.last_us);
         direction.last_us = at_us;
-        direction.travelling.push_back((at_us, parcel));
+        direction.travelling.push_back((at_us, packet));
         if direction.travelling.len() == 1 {
             // Nothing is stalled that has nothing to wait with.
             self.queue.put(at_us, Event::Arrive(id, side));
@@ -377,8 +377,8 @@ impl RunState {
         (drawn >> 32) % (base_latency_us / 5 + 1)
     }
 
-    /// The first parcel of a way has come to where it can be heard, or not. Who hears what.
-    pub(super) fn arrive(&mut self, id: ConnectionId, side: Side) -> Option<(HostId, Heard)> {
+    /// The first packet of a way has come to where it can be heard, or not. Who hears what.
+    pub(super) fn arrive(&mut self, id: ConnectionId, side: Side) -> Option<(HostId, SocketEvent)> {
         let now_us = self.now_us;
         let (sender, receiver) = ends_of(side);
         let connection = self.network.look(id)?;
@@ -389,7 +389,7 @@ impl RunState {
         let (from, to) = (connection.ends[sender].host, connection.ends[receiver].host);
         let state = self.link(from, to).state;
         let passes = state == LinkState::Open;
-        let there = self.incarnations[to].reachable != Reachable::Gone;
+        let there = self.incarnations[to].reachable != Reachability::Gone;
         let connection = self.network.get(id)?;
         let direction = &mut connection.directions[sender];
         if (!passes || !there) && direction.orphaned {
@@ -419,17 +419,17 @@ impl RunState {
             return None;
         }
         direction.resent = 0;
-        let (_, parcel) = direction.travelling.pop_front()?;
+        let (_, packet) = direction.travelling.pop_front()?;
         if let Some((at_us, _)) = direction.travelling.front() {
             self.queue.put((*at_us).max(now_us), Event::Arrive(id, side));
         }
-        let heard = self.unpack(id, side, to, parcel);
+        let event = self.unpack(id, side, to, packet);
         self.network.settle(id);
-        heard.map(|heard| (to, heard))
+        event.map(|event| (to, event))
     }
 
-    fn unpack(&mut self, id: ConnectionId, side: Side, to: HostId, parcel: Parcel) -> Option<Heard> {
-        if matches!(parcel, Parcel::Open) {
+    fn unpack(&mut self, id: ConnectionId, side: Side, to: HostId, packet: Packet) -> Option<SocketEvent> {
+        if matches!(packet, Packet::Open) {
             self.greet(id, to);
             return None;
         }
@@ -438,57 +438,57 @@ impl RunState {
         let end = &mut connection.ends[receiver];
         if end.closed {
             // A machine that does not know the connection says so to whoever goes on talking.
-            let is_last = matches!(parcel, Parcel::End | Parcel::Reset | Parcel::Refused | Parcel::Unavailable);
+            let is_last = matches!(packet, Packet::End | Packet::Reset | Packet::Refused | Packet::Unavailable);
             if !is_last && !connection.ends[sender].closed {
-                self.post(id, side.other(), Parcel::Reset);
+                self.post(id, side.other(), Packet::Reset);
             }
             return None;
         }
-        Some(match parcel {
-            Parcel::Open => return None,
-            Parcel::Opened if connection.speech == Speech::Http => Heard::Opened,
-            Parcel::Opened => {
-                self.post(id, Side::Caller, Parcel::Upgrade);
+        Some(match packet {
+            Packet::Open => return None,
+            Packet::Opened if connection.protocol == Protocol::Http => SocketEvent::Opened,
+            Packet::Opened => {
+                self.post(id, Side::Caller, Packet::Upgrade);
                 return None;
             }
-            Parcel::Refused => {
+            Packet::Refused => {
                 end.closed = true;
                 connection.ends[sender].closed = true;
-                Heard::Refused("it refuses connections")
+                SocketEvent::Refused("it refuses connections")
             }
-            Parcel::Unavailable => {
+            Packet::Unavailable => {
                 end.closed = true;
-                Heard::Refused("it answered 503")
+                SocketEvent::Refused("it answered 503")
             }
-            Parcel::Upgrade => Heard::Upgrade,
-            Parcel::Upgraded => Heard::Opened,
-            Parcel::ToBus(frame) => Heard::ToBus(frame),
-            Parcel::FromBus(frame, bytes) => Heard::FromBus(frame, bytes),
-            Parcel::Request(asked) => Heard::Request(asked),
-            Parcel::Response(response) => {
+            Packet::Upgrade => SocketEvent::Upgrade,
+            Packet::Upgraded => SocketEvent::Opened,
+            Packet::ToBus(frame) => SocketEvent::ToBus(frame),
+            Packet::FromBus(frame, bytes) => SocketEvent::FromBus(frame, bytes),
+            Packet::Request(asked) => SocketEvent::Request(asked),
+            Packet::Response(response) => {
                 // The last that is said: the client closes.
                 end.closed = true;
-                Heard::Response(response)
+                SocketEvent::Response(response)
             }
-            Parcel::End | Parcel::Reset => {
+            Packet::End | Packet::Reset => {
                 end.closed = true;
-                Heard::Ended
+                SocketEvent::Ended
             }
         })
     }
 
     /// Somebody wants a connection.
     fn greet(&mut self, id: ConnectionId, to: HostId) {
-        let (refuses, life) = (self.view(to).refuses, self.incarnations[to].number);
+        let (refuses, incarnation) = (self.view(to).refuses, self.incarnations[to].number);
         match (refuses, self.incarnations[to].reachable) {
             (Some(true), _) => {}
-            (None, Reachable::Runs) => {
+            (None, Reachability::Runs) => {
                 let Some(connection) = self.network.get(id) else { return };
-                connection.ends[1].life = life;
+                connection.ends[1].incarnation = incarnation;
                 self.network.of_host[to].push(id);
-                self.post(id, Side::Listener, Parcel::Opened);
+                self.post(id, Side::Listener, Packet::Opened);
             }
-            _ => self.post(id, Side::Listener, Parcel::Refused),
+            _ => self.post(id, Side::Listener, Packet::Refused),
         }
     }
 

@@ -5,7 +5,7 @@ use dacapo_core::{EventId, EventType, Key, NewEvent, Source, event::Data, hashed
 
 use super::{
     hosts::BUS,
-    network::{self, Asked, Heard, Speech},
+    network::{self, HttpRequest, Protocol, SocketEvent},
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
@@ -14,7 +14,7 @@ use crate::engine::setup;
 /// How often the operator acts.
 const COMES_AGAIN_US: u64 = 70_000;
 
-/// A life of the operator's host.
+/// An incarnation of the operator's host.
 pub(super) struct OperatorProcess {
     host: HostId,
     visits: u64,
@@ -28,15 +28,15 @@ impl OperatorProcess {
         Self { host, visits: 0, open: [None, None], comes_us: 0 }
     }
 
-    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
+    pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
         let Some(which) = self.open.iter().position(|open| *open == Some(connection)) else { return };
-        match heard {
-            Heard::Opened if which == 0 => {
+        match event {
+            SocketEvent::Opened if which == 0 => {
                 let note = Publish { request: self.visits, events: vec![self.note(run_state)], guards: Vec::new() };
                 run_state.send_to_bus(connection, Hashed::new(note.into()));
             }
-            Heard::Opened => run_state.request(connection, Asked::Log),
-            Heard::FromBus(_, bytes) => run_state.network.read(connection, self.host, *bytes),
+            SocketEvent::Opened => run_state.request(connection, HttpRequest::Log),
+            SocketEvent::FromBus(_, bytes) => run_state.network.read(connection, self.host, *bytes),
             _ => self.part(run_state, which),
         }
     }
@@ -69,11 +69,11 @@ impl OperatorProcess {
     }
 
     fn come(&mut self, run_state: &mut RunState) {
-        let life = run_state.incarnations[self.host].number;
-        for (which, speech) in [Speech::Frames, Speech::Http].into_iter().enumerate() {
+        let incarnation = run_state.incarnations[self.host].number;
+        for (which, protocol) in [Protocol::Frames, Protocol::Http].into_iter().enumerate() {
             self.part(run_state, which);
-            let identity = network::identity(&("operator", life, self.visits, which));
-            let connection = run_state.connect(self.host, BUS, speech, identity);
+            let identity = network::identity(&("operator", incarnation, self.visits, which));
+            let connection = run_state.connect(self.host, BUS, protocol, identity);
             if run_state.plan.settings.guarded {
                 run_state.network.show(connection, Some(setup::secret(setup::OPERATOR)));
             }

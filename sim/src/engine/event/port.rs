@@ -1,7 +1,7 @@
 //! The store as a simulated bus reaches it.
 //!
 //! A call takes effect when it is made, the answer comes after a drawn time, and a crash in between loses the answer
-//! and not the deed; the calls tell whether the bus lives on. What became durable is recorded here, as the store's
+//! and not the action; the calls tell whether the bus lives on. What became durable is recorded here, as the store's
 //! wrapper saw it, whatever the bus believes.
 
 use std::{hash::Hash, sync::Arc};
@@ -24,8 +24,8 @@ use crate::{
     disk::restored,
     engine::{
         identity,
-        restore::{Kept, TOLD_OF_FORMER_LOG},
-        store::{Accusation, Ending, Passed, RunStore, no_backup},
+        restore::{BackupSnapshot, TOLD_OF_FORMER_LOG},
+        store::{Ending, RunStore, StoreActivity, StoreViolation, no_backup},
         times,
     },
     fault::points,
@@ -35,15 +35,15 @@ use crate::{
 /// An answer of the store on its way.
 pub(super) struct StoreAnswer {
     pub(super) host: HostId,
-    /// The life that asked.
-    pub(super) life: u64,
-    /// Which of the buses of that life.
+    /// The incarnation that asked.
+    pub(super) incarnation: u64,
+    /// Which of the buses of that incarnation.
     pub(super) bus: u64,
-    pub(super) what: Answered,
+    pub(super) what: StoreReply,
 }
 
 /// What the store says.
-pub(super) enum Answered {
+pub(super) enum StoreReply {
     Recovered(Box<Result<Recovered, StoreError>>),
     Input(Box<Input>),
 }
@@ -72,7 +72,7 @@ impl StoreAnswers {
     }
 }
 
-/// Who asks: the host, and which of the buses of its present life.
+/// Who asks: the host, and which of the buses of its present incarnation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BusId {
     pub(super) host: HostId,
@@ -81,7 +81,7 @@ pub(super) struct BusId {
 
 impl RunState {
     /// Calls the store with the disk as the faults have it, and tells what the call has met.
-    fn call_store<T>(&mut self, call: impl FnOnce(&mut RunStore) -> T) -> (T, Passed) {
+    fn call_store<T>(&mut self, call: impl FnOnce(&mut RunStore) -> T) -> (T, StoreActivity) {
         if self.plan.settings.store == StoreKind::Disk {
             let disk = self.faults.disk(&self.names[BUS]);
             self.store.prepare(&disk, self.now_us);
@@ -91,13 +91,13 @@ impl RunState {
         (answer, self.store.passed())
     }
 
-    /// A life of the bus is over.
+    /// An incarnation of the bus is over.
     pub(super) fn end_store(&mut self, ending: Ending) {
         let ((), passed) = self.call_store(|store| store.end(ending));
         for mark in passed.marks {
             self.mark(BUS, mark);
         }
-        if let Some(Accusation { property, sentence, message }) = passed.broken {
+        if let Some(StoreViolation { property, sentence, message }) = passed.broken {
             self.accuse(property, sentence, message);
         }
     }
@@ -116,7 +116,7 @@ impl RunState {
     }
 
     /// Asks for the log's end, as whoever only reads does; how much was read, or why not.
-    pub(super) fn store_tells_log(&mut self) -> (Result<usize, StoreError>, Passed) {
+    pub(super) fn read_log_end(&mut self) -> (Result<usize, StoreError>, StoreActivity) {
         self.call_store(|store| store.ask(|store| Ok(store.query(&Query::default())?.events.len())))
     }
 
@@ -133,7 +133,7 @@ impl RunState {
         match restored::restore(copy) {
             Ok(restored) => self.record(host, restored.into_record()),
             Err(error) => {
-                let Accusation { property, sentence, message } =
+                let StoreViolation { property, sentence, message } =
                     no_backup(format!("a backup that was said to be made: {error}"));
                 self.accuse(property, sentence, message);
             }
@@ -149,15 +149,15 @@ impl RunState {
                 self.look_at_backup(host, copy);
             }
             let (progress, ended) = (self.progress.clone(), self.pending.ended());
-            self.backups.keep(fault, Kept { store, progress, ended, as_of });
+            self.backups.keep(fault, BackupSnapshot { store, progress, ended, as_of });
         }
         self.pass(host, passed)
     }
 
     /// A backup takes the store's place. No bus is at work.
-    pub(super) fn replace_log(&mut self, kept: Kept) {
+    pub(super) fn replace_log(&mut self, kept: BackupSnapshot) {
         let record = kept.record();
-        let Kept { store, progress, ended, .. } = kept;
+        let BackupSnapshot { store, progress, ended, .. } = kept;
         let brought_back = self.store.put_in_place(store);
         self.pending.learn(News::LogEnds(progress.position()));
         self.customers_have_news |= self.pending.has_waits();
@@ -166,7 +166,7 @@ impl RunState {
         self.record_own(record);
         match brought_back {
             Ok(commits) => commits.into_iter().for_each(|commit| self.found(Arc::new(commit))),
-            Err(Accusation { property, sentence, message }) => self.accuse(property, sentence, message),
+            Err(StoreViolation { property, sentence, message }) => self.accuse(property, sentence, message),
         }
         for (customer, operation, attempt) in self.pending.begin_again_from(&ended) {
             let host = self.id(&cast::customer(customer)).unwrap_or(BUS);
@@ -175,8 +175,8 @@ impl RunState {
         }
     }
 
-    /// A life of the bus hears of what a call of its store has met; whether it goes on.
-    pub(super) fn pass(&mut self, host: HostId, passed: Passed) -> bool {
+    /// An incarnation of the bus hears of what a call of its store has met; whether it goes on.
+    pub(super) fn pass(&mut self, host: HostId, passed: StoreActivity) -> bool {
         for mark in passed.marks {
             self.mark(host, mark);
         }
@@ -188,7 +188,7 @@ impl RunState {
         for record in passed.stored.into_iter().chain(passed.followed) {
             self.record(host, record);
         }
-        if let Some(Accusation { property, sentence, message }) = passed.broken {
+        if let Some(StoreViolation { property, sentence, message }) = passed.broken {
             self.accuse(property, sentence, message);
         }
         let point = |name| Point { name, identity: Identity::None };
@@ -197,10 +197,10 @@ impl RunState {
             && self.reach_times(host, point(points::BACKUP_WRITE), passed.backup_writes)
     }
 
-    fn answer(&mut self, bus: BusId, after_us: u64, what: Answered) {
+    fn answer(&mut self, bus: BusId, after_us: u64, what: StoreReply) {
         let at_us = self.now_us + after_us + self.faults.extra_store_us();
-        let life = self.incarnations[bus.host].number;
-        let slot = self.answers.put(StoreAnswer { host: bus.host, life, bus: bus.bus, what });
+        let incarnation = self.incarnations[bus.host].number;
+        let slot = self.answers.put(StoreAnswer { host: bus.host, incarnation, bus: bus.bus, what });
         self.queue.put(at_us, Event::Answer(slot));
     }
 
@@ -212,7 +212,7 @@ impl RunState {
         let identity = ("recover", self.incarnations[bus.host].number);
         let after_us = times::commit_us(&self.plan.settings, &self.chance, &identity);
         let (recovered, passed) = self.call_store(RunStore::recover);
-        self.answer_if_alive(bus, after_us, passed, Answered::Recovered(Box::new(recovered)))
+        self.answer_if_alive(bus, after_us, passed, StoreReply::Recovered(Box::new(recovered)))
     }
 
     pub(super) fn store_commits(&mut self, bus: BusId, commit: Arc<Commit>) -> bool {
@@ -224,10 +224,10 @@ impl RunState {
             self.observe(&commit);
             self.progressed = true;
             self.record(bus.host, What::CommitDurable { commit });
-        } else if let Err(error) = &committed.told {
+        } else if let Err(error) = &committed.reported {
             self.record(bus.host, What::CommitFailed { sequence, error: error.to_string() });
         }
-        let input = match committed.told {
+        let input = match committed.reported {
             Ok(()) => Input::Committed { sequence },
             Err(error) => Input::CommitFailed { sequence, error },
         };
@@ -236,7 +236,7 @@ impl RunState {
         if !self.pass(bus.host, passed) || !self.reach(bus.host, point) {
             return false;
         }
-        self.answer(bus, after_us + extra_us, Answered::Input(Box::new(input)));
+        self.answer(bus, after_us + extra_us, StoreReply::Input(Box::new(input)));
         true
     }
 
@@ -250,7 +250,7 @@ impl RunState {
         self.ask_store(bus, after_us, |store| store.read(read), |page| Input::ReadDone { id, page })
     }
 
-    pub(super) fn store_tells_term(&mut self, bus: BusId) -> bool {
+    pub(super) fn check_term(&mut self, bus: BusId) -> bool {
         let after_us = self.read_us("current term", &self.incarnations[bus.host].number);
         self.ask_store(bus, after_us, |store| store.current_term(), |term| Input::TermIs { term })
     }
@@ -263,11 +263,11 @@ impl RunState {
         input: impl FnOnce(Result<T, StoreError>) -> Input,
     ) -> bool {
         let (answer, passed) = self.call_store(|store| store.ask(question));
-        self.answer_if_alive(bus, after_us, passed, Answered::Input(Box::new(input(answer))))
+        self.answer_if_alive(bus, after_us, passed, StoreReply::Input(Box::new(input(answer))))
     }
 
     /// Whether the bus lives on.
-    fn answer_if_alive(&mut self, bus: BusId, after_us: u64, passed: Passed, what: Answered) -> bool {
+    fn answer_if_alive(&mut self, bus: BusId, after_us: u64, passed: StoreActivity, what: StoreReply) -> bool {
         let extra_us = passed.extra_us;
         let alive = self.pass(bus.host, passed);
         if alive {

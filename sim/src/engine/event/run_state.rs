@@ -43,7 +43,7 @@ const TURNS_MAX: u64 = 1_000_000;
 
 /// How a host is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reachable {
+pub(super) enum Reachability {
     /// Its process runs.
     Runs,
     /// Its process is gone, and the machine says so.
@@ -52,17 +52,17 @@ pub(super) enum Reachable {
     Gone,
 }
 
-/// The present life of a host.
+/// The present incarnation of a host.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Incarnation {
     /// From 1; 0 before the first.
     pub(super) number: u64,
     /// How it died at a point of the plan, until the host is taken down.
     pub(super) died: Option<Down>,
-    pub(super) reachable: Reachable,
+    pub(super) reachable: Reachability,
     /// When its process is woken next.
     wake_us: Option<u64>,
-    /// Numbers drawn by this life.
+    /// Numbers drawn by this incarnation.
     drawn: u64,
     /// What its monotonic clock showed last.
     shown: Timestamp,
@@ -142,10 +142,10 @@ impl RunState {
         names: Vec<NodeName>,
         instances: BTreeMap<ServiceName, Vec<HostId>>,
     ) -> Self {
-        let life = Incarnation {
+        let incarnation = Incarnation {
             number: 0,
             died: None,
-            reachable: Reachable::Gone,
+            reachable: Reachability::Gone,
             wake_us: None,
             drawn: 0,
             shown: Timestamp::ZERO,
@@ -172,7 +172,7 @@ impl RunState {
             progress: LogProgress::default(),
             pending: PendingOperations::new(&plan.operations),
             network: Network::new(names.len()),
-            incarnations: vec![life; names.len()],
+            incarnations: vec![incarnation; names.len()],
             ids: names.iter().enumerate().map(|(id, name)| (name.clone(), id)).collect(),
             links,
             views: vec![View::default(); names.len()],
@@ -201,7 +201,7 @@ impl RunState {
     /// ones that run.
     pub(super) fn instances_of(&self, service: &ServiceName) -> Vec<NodeName> {
         let hosts = self.instances.get(service).map_or(&[][..], Vec::as_slice);
-        let runs = |host: &&HostId| !self.inspecting || self.incarnations[**host].reachable == Reachable::Runs;
+        let runs = |host: &&HostId| !self.inspecting || self.incarnations[**host].reachable == Reachability::Runs;
         hosts.iter().filter(runs).map(|host| self.names[*host].clone()).collect()
     }
 
@@ -264,48 +264,48 @@ impl RunState {
 
     /// The host's process looks again at this time, or earlier.
     pub(super) fn wake_at(&mut self, host: HostId, at_us: u64) {
-        let life = &mut self.incarnations[host];
-        if life.wake_us.is_none_or(|wake_us| at_us < wake_us) {
-            life.wake_us = Some(at_us);
+        let incarnation = &mut self.incarnations[host];
+        if incarnation.wake_us.is_none_or(|wake_us| at_us < wake_us) {
+            incarnation.wake_us = Some(at_us);
             self.queue.put(at_us, Event::Wake(host));
         }
     }
 
-    /// The same, by the host's own clock.
+    /// The host's process looks again at this time of its own clock, or earlier.
     pub(super) fn wake_at_local(&mut self, host: HostId, due: Timestamp) {
         let off = self.clocks(host);
         self.wake_at(host, clock::run_us(due, self.now_us, off));
     }
 
-    /// Whether a wake-up counts: one that was put off earlier, or belongs to a former life, does not.
+    /// Whether a wake-up counts: one that was put off earlier, or belongs to a former incarnation, does not.
     pub(super) fn is_due(&mut self, host: HostId) -> bool {
-        let life = &mut self.incarnations[host];
-        let due = life.wake_us == Some(self.now_us);
+        let incarnation = &mut self.incarnations[host];
+        let due = incarnation.wake_us == Some(self.now_us);
         if due {
-            life.wake_us = None;
+            incarnation.wake_us = None;
         }
         due
     }
 
-    /// A life begins.
-    pub(super) fn begin_life(&mut self, host: HostId) -> u64 {
-        let life = &mut self.incarnations[host];
-        *life = Incarnation {
-            number: life.number + 1,
+    /// An incarnation begins.
+    pub(super) fn begin_incarnation(&mut self, host: HostId) -> u64 {
+        let incarnation = &mut self.incarnations[host];
+        *incarnation = Incarnation {
+            number: incarnation.number + 1,
             died: None,
-            reachable: Reachable::Runs,
+            reachable: Reachability::Runs,
             wake_us: None,
             drawn: 0,
             shown: Timestamp::ZERO,
         };
-        life.number
+        incarnation.number
     }
 
-    /// A number that is the life's own.
+    /// A number that is the incarnation's own.
     pub(super) fn entropy(&mut self, host: HostId) -> u64 {
-        let life = &mut self.incarnations[host];
-        let identity = (self.names[host].as_str(), life.number, life.drawn);
-        life.drawn += 1;
+        let incarnation = &mut self.incarnations[host];
+        let identity = (self.names[host].as_str(), incarnation.number, incarnation.drawn);
+        incarnation.drawn += 1;
         // JSON's numbers are exact up to 2^53 in every language, and incarnations travel as JSON.
         self.chance.number("entropy", &identity) >> 11
     }
@@ -356,7 +356,7 @@ impl RunState {
         self.view(host).paused_until.map(|until| until.0).filter(|until_us| *until_us > now_us)
     }
 
-    /// A life reaches a point. Faults that begin there begin; whether the life goes on.
+    /// An incarnation reaches a point. Faults that begin there begin; whether the incarnation goes on.
     pub(super) fn reach(&mut self, host: HostId, point: Point) -> bool {
         self.reach_times(host, point, 1)
     }

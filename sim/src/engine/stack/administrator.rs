@@ -8,7 +8,7 @@ use dacapo_harness::engine::forgettings;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    http::{self, Asking},
+    http::{self, HttpRequest},
     run_state::{Incarnation, RunState},
     sockets::BUS_PORT,
 };
@@ -21,7 +21,7 @@ use crate::{
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// Retries what is parked, until the run is over.
-pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
+pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>) {
     let deadline = Duration::from_micros(run_state.plan.settings.attempt_deadline_us);
     loop {
         let mending = asking::administering(&run_state.chance, &run_state.faults(), &run_state.progress());
@@ -37,7 +37,7 @@ pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
                 (_, Some(path), _) => (path, String::new()),
                 (_, None, None) => continue,
             };
-            let asking = Asking {
+            let asking = HttpRequest {
                 to: &cast::bus(),
                 port: BUS_PORT,
                 method: "POST",
@@ -48,7 +48,7 @@ pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
                 secret: run_state.plan.settings.guarded.then(|| setup::secret(setup::ADMINISTRATOR)),
             };
             // Whatever the answer is, the log will tell whether the lane is still parked.
-            let _ = timeout(deadline, http::ask(&run_state, &life, &asking)).await;
+            let _ = timeout(deadline, http::ask(&run_state, &incarnation, &asking)).await;
         }
         sleep(LOOK_AGAIN).await;
     }

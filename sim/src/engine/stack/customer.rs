@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use super::{
-    http::{self, Asking},
+    http::{self, HttpRequest},
     run_state::{Incarnation, RunState},
     sockets::SERVICE_PORT,
 };
@@ -25,16 +25,16 @@ use crate::{
     marks,
 };
 
-/// Runs a life of a customer to the end of its operations.
-pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>, customer: u32) {
-    let node = life.host.clone();
-    run_state.record(&node, What::Started { incarnation: life.number });
+/// Runs an incarnation of a customer to the end of its operations.
+pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>, customer: u32) {
+    let node = incarnation.host.clone();
+    run_state.record(&node, What::Started { incarnation: incarnation.number });
     let left = run_state.pending().take_in_flight(customer);
     for (operation, attempt) in left {
         let error = "the customer crashed".to_owned();
         run_state.record(&node, What::OperationUnknown { operation, attempt, error });
     }
-    // They end with this life.
+    // They end with this incarnation.
     let mut seconds = JoinSet::new();
     loop {
         while seconds.try_join_next().is_some() {}
@@ -54,7 +54,7 @@ pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>, custom
                 run_state.write(|pending| pending.skip(operation));
                 run_state.record(&node, What::OperationSkipped { operation, because });
             }
-            Next::Do(operation) => attempt(&run_state, &life, &operation, &mut seconds).await,
+            Next::Do(operation) => attempt(&run_state, &incarnation, &operation, &mut seconds).await,
         }
     }
 }
@@ -82,19 +82,19 @@ fn paused(run_state: &RunState, node: &NodeName) -> Option<Duration> {
 /// The request goes to a second instance too, and nobody waits for the answer.
 fn ask_twice(
     run_state: &Arc<RunState>,
-    life: &Arc<Incarnation>,
+    incarnation: &Arc<Incarnation>,
     operation: &Operation,
     attempt: u32,
     deadline: Duration,
     seconds: &mut JoinSet<()>,
 ) {
-    let (run_state, life, operation) = (Arc::clone(run_state), Arc::clone(life), operation.clone());
+    let (run_state, incarnation, operation) = (Arc::clone(run_state), Arc::clone(incarnation), operation.clone());
     let to =
         asking::second_instance(&run_state.chance, &operation, attempt, run_state.instances_of(&operation.service));
-    run_state.mark(&life.host, marks::ATTEMPT_TWICE);
+    run_state.mark(&incarnation.host, marks::ATTEMPT_TWICE);
     let method = run_state.pending().method(operation.id);
     seconds.spawn(async move {
-        let asking = Asking {
+        let asking = HttpRequest {
             to: &to,
             port: SERVICE_PORT,
             method: &method,
@@ -104,12 +104,17 @@ fn ask_twice(
             at_least: None,
             secret: None,
         };
-        drop(timeout(deadline, http::ask(&run_state, &life, &asking)).await);
+        drop(timeout(deadline, http::ask(&run_state, &incarnation, &asking)).await);
     });
 }
 
-async fn attempt(run_state: &Arc<RunState>, life: &Arc<Incarnation>, operation: &Operation, seconds: &mut JoinSet<()>) {
-    let node = &life.host;
+async fn attempt(
+    run_state: &Arc<RunState>,
+    incarnation: &Arc<Incarnation>,
+    operation: &Operation,
+    seconds: &mut JoinSet<()>,
+) {
+    let node = &incarnation.host;
     let settings = &run_state.plan.settings;
     let attempt = run_state.pending().begin(operation.id);
     let to = asking::instance(&run_state.chance, operation, attempt, run_state.instances_of(&operation.service));
@@ -127,7 +132,7 @@ async fn attempt(run_state: &Arc<RunState>, life: &Arc<Incarnation>, operation: 
     run_state.faults().observe_request(node, &sent);
     run_state.record(node, sent);
     run_state.attend_to_deadlines();
-    let asking = Asking {
+    let asking = HttpRequest {
         to: &to,
         port: SERVICE_PORT,
         method: &method,
@@ -139,17 +144,17 @@ async fn attempt(run_state: &Arc<RunState>, life: &Arc<Incarnation>, operation: 
     };
     let deadline = Duration::from_micros(settings.attempt_deadline_us);
     if run_state.faults().duplicates(operation.id, attempt) {
-        ask_twice(run_state, life, operation, attempt, deadline, seconds);
+        ask_twice(run_state, incarnation, operation, attempt, deadline, seconds);
     }
     let log = run_state.log_of(&to);
-    let answer = timeout(deadline, http::ask(run_state, life, &asking)).await;
+    let answer = timeout(deadline, http::ask(run_state, incarnation, &asking)).await;
     let error = match answer {
         // What rests on a log that a backup has replaced says nothing about the present one.
         Ok(Ok(_)) if log.is_none() || log != run_state.log_of(&to) => {
             format!("{to} answered by a log that was replaced")
         }
         Ok(Ok((status, body))) if asking::is_known(status) => {
-            if !life.is_dead() {
+            if !incarnation.is_dead() {
                 run_state.write(|pending| {
                     pending.heard(operation.id, &body);
                     pending.answered(operation.id, status);

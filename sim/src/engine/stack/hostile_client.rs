@@ -21,8 +21,8 @@ use super::{
 use crate::{
     cast,
     engine::{
-        hostile::{Shows, Visit},
-        store::Accusation,
+        hostile::{TokenChoice, Visit},
+        store::StoreViolation,
     },
     marks,
 };
@@ -51,13 +51,13 @@ pub(super) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\ns
                                   sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
 /// Runs until it is dropped. Connections overlap.
-pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
+pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>) {
     let mut tries = 0_u64;
     let mut held: VecDeque<SimStream> = VecDeque::new();
     let mut visits = FuturesUnordered::new();
     loop {
         tries += 1;
-        let identity = (life.number, tries);
+        let identity = (incarnation.number, tries);
         let pause = sleep(Duration::from_millis(run_state.chance.between("stranger pauses", &identity, PAUSE_MS)));
         pin!(pause);
         loop {
@@ -70,30 +70,30 @@ pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
         while held.len() > HELD_MAX {
             held.pop_front();
         }
-        visits.push(visit(Arc::clone(&run_state), Arc::clone(&life), tries));
+        visits.push(visit(Arc::clone(&run_state), Arc::clone(&incarnation), tries));
     }
 }
 
 /// One connection; returns it if it is to be held open.
-async fn visit(run_state: Arc<RunState>, life: Arc<Incarnation>, number: u64) -> Option<SimStream> {
-    let connecting = connect(Arc::clone(&run_state), Arc::clone(&life), cast::bus(), BUS_PORT);
+async fn visit(run_state: Arc<RunState>, incarnation: Arc<Incarnation>, number: u64) -> Option<SimStream> {
+    let connecting = connect(Arc::clone(&run_state), Arc::clone(&incarnation), cast::bus(), BUS_PORT);
     let mut stream = timeout(PATIENCE, connecting).await.ok()?.ok()?;
-    let drawn = run_state.chance.number("stranger tries", &(life.number, number));
+    let drawn = run_state.chance.number("stranger tries", &(incarnation.number, number));
     let attempt = Attempt::of(drawn, number, run_state.plan.settings.guarded);
     // The bus may close at any byte of it.
     stream.write_all(&attempt.opening).await.ok()?;
-    attempt.carry_out(&run_state, &life, &mut stream).await;
+    attempt.carry_out(&run_state, &incarnation, &mut stream).await;
     number.is_multiple_of(HOLDS_ONE_IN).then_some(stream)
 }
 
 /// What arrives within the time limit; none if the bus has closed the connection.
 async fn listen(stream: &mut SimStream) -> Option<Vec<u8>> {
-    let mut heard = vec![0; 4_096];
-    match timeout(PATIENCE, stream.read(&mut heard)).await {
+    let mut received = vec![0; 4_096];
+    match timeout(PATIENCE, stream.read(&mut received)).await {
         Ok(Ok(0) | Err(_)) => None,
         Ok(Ok(length)) => {
-            heard.truncate(length);
-            Some(heard)
+            received.truncate(length);
+            Some(received)
         }
         Err(_) => Some(Vec::new()),
     }
@@ -121,7 +121,7 @@ struct Attempt {
 impl Attempt {
     fn of(drawn: u64, number: u64, guarded: bool) -> Self {
         let visit = Visit::of(drawn, number, guarded);
-        let shows = if guarded { visit.shows } else { Shows::Nothing };
+        let shows = if guarded { visit.shows } else { TokenChoice::Nothing };
         let said = Self {
             opening: request("GET /v1/bus", &upgrade_headers(shows), ""),
             says: visit.says.iter().flat_map(|frame| text(&frame.encode())).collect(),
@@ -183,11 +183,11 @@ impl Attempt {
         }
     }
 
-    async fn carry_out(&self, run_state: &RunState, life: &Incarnation, stream: &mut SimStream) {
-        let mut heard = Some(Vec::new());
+    async fn carry_out(&self, run_state: &RunState, incarnation: &Incarnation, stream: &mut SimStream) {
+        let mut received = Some(Vec::new());
         if !self.says.is_empty() {
-            heard = listen(stream).await;
-            self.look_at(run_state, life, heard.as_deref());
+            received = listen(stream).await;
+            self.look_at(run_state, incarnation, received.as_deref());
             let _ = stream.write_all(&self.says).await;
         }
         if !self.reads {
@@ -197,28 +197,30 @@ impl Attempt {
             let mut byte = [0];
             let end = async { while let Ok(1..) = stream.read(&mut byte).await {} };
             if timeout(DAWDLES, end).await.is_ok() {
-                run_state.mark(&life.host, marks::DAWDLER_CUT);
+                run_state.mark(&incarnation.host, marks::DAWDLER_CUT);
             }
         }
-        if heard.is_some() {
-            let heard = listen(stream).await;
-            self.look_at(run_state, life, heard.as_deref());
+        if received.is_some() {
+            let received = listen(stream).await;
+            self.look_at(run_state, incarnation, received.as_deref());
         }
     }
 
     /// Whoever may not be let in is told so.
-    fn look_at(&self, run_state: &RunState, life: &Incarnation, heard: Option<&[u8]>) {
-        let Some(heard) = heard else { return };
-        let holds = |code: &[u8]| heard.windows(code.len()).any(|window| window == code);
-        if holds(b"\"malformed\"") || holds(b"\"too_large\"") || matches!(status(heard), Some(400 | 413 | 431)) {
-            run_state.mark(&life.host, marks::NONSENSE_REFUSED);
+    fn look_at(&self, run_state: &RunState, incarnation: &Incarnation, received: Option<&[u8]>) {
+        let Some(received) = received else { return };
+        let holds = |code: &[u8]| received.windows(code.len()).any(|window| window == code);
+        if holds(b"\"malformed\"") || holds(b"\"too_large\"") || matches!(status(received), Some(400 | 413 | 431)) {
+            run_state.mark(&incarnation.host, marks::NONSENSE_REFUSED);
         }
-        match status(heard) {
-            Some(401 | 403) if self.must_be_refused => run_state.mark(&life.host, marks::TURNED_AWAY_AT_THE_DOOR),
+        match status(received) {
+            Some(401 | 403) if self.must_be_refused => {
+                run_state.mark(&incarnation.host, marks::TURNED_AWAY_AT_THE_DOOR);
+            }
             Some(status @ (101 | 200..=399)) if self.must_be_refused => {
                 let request = String::from_utf8_lossy(&self.opening);
                 let line = request.lines().next().unwrap_or_default().to_owned();
-                run_state.accuse(Accusation {
+                run_state.accuse(StoreViolation {
                     property: "tokens_are_obeyed",
                     sentence: "an unknown or revoked token admits no client, and a valid one allows only what it names",
                     message: format!("the hostile client sent {line} and was answered with {status}"),
@@ -239,12 +241,12 @@ fn request(line: &str, headers: &str, body: &str) -> Vec<u8> {
     format!("{line} HTTP/1.1\r\nhost: bus\r\n{headers}content-length: {}\r\n\r\n{body}", body.len()).into_bytes()
 }
 
-fn authorization(shows: Shows) -> String {
+fn authorization(shows: TokenChoice) -> String {
     let header = |secret: Secret| format!("authorization: Bearer {}\r\n", secret.reveal());
     shows.secret().map(header).unwrap_or_default()
 }
 
-fn upgrade_headers(shows: Shows) -> String {
+fn upgrade_headers(shows: TokenChoice) -> String {
     format!("{}{UPGRADE}", authorization(shows))
 }
 

@@ -16,19 +16,19 @@ use tokio::sync::watch;
 
 use super::{
     administrator, cluster, customer, hostile_client,
-    network::{HostId, Reachable},
+    network::{HostId, Reachability},
     operator, processes,
     run_state::{Incarnation, RunState},
 };
 use crate::engine::{
     faults::Down,
-    restore::Kept,
+    restore::BackupSnapshot,
     store::Ending,
     times,
     wanted_state::{self, Kind},
 };
 
-/// How long a machine needs at least until it runs another life.
+/// How long a machine needs at least until it runs another incarnation.
 const RESTART_US: u64 = 1_000;
 
 /// What an engine does with hosts.
@@ -40,7 +40,7 @@ pub(crate) trait Machines {
     fn kill(&mut self, host: HostId, silent: bool);
 
     /// Does what is due in the network. Faults may have begun or ended.
-    fn tend_network(&mut self, run_state: &RunState);
+    fn advance_network(&mut self, run_state: &RunState);
 }
 
 /// What a host is for.
@@ -97,32 +97,32 @@ impl Trigger {
 
 /// How a process ended by itself.
 #[derive(Debug)]
-enum Returned {
+enum ProcessExit {
     /// It was asked to, or had done its work.
     Quietly,
     /// It could not go on.
     Because(String),
 }
 
-/// A life while it lasts.
+/// An incarnation while it lasts.
 struct Process {
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     trigger: Trigger,
-    returned: Arc<OnceLock<Returned>>,
+    returned: Arc<OnceLock<ProcessExit>>,
 }
 
 impl Process {
     /// Drops the process and everything that it has spawned: at once, as far as anybody can tell.
     fn kill(self, machines: &mut dyn Machines, silent: bool) -> Arc<Incarnation> {
-        self.life.die(silent);
-        machines.kill(self.life.id, silent);
-        self.life
+        self.incarnation.die(silent);
+        machines.kill(self.incarnation.id, silent);
+        self.incarnation
     }
 }
 
 /// Where a host is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum HostState {
     Up {
         leaving: bool,
     },
@@ -138,9 +138,9 @@ struct Host {
     name: NodeName,
     id: HostId,
     role: Role,
-    standing: Standing,
-    lives: u64,
-    /// Whether the next life begins by playing the past.
+    state: HostState,
+    incarnations: u64,
+    /// Whether the next incarnation begins by playing the past.
     rebuild: bool,
     process: Option<Process>,
     former: Option<Arc<Incarnation>>,
@@ -165,8 +165,8 @@ impl<M: Machines> Hosts<M> {
             name,
             id,
             role,
-            standing: Standing::Down { restart_us: 0 },
-            lives: 0,
+            state: HostState::Down { restart_us: 0 },
+            incarnations: 0,
             rebuild: false,
             process: None,
             former: None,
@@ -176,24 +176,24 @@ impl<M: Machines> Hosts<M> {
     /// Starts the customers again that had done their work, since there is more.
     pub(crate) fn wake_customers(&mut self) {
         for host in &mut self.all {
-            if host.standing == Standing::Finished {
-                host.standing = Standing::Down { restart_us: 0 };
+            if host.state == HostState::Finished {
+                host.state = HostState::Down { restart_us: 0 };
             }
         }
     }
 
     /// Brings every host to where it is wanted.
-    pub(crate) fn tend(&mut self, now_us: u64) {
+    pub(crate) fn reconcile(&mut self, now_us: u64) {
         for host in &mut self.all {
             let wanted = host.wanted(&self.run_state, now_us);
-            match host.standing {
-                Standing::Up { leaving } => {
-                    host.tend_up(&self.run_state, &mut self.machines, wanted, leaving, now_us);
+            match host.state {
+                HostState::Up { leaving } => {
+                    host.reconcile_running(&self.run_state, &mut self.machines, wanted, leaving, now_us);
                 }
-                Standing::Down { restart_us } if wanted.is_none() && restart_us <= now_us => {
+                HostState::Down { restart_us } if wanted.is_none() && restart_us <= now_us => {
                     host.start(&self.run_state, &mut self.machines);
                 }
-                Standing::Down { .. } | Standing::Finished => {}
+                HostState::Down { .. } | HostState::Finished => {}
             }
         }
     }
@@ -209,16 +209,16 @@ impl<M: Machines> Hosts<M> {
         let wanted = run_state.faults().will_restore();
         for fault in wanted {
             if let Some(process) = self.bus().and_then(|(bus, _)| bus.process.as_ref())
-                && !process.life.is_dead()
+                && !process.incarnation.is_dead()
                 && !run_state.backups().has(fault)
             {
-                run_state.keep_backup(&process.life, fault);
+                run_state.keep_backup(&process.incarnation, fault);
             }
         }
     }
 
     /// A backup takes the store's place.
-    pub(crate) fn put_backup_in_place(&mut self, kept: Kept, now_us: u64) {
+    pub(crate) fn put_backup_in_place(&mut self, kept: BackupSnapshot, now_us: u64) {
         let run_state = Arc::clone(&self.run_state);
         if let Some((bus, machines)) = self.bus().filter(|(bus, _)| bus.process.is_some()) {
             bus.take_down(&run_state, machines, false, "killed, since a backup takes the store's place", now_us);
@@ -229,8 +229,8 @@ impl<M: Machines> Hosts<M> {
 
     /// When the next host may start.
     pub(crate) fn due_us(&self, now_us: u64) -> Option<u64> {
-        let restart = |host: &Host| match host.standing {
-            Standing::Down { restart_us } if restart_us > now_us => Some(restart_us),
+        let restart = |host: &Host| match host.state {
+            HostState::Down { restart_us } if restart_us > now_us => Some(restart_us),
             _ => None,
         };
         self.all.iter().filter_map(restart).min()
@@ -252,7 +252,7 @@ impl Host {
         wanted_state::wanted(&run_state.faults(), run_state.plan.settings.survivors, kind, &self.name, now_us)
     }
 
-    fn tend_up(
+    fn reconcile_running(
         &mut self,
         run_state: &RunState,
         machines: &mut dyn Machines,
@@ -261,8 +261,8 @@ impl Host {
         now_us: u64,
     ) {
         let Some(process) = &self.process else { return };
-        if process.life.is_dead() {
-            let silent = process.life.is_silent();
+        if process.incarnation.is_dead() {
+            let silent = process.incarnation.is_silent();
             self.take_down(run_state, machines, silent, "died at a point of the plan", now_us);
         } else if process.returned.get().is_some() {
             self.returned(run_state, machines, leaving, now_us);
@@ -271,7 +271,7 @@ impl Host {
                 Some(Down::Silent) => self.take_down(run_state, machines, true, "power cut", now_us),
                 Some(Down::Killed) => self.take_down(run_state, machines, false, "killed", now_us),
                 Some(Down::Leaving) if !leaving => {
-                    self.standing = Standing::Up { leaving: true };
+                    self.state = HostState::Up { leaving: true };
                     process.trigger.pull();
                 }
                 // Its time to end in peace is over.
@@ -288,10 +288,10 @@ impl Host {
         let stays_down_us = if leaving || is_customer {
             0
         } else {
-            times::restart_us(&run_state.plan.settings, &run_state.chance, &self.name, process.life.number)
+            times::restart_us(&run_state.plan.settings, &run_state.chance, &self.name, process.incarnation.number)
         };
         let mut ending = Ending::Orderly;
-        if let Some(Returned::Because(reason)) = process.returned.get() {
+        if let Some(ProcessExit::Because(reason)) = process.returned.get() {
             run_state.record(&self.name, What::Stopped { reason: reason.clone() });
             ending = Ending::Process;
         }
@@ -299,11 +299,11 @@ impl Host {
         if matches!(self.role, Role::Bus) {
             run_state.end_store(ending);
         }
-        run_state.sockets.set_reachable(self.id, Reachable::Refuses);
-        self.standing = if is_customer {
-            Standing::Finished
+        run_state.sockets.set_reachable(self.id, Reachability::Refuses);
+        self.state = if is_customer {
+            HostState::Finished
         } else {
-            Standing::Down { restart_us: now_us + stays_down_us.max(RESTART_US) }
+            HostState::Down { restart_us: now_us + stays_down_us.max(RESTART_US) }
         };
     }
 
@@ -319,11 +319,11 @@ impl Host {
         if matches!(self.role, Role::Bus) {
             run_state.end_store(if silent { Ending::Power } else { Ending::Process });
         }
-        let reachable = if silent { Reachable::Gone } else { Reachable::Refuses };
+        let reachable = if silent { Reachability::Gone } else { Reachability::Refuses };
         run_state.sockets.set_reachable(self.id, reachable);
         run_state.record(&self.name, What::Stopped { reason: reason.to_owned() });
         self.rebuild |= run_state.faults().destroys_state(&self.name);
-        self.standing = Standing::Down { restart_us: now_us + RESTART_US };
+        self.state = HostState::Down { restart_us: now_us + RESTART_US };
     }
 
     fn start(&mut self, run_state: &Arc<RunState>, machines: &mut dyn Machines) {
@@ -331,66 +331,66 @@ impl Host {
             // Whatever it had held of the simulated world would hold this.
             assert_eq!(Arc::strong_count(&former), 1, "a task of {}'s life {} outlived it", self.name, former.number);
         }
-        self.lives += 1;
-        let life = Arc::new(Incarnation::new(self.name.clone(), self.id, self.lives));
+        self.incarnations += 1;
+        let incarnation = Arc::new(Incarnation::new(self.name.clone(), self.id, self.incarnations));
         let (trigger, shutdown) = Trigger::new();
         let returned = Arc::new(OnceLock::new());
-        run_state.sockets.set_reachable(self.id, Reachable::Runs);
+        run_state.sockets.set_reachable(self.id, Reachability::Runs);
         let lived = live(
             Arc::clone(run_state),
-            Arc::clone(&life),
+            Arc::clone(&incarnation),
             self.role.clone(),
             shutdown,
             std::mem::take(&mut self.rebuild),
             Arc::clone(&returned),
         );
         machines.start(self.id, Box::pin(lived));
-        self.process = Some(Process { life, trigger, returned });
-        self.standing = Standing::Up { leaving: false };
+        self.process = Some(Process { incarnation, trigger, returned });
+        self.state = HostState::Up { leaving: false };
     }
 }
 
-/// A life, from the start of its process to its end.
+/// An incarnation, from the start of its process to its end.
 async fn live(
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     role: Role,
     shutdown: Shutdown,
     rebuild: bool,
-    returned: Arc<OnceLock<Returned>>,
+    returned: Arc<OnceLock<ProcessExit>>,
 ) {
     let at = Arc::clone(&run_state);
     let reason = match role {
-        Role::Bus | Role::Member => processes::bus(run_state, life, shutdown.bus).await,
+        Role::Bus | Role::Member => processes::bus(run_state, incarnation, shutdown.bus).await,
         Role::Instance { service, .. } => {
-            processes::instance(run_state, life, &service, rebuild, shutdown.instance).await
+            processes::instance(run_state, incarnation, &service, rebuild, shutdown.instance).await
         }
         Role::Customer { number } => {
-            customer::run(run_state, life, number).await;
+            customer::run(run_state, incarnation, number).await;
             None
         }
         Role::Administrator => {
-            administrator::run(run_state, life).await;
+            administrator::run(run_state, incarnation).await;
             None
         }
         Role::Operator => {
-            operator::run(run_state, life).await;
+            operator::run(run_state, incarnation).await;
             None
         }
         Role::Reader => {
-            cluster::reader::run(run_state, life).await;
+            cluster::reader::run(run_state, incarnation).await;
             None
         }
         Role::LossAcceptor => {
-            cluster::accept_losses(run_state, life).await;
+            cluster::accept_losses(run_state, incarnation).await;
             None
         }
         Role::Stranger => {
-            hostile_client::run(run_state, life).await;
+            hostile_client::run(run_state, incarnation).await;
             None
         }
     };
     // It is set once, here.
-    let _ = returned.set(reason.map_or(Returned::Quietly, Returned::Because));
+    let _ = returned.set(reason.map_or(ProcessExit::Quietly, ProcessExit::Because));
     at.note_host();
 }

@@ -28,7 +28,7 @@ impl NoAnswer {
 }
 
 /// A request on its way to a host.
-pub(crate) struct Asking<'a> {
+pub(crate) struct HttpRequest<'a> {
     pub(crate) to: &'a NodeName,
     pub(crate) port: u16,
     pub(crate) method: &'a str,
@@ -44,20 +44,20 @@ pub(crate) struct Asking<'a> {
 /// Sends a request and reads the answer: status and body.
 pub(crate) async fn ask(
     run_state: &Arc<RunState>,
-    life: &Arc<Incarnation>,
-    asking: &Asking<'_>,
+    incarnation: &Arc<Incarnation>,
+    asking: &HttpRequest<'_>,
 ) -> Result<(u16, String), NoAnswer> {
-    let (status, body) = fetch(run_state, life, asking).await?;
+    let (status, body) = fetch(run_state, incarnation, asking).await?;
     Ok((status, String::from_utf8_lossy(&body).into_owned()))
 }
 
-/// The same with a body that need not be text.
+/// Sends a request and reads the answer, whose body need not be text.
 pub(crate) async fn fetch(
     run_state: &Arc<RunState>,
-    life: &Arc<Incarnation>,
-    asking: &Asking<'_>,
+    incarnation: &Arc<Incarnation>,
+    asking: &HttpRequest<'_>,
 ) -> Result<(u16, Bytes), NoAnswer> {
-    let stream = connect(Arc::clone(run_state), Arc::clone(life), asking.to.clone(), asking.port)
+    let stream = connect(Arc::clone(run_state), Arc::clone(incarnation), asking.to.clone(), asking.port)
         .await
         .map_err(|error| NoAnswer::of("connecting", &error))?;
     let (mut sender, connection) =
@@ -67,7 +67,7 @@ pub(crate) async fn fetch(
         let _ = connection.await;
     });
     let _driving = Ends(driving);
-    let request = request(life, asking).map_err(|error| NoAnswer::of("asking", &error))?;
+    let request = request(incarnation, asking).map_err(|error| NoAnswer::of("asking", &error))?;
     let response = sender.send_request(request).await.map_err(|error| NoAnswer::of("asking", &error))?;
     let status = response.status().as_u16();
     let body = Limited::new(response.into_body(), BODY_BYTES_MAX)
@@ -86,12 +86,12 @@ impl Drop for Ends {
     }
 }
 
-fn request(life: &Incarnation, asking: &Asking<'_>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+fn request(incarnation: &Incarnation, asking: &HttpRequest<'_>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
     let mut request = Request::builder()
         .method(asking.method)
         .uri(asking.path)
         .header("host", asking.to.as_str())
-        .header("caller", life.host.as_str());
+        .header("caller", incarnation.host.as_str());
     if let Some(key) = &asking.idempotency_key {
         request = request.header("idempotency-key", key);
     }

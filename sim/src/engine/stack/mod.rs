@@ -59,8 +59,8 @@ use tokio::{
 
 use self::{
     hosts::Machines,
-    network::{HostId, Network, Wires},
-    run_loop::{Ended, RunLoop},
+    network::{HostId, Network, SharedNetwork},
+    run_loop::{RunLoop, RunRemains},
     run_state::RunState,
 };
 use crate::{
@@ -77,11 +77,11 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     let run_state = {
         let _within = runtime.enter();
         run_loop::initial_state(scenario, plan, options, |links| {
-            Box::new(wires.insert(Wires::new(Network::new(links, plan.settings.tick_us))).clone())
+            Box::new(wires.insert(SharedNetwork::new(Network::new(links, plan.settings.tick_us))).clone())
         })
     };
     let wires = wires.unwrap_or_else(|| panic!("a run has a network"));
-    let mut ended = Ended::new(&run_state);
+    let mut ended = RunRemains::new(&run_state);
     let finished = catch_unwind(AssertUnwindSafe(|| {
         runtime.block_on(async {
             let tasks = Tasks { tasks: Vec::new(), wires: wires.clone() };
@@ -116,7 +116,7 @@ fn runtime() -> Runtime {
 struct Tasks {
     /// By host.
     tasks: Vec<Option<AbortHandle>>,
-    wires: Wires,
+    wires: SharedNetwork,
 }
 
 impl Machines for Tasks {
@@ -132,7 +132,7 @@ impl Machines for Tasks {
         }
     }
 
-    fn tend_network(&mut self, run_state: &RunState) {
+    fn advance_network(&mut self, run_state: &RunState) {
         self.wires.act(run_state, Network::arrive);
     }
 }

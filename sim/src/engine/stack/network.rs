@@ -22,7 +22,7 @@ use std::{
 use bytes::{Buf, Bytes};
 use tokio::io::ReadBuf;
 
-pub(crate) use self::sockets::Wires;
+pub(crate) use self::sockets::SharedNetwork;
 use super::{links::Links, run_state::Incarnation};
 use crate::engine::{
     faults::{FaultTable, LinkState},
@@ -38,7 +38,7 @@ pub(crate) struct HostId(pub(crate) usize);
 
 /// How a host is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reachable {
+pub(crate) enum Reachability {
     /// Its process runs.
     Runs,
     /// Its process is gone, and the machine says so.
@@ -56,7 +56,7 @@ pub(crate) type EndId = (ConnectionId, Side);
 
 /// What travels.
 #[derive(Debug)]
-enum Parcel {
+enum Packet {
     /// May I?
     Open,
     /// You may.
@@ -70,30 +70,30 @@ enum Parcel {
     Reset,
 }
 
-/// A parcel on its way. They arrive by time, and those of one time in the order in which they were sent.
+/// A packet on its way. They arrive by time, and those of one time in the order in which they were sent.
 #[derive(Debug)]
-struct Flight {
+struct PacketInFlight {
     at_us: u64,
     number: u64,
     to: EndId,
-    parcel: Parcel,
+    packet: Packet,
 }
 
-impl PartialEq for Flight {
+impl PartialEq for PacketInFlight {
     fn eq(&self, other: &Self) -> bool {
         self.number == other.number
     }
 }
 
-impl Eq for Flight {}
+impl Eq for PacketInFlight {}
 
-impl PartialOrd for Flight {
+impl PartialOrd for PacketInFlight {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Flight {
+impl Ord for PacketInFlight {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (self.at_us, self.number).cmp(&(other.at_us, other.number))
     }
@@ -121,11 +121,11 @@ struct End {
     reset: bool,
     /// This side has ended.
     has_finished: bool,
-    /// A parcel of this side was lost: no later one arrives.
+    /// A packet of this side was lost: no later one arrives.
     lost: bool,
     /// Bytes of this side that the other has not read.
     unread: usize,
-    /// When the last parcel of this side arrives.
+    /// When the last packet of this side arrives.
     last_us: u64,
     reader: Option<Waker>,
     writer: Option<Waker>,
@@ -172,8 +172,8 @@ impl Connection {
 }
 
 #[derive(Debug)]
-struct Listening {
-    life: Arc<Incarnation>,
+struct ListenerState {
+    incarnation: Arc<Incarnation>,
     waiting: VecDeque<ConnectionId>,
     waker: Option<Waker>,
 }
@@ -182,13 +182,13 @@ struct Listening {
 pub(crate) struct Network {
     links: Links,
     tick_us: u64,
-    reachable: Vec<Reachable>,
-    listening: BTreeMap<(HostId, u16), Listening>,
+    reachable: Vec<Reachability>,
+    listening: BTreeMap<(HostId, u16), ListenerState>,
     connections: Vec<Option<Box<Connection>>>,
-    flying: BinaryHeap<Reverse<Flight>>,
+    flying: BinaryHeap<Reverse<PacketInFlight>>,
     flights: u64,
     /// Has arrived where a link holds it back.
-    held: Vec<Flight>,
+    held: Vec<PacketInFlight>,
     /// The fault table's count of changes when `held` was looked at.
     held_changes: u64,
 }
@@ -204,7 +204,7 @@ impl Network {
     pub(crate) fn new(links: Links, tick_us: u64) -> Self {
         Self {
             tick_us,
-            reachable: vec![Reachable::Gone; links.hosts()],
+            reachable: vec![Reachability::Gone; links.hosts()],
             links,
             listening: BTreeMap::new(),
             connections: Vec::new(),
@@ -215,11 +215,11 @@ impl Network {
         }
     }
 
-    pub(crate) fn reachable(&self, host: HostId) -> Reachable {
+    pub(crate) fn reachable(&self, host: HostId) -> Reachability {
         self.reachable[host.0]
     }
 
-    pub(crate) fn set_reachable(&mut self, host: HostId, reachable: Reachable) {
+    pub(crate) fn set_reachable(&mut self, host: HostId, reachable: Reachability) {
         self.reachable[host.0] = reachable;
     }
 
@@ -228,7 +228,7 @@ impl Network {
         self.links.link(faults, from, to).latency_us
     }
 
-    /// When the next parcel arrives.
+    /// When the next packet arrives.
     pub(crate) fn due_us(&self) -> Option<u64> {
         self.flying.peek().map(|Reverse(flight)| flight.at_us)
     }
@@ -257,8 +257,8 @@ impl Network {
         self.connection(id).map(|connection| connection.end(side))
     }
 
-    /// Sends a parcel from one end to the other.
-    fn send(&mut self, moment: Moment<'_>, (id, from): EndId, parcel: Parcel) {
+    /// Sends a packet from one end to the other.
+    fn send(&mut self, moment: Moment<'_>, (id, from): EndId, packet: Packet) {
         let Some(connection) = self.connections[id.0].as_deref_mut() else { return };
         let to_host = connection.end(from.other()).host;
         let end = connection.end(from);
@@ -270,10 +270,10 @@ impl Network {
         let at_us = (moment.now_us + link.latency_us.max(1)).next_multiple_of(self.tick_us).max(end.last_us);
         end.last_us = at_us;
         self.flights += 1;
-        self.flying.push(Reverse(Flight { at_us, number: self.flights, to: (id, from.other()), parcel }));
+        self.flying.push(Reverse(PacketInFlight { at_us, number: self.flights, to: (id, from.other()), packet }));
     }
 
-    fn hand_over(&mut self, moment: Moment<'_>, flight: Flight) {
+    fn hand_over(&mut self, moment: Moment<'_>, flight: PacketInFlight) {
         let (id, side) = flight.to;
         let Some(connection) = self.connections[id.0].as_deref_mut() else { return };
         let to_host = connection.end(side).host;
@@ -283,35 +283,35 @@ impl Network {
             LinkState::Held if !sender.lost => return self.held.push(flight),
             LinkState::Held | LinkState::Open => {}
         }
-        if sender.lost || self.reachable[to_host.0] == Reachable::Gone {
+        if sender.lost || self.reachable[to_host.0] == Reachability::Gone {
             return;
         }
         let end = connection.end(side);
-        match (flight.parcel, end.state) {
-            (Parcel::Open, _) => self.knock(moment, id),
-            (Parcel::Opened, EndState::Opening) => {
+        match (flight.packet, end.state) {
+            (Packet::Open, _) => self.knock(moment, id),
+            (Packet::Opened, EndState::Opening) => {
                 end.state = EndState::Open;
                 end.wake();
             }
-            (Parcel::Refused, _) => {
+            (Packet::Refused, _) => {
                 end.state = EndState::Refused;
                 end.wake();
             }
-            (Parcel::Bytes(bytes), EndState::Open) => {
+            (Packet::Bytes(bytes), EndState::Open) => {
                 if !end.reset {
                     end.inbox.push_back(bytes);
                     end.wake();
                 }
             }
-            (Parcel::Bytes(_) | Parcel::Opened, _) => {
+            (Packet::Bytes(_) | Packet::Opened, _) => {
                 // Nobody holds this end any more, and its machine says so.
-                self.send(moment, (id, side), Parcel::Reset);
+                self.send(moment, (id, side), Packet::Reset);
             }
-            (Parcel::End, _) => {
+            (Packet::End, _) => {
                 end.peer_ended = true;
                 end.wake();
             }
-            (Parcel::Reset, _) => {
+            (Packet::Reset, _) => {
                 end.reset = true;
                 end.wake();
             }
@@ -322,34 +322,34 @@ impl Network {
     fn knock(&mut self, moment: Moment<'_>, id: ConnectionId) {
         let Some(connection) = self.connections[id.0].as_deref_mut() else { return };
         let at = (connection.listener.host, connection.port);
-        match self.listening.get_mut(&at).filter(|listening| !listening.life.is_dead()) {
+        match self.listening.get_mut(&at).filter(|listening| !listening.incarnation.is_dead()) {
             Some(listening) => {
                 connection.listener.state = EndState::Open;
                 listening.waiting.push_back(id);
                 if let Some(waker) = listening.waker.take() {
                     waker.wake();
                 }
-                self.send(moment, (id, Side::Listener), Parcel::Opened);
+                self.send(moment, (id, Side::Listener), Packet::Opened);
             }
-            None => self.send(moment, (id, Side::Listener), Parcel::Refused),
+            None => self.send(moment, (id, Side::Listener), Packet::Refused),
         }
     }
 
-    /// Listens on a port of a life's host. A dead life's listener gives way.
-    pub(crate) fn listen(&mut self, life: &Arc<Incarnation>, port: u16) -> io::Result<()> {
-        let at = (life.id, port);
-        if self.listening.get(&at).is_some_and(|listening| !listening.life.is_dead()) {
+    /// Listens on a port of an incarnation's host. A dead incarnation's listener gives way.
+    pub(crate) fn listen(&mut self, incarnation: &Arc<Incarnation>, port: u16) -> io::Result<()> {
+        let at = (incarnation.id, port);
+        if self.listening.get(&at).is_some_and(|listening| !listening.incarnation.is_dead()) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
-        let listening = Listening { life: Arc::clone(life), waiting: VecDeque::new(), waker: None };
+        let listening = ListenerState { incarnation: Arc::clone(incarnation), waiting: VecDeque::new(), waker: None };
         self.listening.insert(at, listening);
         Ok(())
     }
 
     /// Ends listening. Whoever knocked and was not let in is reset.
-    pub(crate) fn deafen(&mut self, moment: Moment<'_>, life: &Incarnation, port: u16) {
-        let at = (life.id, port);
-        if self.listening.get(&at).is_none_or(|listening| listening.life.number != life.number) {
+    pub(crate) fn deafen(&mut self, moment: Moment<'_>, incarnation: &Incarnation, port: u16) {
+        let at = (incarnation.id, port);
+        if self.listening.get(&at).is_none_or(|listening| listening.incarnation.number != incarnation.number) {
             return;
         }
         let waiting = self.listening.remove(&at).map(|listening| listening.waiting);
@@ -357,8 +357,8 @@ impl Network {
             if let Some(end) = self.end((id, Side::Listener)) {
                 end.state = EndState::Gone;
             }
-            if !life.is_silent() {
-                self.send(moment, (id, Side::Listener), Parcel::Reset);
+            if !incarnation.is_silent() {
+                self.send(moment, (id, Side::Listener), Packet::Reset);
             }
             self.forget(id);
         }
@@ -367,11 +367,11 @@ impl Network {
     /// The next connection on a port, with its caller's host.
     pub(crate) fn poll_accept(
         &mut self,
-        life: &Incarnation,
+        incarnation: &Incarnation,
         port: u16,
         context: &Context<'_>,
     ) -> Poll<(ConnectionId, HostId)> {
-        let Some(listening) = self.listening.get_mut(&(life.id, port)) else { return Poll::Pending };
+        let Some(listening) = self.listening.get_mut(&(incarnation.id, port)) else { return Poll::Pending };
         if let Some(id) = listening.waiting.pop_front()
             && let Some(connection) = self.connections[id.0].as_deref_mut()
         {
@@ -386,7 +386,7 @@ impl Network {
         let id = ConnectionId(self.connections.len());
         let connection = Connection { port, caller: End::new(from), listener: End::new(to) };
         self.connections.push(Some(Box::new(connection)));
-        self.send(moment, (id, Side::Caller), Parcel::Open);
+        self.send(moment, (id, Side::Caller), Packet::Open);
         id
     }
 
@@ -468,7 +468,7 @@ impl Network {
             return Poll::Pending;
         }
         end.unread += count;
-        self.send(moment, at, Parcel::Bytes(Bytes::copy_from_slice(&bytes[..count])));
+        self.send(moment, at, Packet::Bytes(Bytes::copy_from_slice(&bytes[..count])));
         Poll::Ready(Ok(count))
     }
 
@@ -477,7 +477,7 @@ impl Network {
         let Some(end) = self.end(at) else { return };
         if !end.has_finished && !end.reset {
             end.has_finished = true;
-            self.send(moment, at, Parcel::End);
+            self.send(moment, at, Packet::End);
         }
     }
 
@@ -486,8 +486,8 @@ impl Network {
         let Some(end) = self.end(at) else { return };
         let word = match end.state {
             _ if silent || end.reset => None,
-            EndState::Open if !end.inbox.is_empty() => Some(Parcel::Reset),
-            EndState::Open if !end.has_finished => Some(Parcel::End),
+            EndState::Open if !end.inbox.is_empty() => Some(Packet::Reset),
+            EndState::Open if !end.has_finished => Some(Packet::End),
             _ => None,
         };
         end.state = EndState::Gone;

@@ -30,24 +30,24 @@ use crate::{
 /// What is sent at once of a backup.
 const PIECE_BYTES: usize = 16 << 10;
 
-/// The store, for one life of the bus.
+/// The store, for one incarnation of the bus.
 pub(crate) struct SimPort {
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
 }
 
 impl SimPort {
-    pub(crate) fn new(run_state: &Arc<RunState>, life: &Arc<Incarnation>) -> Self {
-        Self { run_state: Arc::clone(run_state), life: Arc::clone(life) }
+    pub(crate) fn new(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>) -> Self {
+        Self { run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation) }
     }
 
     /// The answer, after the time that this call takes.
     fn answer<T: Send + 'static>(&self, after_us: u64, result: Result<T, StoreError>) -> Pending<T> {
         let after = Duration::from_micros(after_us + self.run_state.faults().extra_store_us());
-        let life = Arc::clone(&self.life);
+        let incarnation = Arc::clone(&self.incarnation);
         Box::pin(async move {
             sleep(after).await;
-            if life.is_dead() {
+            if incarnation.is_dead() {
                 return pending().await;
             }
             result
@@ -60,12 +60,12 @@ impl SimPort {
         after_us: u64,
         call: impl FnOnce(&mut RunStore) -> Result<T, StoreError>,
     ) -> Pending<T> {
-        if self.life.is_dead() {
+        if self.incarnation.is_dead() {
             return Box::pin(pending());
         }
         let (result, passed) = self.run_state.call_store(call);
         let extra_us = passed.extra_us;
-        if !self.run_state.pass(&self.life, passed) {
+        if !self.run_state.pass(&self.incarnation, passed) {
             return Box::pin(pending());
         }
         self.answer(after_us + extra_us, result)
@@ -90,12 +90,12 @@ impl SimPort {
 
 impl StorePort for SimPort {
     fn recover(&self) -> Pending<Recovered> {
-        let identity = ("recover", self.life.number);
+        let identity = ("recover", self.incarnation.number);
         self.call(self.commit_us(&identity), RunStore::recover)
     }
 
     fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
-        if self.life.is_dead() {
+        if self.incarnation.is_dead() {
             return Box::pin(pending());
         }
         let after_us = self.commit_us(&identity::of_commit(&commit));
@@ -104,16 +104,16 @@ impl StorePort for SimPort {
         let (committed, passed) = self.run_state.call_store(|store| store.commit(&commit, fails));
         if committed.durable {
             self.run_state.observe(&commit);
-            self.run_state.record(&self.life.host, What::CommitDurable { commit });
-        } else if let Err(error) = &committed.told {
-            self.run_state.record(&self.life.host, What::CommitFailed { sequence, error: error.to_string() });
+            self.run_state.record(&self.incarnation.host, What::CommitDurable { commit });
+        } else if let Err(error) = &committed.reported {
+            self.run_state.record(&self.incarnation.host, What::CommitFailed { sequence, error: error.to_string() });
         }
         let extra_us = passed.extra_us;
         let point = Point { name: points::COMMIT_DURABLE, identity: Identity::Sequence(sequence) };
-        if !self.run_state.pass(&self.life, passed) || !self.run_state.reach(&self.life, point) {
+        if !self.run_state.pass(&self.incarnation, passed) || !self.run_state.reach(&self.incarnation, point) {
             return Box::pin(pending());
         }
-        self.answer(after_us + extra_us, committed.told)
+        self.answer(after_us + extra_us, committed.reported)
     }
 
     fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {
@@ -133,7 +133,7 @@ impl StorePort for SimPort {
     }
 
     fn back_up(&self, _: Option<u64>) -> Pending<BackedUp> {
-        self.call(self.commit_us(&("backup", self.life.number)), RunStore::back_up)
+        self.call(self.commit_us(&("backup", self.incarnation.number)), RunStore::back_up)
     }
 
     fn take_backup(&self, backed_up: &BackedUp) -> io::Result<Pieces> {
@@ -154,6 +154,6 @@ impl StorePort for SimPort {
     }
 
     fn current_term(&self) -> Pending<Term> {
-        self.ask(self.read_us("current term", &self.life.number), |store| store.current_term())
+        self.ask(self.read_us("current term", &self.incarnation.number), |store| store.current_term())
     }
 }

@@ -19,41 +19,41 @@ use super::{
 };
 use crate::engine::setup;
 
-/// Runs a life of the bus. The reason, if it ended without being asked to.
-pub(crate) async fn bus(run_state: Arc<RunState>, life: Arc<Incarnation>, shutdown: Shutdown) -> Option<String> {
+/// Runs an incarnation of the bus. The reason, if it ended without being asked to.
+pub(crate) async fn bus(run_state: Arc<RunState>, incarnation: Arc<Incarnation>, shutdown: Shutdown) -> Option<String> {
     let config = setup::server_config(&run_state.plan);
-    let listener = match SimListener::bind(&run_state, &life, BUS_PORT) {
+    let listener = match SimListener::bind(&run_state, &incarnation, BUS_PORT) {
         Ok(listener) => listener,
         Err(error) => return Some(format!("the port is taken: {error}")),
     };
-    let world = world::world(&run_state, &life, None);
+    let world = world::world(&run_state, &incarnation, None);
     let port: Arc<dyn StorePort> = if run_state.plan.is_of_cluster() {
-        Arc::new(cluster::member(&run_state, &life, &world))
+        Arc::new(cluster::member(&run_state, &incarnation, &world))
     } else {
-        Arc::new(SimPort::new(&run_state, &life))
+        Arc::new(SimPort::new(&run_state, &incarnation))
     };
     server::serve(Parts { listener, port, world, config, shutdown }).await.err().map(|error| error.to_string())
 }
 
-/// Runs a life of an instance. The reason, if it ended without being asked to.
+/// Runs an incarnation of an instance. The reason, if it ended without being asked to.
 pub(crate) async fn instance(
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     service: &ServiceSpec,
     rebuild: bool,
     shutdown: watch::Receiver<bool>,
 ) -> Option<String> {
-    let listener = match SimListener::bind(&run_state, &life, SERVICE_PORT) {
+    let listener = match SimListener::bind(&run_state, &incarnation, SERVICE_PORT) {
         Ok(listener) => listener,
         Err(error) => return Some(format!("the port is taken: {error}")),
     };
     let handler_faults = setup::handler_faults(&run_state.plan, &run_state.chance, &service.name, &run_state.healed);
-    let identity = (&life.host, life.number);
+    let identity = (&incarnation.host, incarnation.number);
     let config = setup::instance_config(&run_state.plan, &run_state.chance, identity, rebuild, handler_faults);
     let machine = run_state.releases.make(service, config, run_state.now().0);
     let machine = crate::engine::holding::behind(run_state.faults().hold(), &service.name, machine);
-    let buses = SimConnector::all(&run_state, &life);
-    let world = world::world(&run_state, &life, Some(service.name.clone()));
+    let buses = SimConnector::all(&run_state, &incarnation);
+    let world = world::world(&run_state, &incarnation, Some(service.name.clone()));
     // It records its own end.
     let _ = driver::run_among(machine, buses, Some(listener), world, shutdown).await;
     None

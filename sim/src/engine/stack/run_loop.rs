@@ -103,7 +103,7 @@ fn add_hosts<M: Machines>(scenario: &dyn Scenario, plan: &Plan, hosts: &mut Host
 }
 
 /// What became of a run, whose hosts may be gone.
-pub(crate) struct Ended {
+pub(crate) struct RunRemains {
     pub(crate) run_state: Arc<RunState>,
     pub(crate) now_us: u64,
     panicked: bool,
@@ -120,10 +120,10 @@ pub(crate) struct RunLoop<'a, M> {
     /// When faults and hosts must be looked after, and the faults' count of changes when they were.
     due_us: u64,
     seen: Option<u64>,
-    pub(crate) ended: &'a mut Ended,
+    pub(crate) ended: &'a mut RunRemains,
 }
 
-impl Ended {
+impl RunRemains {
     pub(crate) fn new(run_state: &Arc<RunState>) -> Self {
         Self { run_state: Arc::clone(run_state), now_us: 0, panicked: false, stuck: false }
     }
@@ -145,7 +145,7 @@ impl Ended {
 }
 
 impl<'a, M: Machines> RunLoop<'a, M> {
-    pub(crate) fn begin(scenario: &'a dyn Scenario, watch: &'a Watch, machines: M, ended: &'a mut Ended) -> Self {
+    pub(crate) fn begin(scenario: &'a dyn Scenario, watch: &'a Watch, machines: M, ended: &'a mut RunRemains) -> Self {
         let run_state = Arc::clone(&ended.run_state);
         let services = scenario.services().into_iter().map(|service| service.name).collect();
         let mut hosts = Hosts::new(&run_state, machines);
@@ -170,17 +170,18 @@ impl<'a, M: Machines> RunLoop<'a, M> {
             self.change_faults();
         }
         self.pass_deadlines();
-        self.hosts.machines.tend_network(&run_state);
+        self.hosts.machines.advance_network(&run_state);
         let changes = run_state.faults().changes();
         let has_changed = run_state.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes);
         if has_changed {
-            self.hosts.tend(now_us);
+            self.hosts.reconcile(now_us);
             let faults = run_state.faults();
             self.seen = Some(faults.changes());
             let due = faults.next_change_us(now_us).into_iter().chain(self.hosts.due_us(now_us));
             self.due_us = due.min().unwrap_or(u64::MAX);
         }
-        let database_us = run_state.cluster().map_or(u64::MAX, |mut cluster| cluster.tend(&run_state, has_changed));
+        let database_us =
+            run_state.cluster().map_or(u64::MAX, |mut cluster| cluster.reconcile(&run_state, has_changed));
         if self.watch.first().is_some() {
             self.ended.accuse_panic(self.watch);
         }

@@ -24,7 +24,7 @@ use tokio::{sync::Notify, time::Instant};
 use super::{
     cluster::Cluster,
     links::Links,
-    network::{HostId, Reachable},
+    network::{HostId, Reachability},
     sockets::Sockets,
 };
 use crate::{
@@ -35,8 +35,8 @@ use crate::{
         faults::{Down, FaultTable},
         pending_operations::PendingOperations,
         phases::simulator,
-        restore::{Backups, Kept, TOLD_OF_FORMER_LOG},
-        store::{Accusation, Ending, Passed, RunStore, no_backup},
+        restore::{BackupSnapshot, Backups, TOLD_OF_FORMER_LOG},
+        store::{Ending, RunStore, StoreActivity, StoreViolation, no_backup},
         times,
     },
     fault::{Harm, points},
@@ -46,7 +46,7 @@ use crate::{
     recorder::Recorder,
 };
 
-/// One life of a host. Whatever a process of it holds of the simulated world holds the life, too.
+/// One incarnation of a host. Whatever a process of it holds of the simulated world holds the incarnation, too.
 #[derive(Debug)]
 pub(crate) struct Incarnation {
     pub(crate) host: NodeName,
@@ -87,7 +87,7 @@ pub(crate) struct RunState {
     began: Instant,
     /// The run's time, if the runtime does not tell it: where the engine does, and once the run is over. Otherwise
     /// [`u64::MAX`].
-    told_us: AtomicU64,
+    engine_time_us: AtomicU64,
     recorder: Mutex<Option<Recorder>>,
     faults: Mutex<FaultTable>,
     store: Mutex<RunStore>,
@@ -141,7 +141,7 @@ impl RunState {
         Self {
             sockets: network(links),
             began: Instant::now(),
-            told_us: AtomicU64::new(u64::MAX),
+            engine_time_us: AtomicU64::new(u64::MAX),
             recorder: Mutex::new(Some(recorder)),
             faults: Mutex::new(FaultTable::of_plan(chance.clone(), &plan, crate::engine::EPOCH_US)),
             store: Mutex::new(RunStore::new(&plan)),
@@ -168,27 +168,27 @@ impl RunState {
 
     /// The run's time.
     pub(crate) fn now(&self) -> Timestamp {
-        match self.told_us.load(Ordering::Relaxed) {
+        match self.engine_time_us.load(Ordering::Relaxed) {
             u64::MAX => Timestamp(self.began.elapsed().as_micros() as u64),
-            told_us => Timestamp(told_us),
+            engine_time_us => Timestamp(engine_time_us),
         }
     }
 
     /// The engine says what time it is in the run. It does so from the beginning, or never.
-    pub(crate) fn tell_time(&self, now_us: u64) {
-        self.told_us.store(now_us, Ordering::Relaxed);
+    pub(crate) fn set_time(&self, now_us: u64) {
+        self.engine_time_us.store(now_us, Ordering::Relaxed);
     }
 
     /// The time stands still from now on: what is dropped after the run may ask for it, without a runtime.
     pub(crate) fn end_time(&self) {
-        self.tell_time(self.now().0);
+        self.set_time(self.now().0);
     }
 
     /// This time of the run, as the runtime of the caller counts.
     pub(crate) fn instant(&self, us: u64) -> Instant {
-        match self.told_us.load(Ordering::Relaxed) {
+        match self.engine_time_us.load(Ordering::Relaxed) {
             u64::MAX => self.began + Duration::from_micros(us),
-            told_us => Instant::now() + Duration::from_micros(us.saturating_sub(told_us)),
+            engine_time_us => Instant::now() + Duration::from_micros(us.saturating_sub(engine_time_us)),
         }
     }
 
@@ -362,7 +362,7 @@ impl RunState {
         let count = self.instances.get(service).copied().unwrap_or(1);
         let mut hosts: Vec<NodeName> = (0..count).map(|n| cast::instance(service, n as usize)).collect();
         if self.inspecting.load(Ordering::Relaxed) {
-            hosts.retain(|host| self.id(host).is_some_and(|id| self.sockets.reachable(id) == Reachable::Runs));
+            hosts.retain(|host| self.id(host).is_some_and(|id| self.sockets.reachable(id) == Reachability::Runs));
         }
         hosts
     }
@@ -381,7 +381,7 @@ impl RunState {
     }
 
     /// Calls the store with the disk as the faults have it, and tells what the call has met.
-    pub(crate) fn call_store<T>(&self, call: impl FnOnce(&mut RunStore) -> T) -> (T, Passed) {
+    pub(crate) fn call_store<T>(&self, call: impl FnOnce(&mut RunStore) -> T) -> (T, StoreActivity) {
         let has_disk = self.plan.settings.store == StoreKind::Disk;
         let disk = has_disk.then(|| self.faults().disk(&cast::bus()));
         let follower_crashes = if has_disk { self.faults().follower() } else { None };
@@ -395,7 +395,7 @@ impl RunState {
         (answer, store.passed())
     }
 
-    /// A life of the bus is over.
+    /// An incarnation of the bus is over.
     pub(crate) fn end_store(&self, ending: Ending) {
         let ((), passed) = self.call_store(|store| store.end(ending));
         for mark in passed.marks {
@@ -419,15 +419,15 @@ impl RunState {
                 None => {}
             }
             let (progress, ended) = (self.progress().clone(), self.pending().ended());
-            self.backups().keep(fault, Kept { store, progress, ended, as_of });
+            self.backups().keep(fault, BackupSnapshot { store, progress, ended, as_of });
         }
         self.pass(bus, passed);
     }
 
     /// A backup takes the store's place. No bus is at work.
-    pub(crate) fn replace_log(&self, kept: Kept) {
+    pub(crate) fn replace_log(&self, kept: BackupSnapshot) {
         let record = kept.record();
-        let Kept { store, progress, ended, .. } = kept;
+        let BackupSnapshot { store, progress, ended, .. } = kept;
         let brought_back = self.store().put_in_place(store);
         self.go_back_to(progress);
         self.record(&simulator(), record);
@@ -442,8 +442,8 @@ impl RunState {
     }
 
     /// Something that no property can see.
-    pub(crate) fn accuse(&self, accusation: Accusation) {
-        let Accusation { property, sentence, message } = accusation;
+    pub(crate) fn accuse(&self, accusation: StoreViolation) {
+        let StoreViolation { property, sentence, message } = accusation;
         self.with_recorder(|recorder| {
             let step = recorder.step();
             recorder.accuse(Violation { property, sentence, step, message, steps: Vec::new() });
@@ -451,47 +451,47 @@ impl RunState {
         self.attention.notify_one();
     }
 
-    /// A life of the bus hears of what a call of its store has met; whether it goes on.
-    pub(crate) fn pass(&self, life: &Incarnation, passed: Passed) -> bool {
+    /// An incarnation of the bus hears of what a call of its store has met; whether it goes on.
+    pub(crate) fn pass(&self, incarnation: &Incarnation, passed: StoreActivity) -> bool {
         for mark in passed.marks {
-            self.mark(&life.host, mark);
+            self.mark(&incarnation.host, mark);
         }
         for commit in passed.proved {
             self.observe(&commit);
-            self.record(&life.host, What::CommitDurable { commit });
+            self.record(&incarnation.host, What::CommitDurable { commit });
         }
         for record in passed.stored.into_iter().chain(passed.followed) {
-            self.record(&life.host, record);
+            self.record(&incarnation.host, record);
         }
         if let Some(accusation) = passed.broken {
             self.accuse(accusation);
         }
         let point = |name| Point { name, identity: Identity::None };
-        self.reach_times(life, point(points::DISK_WRITE), passed.writes)
-            && self.reach_times(life, point(points::DISK_SYNC), passed.syncs)
-            && self.reach_times(life, point(points::BACKUP_WRITE), passed.backup_writes)
+        self.reach_times(incarnation, point(points::DISK_WRITE), passed.writes)
+            && self.reach_times(incarnation, point(points::DISK_SYNC), passed.syncs)
+            && self.reach_times(incarnation, point(points::BACKUP_WRITE), passed.backup_writes)
     }
 
-    /// A life reaches a point. Faults that begin there begin; whether the life goes on.
-    pub(crate) fn reach(&self, life: &Incarnation, point: Point) -> bool {
-        self.reach_times(life, point, 1)
+    /// An incarnation reaches a point. Faults that begin there begin; whether the incarnation goes on.
+    pub(crate) fn reach(&self, incarnation: &Incarnation, point: Point) -> bool {
+        self.reach_times(incarnation, point, 1)
     }
 
-    fn reach_times(&self, life: &Incarnation, point: Point, times: u64) -> bool {
-        if life.is_dead() {
+    fn reach_times(&self, incarnation: &Incarnation, point: Point, times: u64) -> bool {
+        if incarnation.is_dead() {
             return false;
         }
         let now_us = self.now().0;
         let (begun, down) = {
             let mut faults = self.faults();
-            let mut begun = faults.reach_times(&life.host, point, times, now_us);
-            if self.cluster.is_some() && faults.waits_for_points() && cluster::buses().contains(&life.host) {
+            let mut begun = faults.reach_times(&incarnation.host, point, times, now_us);
+            if self.cluster.is_some() && faults.waits_for_points() && cluster::buses().contains(&incarnation.host) {
                 for fault in faults.reach_times(&cast::bus(), point, times, now_us) {
-                    faults.aim(fault, &life.host);
+                    faults.aim(fault, &incarnation.host);
                     begun.push(fault);
                 }
             }
-            let down = if begun.is_empty() { None } else { faults.down(&life.host, now_us) };
+            let down = if begun.is_empty() { None } else { faults.down(&incarnation.host, now_us) };
             (begun, down)
         };
         if begun.is_empty() {
@@ -509,8 +509,8 @@ impl RunState {
                 } else {
                     marks::DIED_AT_POINT
                 };
-                self.mark(&life.host, mark);
-                life.die(down == Down::Silent);
+                self.mark(&incarnation.host, mark);
+                incarnation.die(down == Down::Silent);
                 self.note_host();
                 false
             }

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    network::{HostId, Reachable},
+    network::{HostId, Reachability},
     run_state::{Incarnation, RunState},
 };
 use crate::{cast, cluster};
@@ -31,11 +31,22 @@ pub(crate) const SERVICE_PORT: u16 = 80;
 
 /// A network, as hosts and processes use it.
 pub(crate) trait Sockets: Send + Sync {
-    /// Listens on a port of the life's host.
-    fn listen(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>>;
+    /// Listens on a port of the incarnation's host.
+    fn listen(
+        &self,
+        run_state: &Arc<RunState>,
+        incarnation: &Arc<Incarnation>,
+        port: u16,
+    ) -> io::Result<Box<dyn Accept>>;
 
     /// Opens a connection, which may take for ever.
-    fn connect(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting;
+    fn connect(
+        &self,
+        run_state: &Arc<RunState>,
+        incarnation: &Arc<Incarnation>,
+        to: HostId,
+        port: u16,
+    ) -> ConnectFuture;
 
     /// Breaks off all connections between two hosts.
     fn break_off(&self, run_state: &RunState, a: HostId, b: HostId);
@@ -44,14 +55,14 @@ pub(crate) trait Sockets: Send + Sync {
     fn latency_us(&self, run_state: &RunState, from: HostId, to: HostId) -> u64;
 
     /// How a host is reached.
-    fn reachable(&self, host: HostId) -> Reachable;
+    fn reachable(&self, host: HostId) -> Reachability;
 
     /// Says how a host is reached from now on.
-    fn set_reachable(&self, host: HostId, reachable: Reachable);
+    fn set_reachable(&self, host: HostId, reachable: Reachability);
 }
 
 /// A connection that is being opened.
-pub(crate) type Connecting = BoxFuture<'static, io::Result<Box<dyn Stream>>>;
+pub(crate) type ConnectFuture = BoxFuture<'static, io::Result<Box<dyn Stream>>>;
 
 /// Both ways of a connection.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -65,14 +76,14 @@ pub(crate) trait Accept: Send {
 }
 
 /// Waits for something as long as the process lives. For a dead one nothing happens any more.
-async fn while_alive<T>(life: &Incarnation, waits_for: impl Future<Output = T>) -> T {
+async fn while_alive<T>(incarnation: &Incarnation, waits_for: impl Future<Output = T>) -> T {
     let mut waits_for = pin!(waits_for);
-    poll_fn(|context| if life.is_dead() { Poll::Pending } else { waits_for.as_mut().poll(context) }).await
+    poll_fn(|context| if incarnation.is_dead() { Poll::Pending } else { waits_for.as_mut().poll(context) }).await
 }
 
 /// One end of a connection.
 pub(crate) struct SimStream {
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     stream: Box<dyn Stream>,
 }
 
@@ -82,33 +93,36 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.life.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_read(context, buffer) }
+        if self.incarnation.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_read(context, buffer) }
     }
 }
 
 impl AsyncWrite for SimStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if self.life.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_write(context, bytes) }
+        if self.incarnation.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_write(context, bytes) }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.life.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_flush(context) }
+        if self.incarnation.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_flush(context) }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.life.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_shutdown(context) }
+        if self.incarnation.is_dead() { Poll::Pending } else { Pin::new(&mut self.stream).poll_shutdown(context) }
     }
 }
 
 /// Accepts connections for axum.
 pub(crate) struct SimListener {
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     callers: Box<dyn Accept>,
 }
 
 impl SimListener {
-    pub(crate) fn bind(run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Self> {
-        Ok(Self { life: Arc::clone(life), callers: run_state.sockets.listen(run_state, life, port)? })
+    pub(crate) fn bind(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, port: u16) -> io::Result<Self> {
+        Ok(Self {
+            incarnation: Arc::clone(incarnation),
+            callers: run_state.sockets.listen(run_state, incarnation, port)?,
+        })
     }
 }
 
@@ -117,23 +131,23 @@ impl axum::serve::Listener for SimListener {
     type Addr = NodeName;
 
     async fn accept(&mut self) -> (SimStream, NodeName) {
-        let (stream, caller) = while_alive(&self.life, self.callers.accept()).await;
-        (SimStream { life: Arc::clone(&self.life), stream }, caller)
+        let (stream, caller) = while_alive(&self.incarnation, self.callers.accept()).await;
+        (SimStream { incarnation: Arc::clone(&self.incarnation), stream }, caller)
     }
 
     fn local_addr(&self) -> io::Result<NodeName> {
-        Ok(self.life.host.clone())
+        Ok(self.incarnation.host.clone())
     }
 }
 
 /// Opens a connection to a host. Like the real thing it may take for ever: callers bring a deadline.
 pub(crate) async fn connect(
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     to: NodeName,
     port: u16,
 ) -> io::Result<SimStream> {
-    if life.is_dead() {
+    if incarnation.is_dead() {
         return pending().await;
     }
     // In a cluster this name is a balancer that knows the leader.
@@ -144,15 +158,15 @@ pub(crate) async fn connect(
     match refuses {
         Some(true) => return pending().await,
         Some(false) => {
-            let one_way_us = run_state.sockets.latency_us(&run_state, life.id, host);
+            let one_way_us = run_state.sockets.latency_us(&run_state, incarnation.id, host);
             sleep(Duration::from_micros(one_way_us * 2)).await;
             return Err(refused());
         }
         None => {}
     }
-    let connecting = run_state.sockets.connect(&run_state, &life, host, port);
-    match while_alive(&life, connecting).await {
-        Ok(stream) => Ok(SimStream { life, stream }),
+    let connecting = run_state.sockets.connect(&run_state, &incarnation, host, port);
+    match while_alive(&incarnation, connecting).await {
+        Ok(stream) => Ok(SimStream { incarnation, stream }),
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err(refused()),
         Err(error) => Err(error),
     }
@@ -161,20 +175,20 @@ pub(crate) async fn connect(
 /// Reaches a bus, for an instance's driver.
 pub(crate) struct SimConnector {
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     /// `name` or `name:port`.
     authority: String,
 }
 
 impl SimConnector {
     /// One for each bus, in an order of this host's own.
-    pub(crate) fn all(run_state: &Arc<RunState>, life: &Arc<Incarnation>) -> Vec<Self> {
-        let to = |authority| Self { run_state: Arc::clone(run_state), life: Arc::clone(life), authority };
+    pub(crate) fn all(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>) -> Vec<Self> {
+        let to = |authority| Self { run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation), authority };
         if !run_state.plan.is_of_cluster() {
             return vec![to(cast::bus().to_string())];
         }
         let mut buses = cluster::buses();
-        buses.sort_by_key(|bus| run_state.chance.number("order of buses", &(&life.host, bus)));
+        buses.sort_by_key(|bus| run_state.chance.number("order of buses", &(&incarnation.host, bus)));
         buses.map(|bus| to(format!("{bus}:{BUS_PORT}"))).into()
     }
 }
@@ -184,7 +198,7 @@ impl Connect for SimConnector {
 
     async fn connect(&self) -> io::Result<SimStream> {
         let host = NodeName::of(self.authority.split(':').next().unwrap_or_default());
-        connect(Arc::clone(&self.run_state), Arc::clone(&self.life), host, BUS_PORT).await
+        connect(Arc::clone(&self.run_state), Arc::clone(&self.incarnation), host, BUS_PORT).await
     }
 
     fn host(&self) -> &str {
@@ -194,7 +208,7 @@ impl Connect for SimConnector {
     fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
         Ok(Self {
             run_state: Arc::clone(&self.run_state),
-            life: Arc::clone(&self.life),
+            incarnation: Arc::clone(&self.incarnation),
             authority: to.authority().to_owned(),
         })
     }

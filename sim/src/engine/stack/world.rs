@@ -20,17 +20,17 @@ use crate::{
     fault::points,
 };
 
-/// What a process of this life is given. `service` is set for instances.
-pub(crate) fn world(run_state: &Arc<RunState>, life: &Arc<Incarnation>, service: Option<ServiceName>) -> World {
+/// What a process of this incarnation is given. `service` is set for instances.
+pub(crate) fn world(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, service: Option<ServiceName>) -> World {
     World {
-        node: life.host.clone(),
-        clock: Arc::new(SimClock { run_state: Arc::clone(run_state), host: life.host.clone() }),
+        node: incarnation.host.clone(),
+        clock: Arc::new(SimClock { run_state: Arc::clone(run_state), host: incarnation.host.clone() }),
         entropy: Arc::new(SimEntropy {
             run_state: Arc::clone(run_state),
-            life: Arc::clone(life),
+            incarnation: Arc::clone(incarnation),
             drawn: AtomicU64::new(0),
         }),
-        hooks: Arc::new(SimHooks { run_state: Arc::clone(run_state), life: Arc::clone(life), service }),
+        hooks: Arc::new(SimHooks { run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation), service }),
     }
 }
 
@@ -47,17 +47,17 @@ impl Clock for SimClock {
     }
 }
 
-/// Draws by (seed, host, life, count): what another process draws shifts nothing.
+/// Draws by (seed, host, incarnation, count): what another process draws shifts nothing.
 struct SimEntropy {
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     drawn: AtomicU64,
 }
 
 impl Entropy for SimEntropy {
     fn next_u64(&self) -> u64 {
         let count = self.drawn.fetch_add(1, Ordering::Relaxed);
-        let identity = (self.life.host.as_str(), self.life.number, count);
+        let identity = (self.incarnation.host.as_str(), self.incarnation.number, count);
         // JSON's numbers are exact up to 2^53 in every language, and incarnations travel as JSON.
         self.run_state.chance.number("entropy", &identity) >> 11
     }
@@ -66,18 +66,18 @@ impl Entropy for SimEntropy {
 /// Interferes as the active faults say, and listens for the recorder.
 struct SimHooks {
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     service: Option<ServiceName>,
 }
 
 impl Hooks for SimHooks {
     fn before(&self, point: Point) -> Verdict {
-        if !self.run_state.reach(&self.life, point) {
+        if !self.run_state.reach(&self.incarnation, point) {
             return Verdict::Die;
         }
         match (point.name, &self.service) {
             (points::SEND_COMPLETE, Some(service)) => {
-                match self.run_state.faults().completing(&self.life.host, service, point.identity) {
+                match self.run_state.faults().completing(&self.incarnation.host, service, point.identity) {
                     Some(Completing::Lost) => Verdict::Lose,
                     Some(Completing::Twice) => Verdict::Twice,
                     Some(Completing::Late(us)) => Verdict::Delay(Duration::from_micros(us)),
@@ -89,9 +89,9 @@ impl Hooks for SimHooks {
     }
 
     fn paused_until(&self) -> Option<Timestamp> {
-        let until = self.run_state.faults().paused_until(&self.life.host)?;
+        let until = self.run_state.faults().paused_until(&self.incarnation.host)?;
         // The driver compares with the host's own clock.
-        Some(clock::now(until.0, self.run_state.faults().clocks(&self.life.host, until.0)).monotonic)
+        Some(clock::now(until.0, self.run_state.faults().clocks(&self.incarnation.host, until.0)).monotonic)
     }
 
     fn recording(&self) -> bool {
@@ -120,7 +120,7 @@ impl Hooks for SimHooks {
 
     fn record(&self, node: &NodeName, _now: Now, what: What) {
         // The run's time, not the node's own: a drop handler may ask outside of any tick.
-        if !self.life.is_dead() {
+        if !self.incarnation.is_dead() {
             self.run_state.record(node, what);
         }
     }

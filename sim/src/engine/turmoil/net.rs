@@ -25,20 +25,20 @@ use crate::engine::{
     faults::{FaultTable, LinkState},
     stack::{
         links::{Link, Links},
-        network::{HostId, Reachable},
+        network::{HostId, Reachability},
         run_state::{Incarnation, RunState},
-        sockets::{Accept, Connecting, Sockets, Stream},
+        sockets::{Accept, ConnectFuture, Sockets, Stream},
     },
 };
 
 /// What the crate does not know of its network.
 #[derive(Clone)]
-pub(super) struct Net(Arc<Mutex<Known>>);
+pub(super) struct Net(Arc<Mutex<NetState>>);
 
-struct Known {
+struct NetState {
     links: Links,
     /// By host.
-    reachable: Vec<Reachable>,
+    reachable: Vec<Reachability>,
     addresses: Vec<IpAddr>,
     /// All ends of connections: whose, to whom.
     ends: Vec<(HostId, HostId, Weak<Cut>)>,
@@ -46,11 +46,11 @@ struct Known {
 
 impl Net {
     pub(super) fn new(links: Links) -> Self {
-        let reachable = vec![Reachable::Gone; links.hosts()];
-        Self(Arc::new(Mutex::new(Known { links, reachable, addresses: Vec::new(), ends: Vec::new() })))
+        let reachable = vec![Reachability::Gone; links.hosts()];
+        Self(Arc::new(Mutex::new(NetState { links, reachable, addresses: Vec::new(), ends: Vec::new() })))
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, NetState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -78,18 +78,29 @@ impl Net {
 }
 
 impl Sockets for Net {
-    fn listen(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>> {
+    fn listen(
+        &self,
+        run_state: &Arc<RunState>,
+        incarnation: &Arc<Incarnation>,
+        port: u16,
+    ) -> io::Result<Box<dyn Accept>> {
         // It has to wait for nothing.
         let bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).now_or_never();
         let listener = bound.unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into()))?;
-        Ok(Box::new(Callers { net: self.clone(), run_state: Arc::clone(run_state), host: life.id, listener }))
+        Ok(Box::new(Callers { net: self.clone(), run_state: Arc::clone(run_state), host: incarnation.id, listener }))
     }
 
-    fn connect(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting {
-        let (net, from) = (self.clone(), life.id);
+    fn connect(
+        &self,
+        run_state: &Arc<RunState>,
+        incarnation: &Arc<Incarnation>,
+        to: HostId,
+        port: u16,
+    ) -> ConnectFuture {
+        let (net, from) = (self.clone(), incarnation.id);
         let address = self.known().addresses[to.0];
         let link = self.link(&run_state.faults(), from, to);
-        if self.reachable(to) == Reachable::Refuses {
+        if self.reachable(to) == Reachability::Refuses {
             // For the crate a host without a process is gone. Here the machine is there, and says so.
             return Box::pin(async move {
                 if link.state != LinkState::Open {
@@ -117,11 +128,11 @@ impl Sockets for Net {
         self.link(&run_state.faults(), from, to).latency_us
     }
 
-    fn reachable(&self, host: HostId) -> Reachable {
+    fn reachable(&self, host: HostId) -> Reachability {
         self.known().reachable[host.0]
     }
 
-    fn set_reachable(&self, host: HostId, reachable: Reachable) {
+    fn set_reachable(&self, host: HostId, reachable: Reachability) {
         self.known().reachable[host.0] = reachable;
     }
 }

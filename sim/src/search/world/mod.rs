@@ -23,7 +23,7 @@ use dacapo_service::Input as NodeInput;
 
 use self::{
     outside::Customer,
-    store::{Asked, Contents, Question, UnderWay},
+    store::{Contents, Question, StoreState, UnderWay},
 };
 use super::{
     nodes::Node,
@@ -51,7 +51,7 @@ pub(super) struct World {
     config: Arc<Config>,
     pub(super) now: Timestamp,
     bus: Bus,
-    store: Asked,
+    store: StoreState,
     /// Scripted instances; none where there are real ones.
     pub(super) peers: Vec<Peer>,
     /// Real instances; none where there are scripted ones.
@@ -86,7 +86,7 @@ impl World {
             bus: Bus::new((*config).clone(), Recovered::default(), at(now)),
             config,
             now,
-            store: Asked::new(),
+            store: StoreState::new(),
             peers: (0..scripted).map(Peer::new).collect(),
             nodes: Vec::new(),
             customers: vec![Customer::default(); scope.requests],
@@ -100,9 +100,9 @@ impl World {
         };
         world.start_bus()?;
         for index in scripted..scope.instances {
-            let (node, came) = Node::start(scope, index, 1, at(now));
+            let (node, outputs) = Node::start(scope, index, 1, at(now));
             world.nodes.push(node);
-            world.came(index, came)?;
+            world.take_outputs(index, outputs)?;
         }
         while let Some(step) = world.duty(None) {
             world.act(&step)?;
@@ -205,7 +205,7 @@ impl World {
         match output {
             Output::Send { conn, frame } => {
                 if let Some(peer) = self.peers.iter_mut().find(|peer| peer.conn == Some(conn)) {
-                    peer.heard(&frame);
+                    peer.receive(&frame);
                 }
                 if let Some(node) = self.nodes.iter_mut().find(|node| node.conn == Some(conn) && !node.closing) {
                     node.from_bus.push_back(frame.clone());
@@ -217,10 +217,10 @@ impl World {
                     peer.disconnected();
                 }
                 if let Some(index) = self.nodes.iter().position(|node| node.conn == Some(conn)) {
-                    let told = self.nodes[index].closing;
+                    let knows = self.nodes[index].closing;
                     self.nodes[index].cut();
-                    if !told {
-                        self.tell(index, NodeInput::Disconnected)?;
+                    if !knows {
+                        self.feed(index, NodeInput::Disconnected)?;
                     }
                 }
                 self.observe(What::Disconnected { connection: conn.0 })
@@ -266,10 +266,10 @@ impl World {
         self.admins = 0;
         self.start_bus()?;
         for index in 0..self.nodes.len() {
-            let told = self.nodes[index].conn.is_none() || self.nodes[index].closing;
+            let knows = self.nodes[index].conn.is_none() || self.nodes[index].closing;
             self.nodes[index].bus_restarted();
-            if !told {
-                self.tell(index, NodeInput::Disconnected)?;
+            if !knows {
+                self.feed(index, NodeInput::Disconnected)?;
             }
         }
         if self.left.late == 0 {

@@ -13,8 +13,8 @@ use dacapo_service::{Input as NodeInput, Response};
 use super::{World, at};
 use crate::search::{
     counter,
-    nodes::{Came, Node},
-    peers::{self, Held, PUBLISHER, READER, service_name},
+    nodes::{Node, NodeOutputs},
+    peers::{self, HeldDelivery, PUBLISHER, READER, service_name},
     step::Step,
 };
 
@@ -60,7 +60,7 @@ impl World {
             Step::Join(index) => {
                 let conn = self.nodes[*index].connect();
                 self.open(conn)?;
-                self.tell(*index, NodeInput::Connected).map(|()| None)
+                self.feed(*index, NodeInput::Connected).map(|()| None)
             }
             Step::Ready(index) => {
                 self.peers[*index].ready = true;
@@ -76,13 +76,13 @@ impl World {
             }
             Step::Complete(index, which) => {
                 let held = self.answered(*index, *which);
-                self.story.say(|| format!("it completes {}", told(&held)));
+                self.story.say(|| format!("it completes {}", describe(&held)));
                 self.frame(self.conn_of(*index), held.complete()).map(Some)
             }
             Step::Nack(index, which) => {
                 self.left.nacks -= 1;
                 let held = self.answered(*index, *which);
-                self.story.say(|| format!("it nacks {}", told(&held)));
+                self.story.say(|| format!("it nacks {}", describe(&held)));
                 self.frame(self.conn_of(*index), held.nack()).map(Some)
             }
             Step::Ask(index) => self.ask(*index).map(|()| None),
@@ -90,7 +90,7 @@ impl World {
             Step::NodeHears(index) => {
                 let Some(frame) = self.nodes[*index].from_bus.pop_front() else { return Ok(None) };
                 self.story.say(|| format!("it hears {}", frame.kind()));
-                self.tell(*index, NodeInput::Frame(frame)).map(|()| None)
+                self.feed(*index, NodeInput::Frame(frame)).map(|()| None)
             }
             Step::Drop(index) | Step::Die(index) => {
                 self.left.drops -= 1;
@@ -126,7 +126,7 @@ impl World {
     }
 
     /// A delivery that is being answered; to answer it again would be late.
-    fn answered(&mut self, index: usize, which: usize) -> Held {
+    fn answered(&mut self, index: usize, which: usize) -> HeldDelivery {
         let held = &mut self.peers[index].held[which];
         if held.stale {
             self.left.late = self.left.late.saturating_sub(1);
@@ -185,7 +185,7 @@ impl World {
             body: String::new(),
         })?;
         let id = operation * ATTEMPTS_MAX + attempt;
-        self.tell(node, NodeInput::Request { id, request: counter::request(&key, index) })
+        self.feed(node, NodeInput::Request { id, request: counter::request(&key, index) })
     }
 
     /// The bus hears the next frame of an instance, or that it has closed its end.
@@ -213,11 +213,11 @@ impl World {
         }
         self.nodes[index].cut();
         if !dies {
-            return self.tell(index, NodeInput::Disconnected);
+            return self.feed(index, NodeInput::Disconnected);
         }
         let connections = self.nodes[index].connections;
         let incarnation = self.nodes[index].incarnation() + 1;
-        let (mut node, came) = Node::start(&self.scope, index, incarnation, at(self.now));
+        let (mut node, outputs) = Node::start(&self.scope, index, incarnation, at(self.now));
         node.connections = connections;
         self.nodes[index] = node;
         for (operation, customer) in self.customers.iter_mut().enumerate() {
@@ -227,21 +227,21 @@ impl World {
                 self.checks.observe(self.now, What::OperationUnknown { operation, attempt, error })?;
             }
         }
-        self.came(index, came)
+        self.take_outputs(index, outputs)
     }
 
     /// Tells a real instance something, and takes what comes of it but its frames.
-    pub(super) fn tell(&mut self, index: usize, input: NodeInput) -> Verdict {
-        let came = self.nodes[index].tell(at(self.now), input);
-        self.came(index, came)
+    pub(super) fn feed(&mut self, index: usize, input: NodeInput) -> Verdict {
+        let outputs = self.nodes[index].feed(at(self.now), input);
+        self.take_outputs(index, outputs)
     }
 
-    pub(super) fn came(&mut self, index: usize, came: Came) -> Verdict {
+    pub(super) fn take_outputs(&mut self, index: usize, outputs: NodeOutputs) -> Verdict {
         let name = self.nodes[index].name();
-        for what in came.records {
+        for what in outputs.records {
             self.checks.observe_at(&name, self.now, what)?;
         }
-        came.answers.into_iter().try_for_each(|(id, response)| self.responded(id, response))
+        outputs.answers.into_iter().try_for_each(|(id, response)| self.responded(id, response))
     }
 
     fn responded(&mut self, id: u64, Response { status, body, .. }: Response) -> Verdict {
@@ -261,14 +261,14 @@ impl World {
         self.now = self.now.max(due);
         for index in 0..self.nodes.len() {
             if self.nodes[index].due().is_some_and(|due| due <= self.now) {
-                self.tell(index, NodeInput::Timeout)?;
+                self.feed(index, NodeInput::Timeout)?;
             }
         }
         Ok(self.bus.poll_timeout().filter(|due| *due <= self.now).map(|_| Input::Timeout))
     }
 }
 
-fn told(held: &Held) -> String {
+fn describe(held: &HeldDelivery) -> String {
     let attempt = held.token.attempt;
     format!("version {} of {} (attempt {attempt}, epoch {})", held.version, held.key, held.token.epoch)
 }

@@ -42,7 +42,7 @@ pub(super) struct UnderWay {
 
 /// The store, and what is asked of it.
 #[derive(Clone)]
-pub(super) struct Asked {
+pub(super) struct StoreState {
     pub(super) contents: Contents,
     pub(super) under_way: Option<UnderWay>,
     pub(super) look_up: Option<Question<LookUp>>,
@@ -55,7 +55,7 @@ impl Contents {
     }
 }
 
-impl Asked {
+impl StoreState {
     /// An empty store.
     pub(super) fn new() -> Self {
         Self { contents: Contents::new(MemoryStore::new()), under_way: None, look_up: None, reads: Vec::new() }

@@ -1,6 +1,6 @@
 //! Crash runs of forgetting: the real bus on the real store, with publishers, an instance and an administrator.
 //!
-//! Commits and reads take their time, so that forgettings overtake them. Most lives end in the midst of a forgetting's
+//! Commits and reads take their time, so that forgettings overtake them. Most incarnations end in the midst of a forgetting's
 //! commit or cleaning, some in that of the next start.
 
 mod promise;
@@ -29,7 +29,7 @@ use crate::{
 };
 
 const PERSONS: u64 = 6;
-const STEPS_OF_A_LIFE: u32 = 60;
+const STEPS_PER_INCARNATION: u32 = 60;
 const FOLLOWER_CRASHES_PERMILLE: u32 = 300;
 const CLIENT: ConnId = ConnId(1);
 const INSTANCE: ConnId = ConnId(2);
@@ -72,7 +72,7 @@ struct Run {
     disk: Disk,
     draw: Stream,
     options: Options,
-    /// What is wrong with the disk in this life.
+    /// What is wrong with the disk in this incarnation.
     standing: Trouble,
     promise: Promise,
     published: Vec<NewEvent>,
@@ -82,7 +82,7 @@ struct Run {
 }
 
 /// A bus, and what is under way around it.
-struct Life<'a> {
+struct RunningBus<'a> {
     store: &'a mut SqliteStore,
     bus: Bus,
     commit: Option<Arc<Commit>>,
@@ -90,7 +90,7 @@ struct Life<'a> {
     deliveries: VecDeque<Deliver>,
 }
 
-impl Life<'_> {
+impl RunningBus<'_> {
     fn send(&mut self, conn: ConnId, frame: impl Into<ToBus>) {
         self.input(Input::Frame { conn, frame: frame.into() });
     }
@@ -135,7 +135,7 @@ impl Run {
         for event in store.query(&Query::default())?.events {
             self.promise.check_read(&event).map_err(Difference::Wrong)?;
         }
-        let mut reader = SqliteReader::open_read_only_with(FILE, &self.disk.told(&self.options))?;
+        let mut reader = SqliteReader::open_read_only_with(FILE, &self.disk.options(&self.options))?;
         reader.check()?;
         reader.verify_chain(Some(self.promise.head()))?.altered.map_or(Ok(()), |it| Err(Difference::Wrong(it.why)))
     }
@@ -148,8 +148,8 @@ impl Run {
             (true, false) => trouble.dies_at_sync = Some(self.draw.between(1, 16)),
             (false, _) => {}
         }
-        self.outcome.harm += self.disk.take_met().failed_syncs;
-        self.disk.set_trouble(trouble, u64::from(self.outcome.lives) * 1_000_000);
+        self.outcome.harm += self.disk.take_counts().failed_syncs;
+        self.disk.set_faults(trouble, u64::from(self.outcome.lives) * 1_000_000);
         self.disk.begin(u64::from(self.outcome.lives) << 32 | self.outcome.commits);
     }
 
@@ -177,44 +177,45 @@ impl Run {
 
     fn live(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {
         let bus = self.start(store)?;
-        let mut life = Life { store, bus, commit: None, answers: VecDeque::new(), deliveries: VecDeque::new() };
-        life.input(Input::Connected { conn: CLIENT });
-        life.input(Input::Connected { conn: INSTANCE });
+        let mut running =
+            RunningBus { store, bus, commit: None, answers: VecDeque::new(), deliveries: VecDeque::new() };
+        running.input(Input::Connected { conn: CLIENT });
+        running.input(Input::Connected { conn: INSTANCE });
         let (service, instance, types) =
             (ServiceName::of("mails"), InstanceName::of("mails-1"), vec![EventType::of("Named")]);
         if self.promise.end.0 < 2 {
-            life.change(&Change::Declared(Rule::new(EventType::of("Named"), ["name"])));
+            running.change(&Change::Declared(Rule::new(EventType::of("Named"), ["name"])));
         }
-        life.send(
+        running.send(
             INSTANCE,
             Hello { service, instance, incarnation: 1, types, start: Start::Beginning, credit: 8, bearer: None },
         );
-        life.send(INSTANCE, Ready {});
-        for _ in 0..STEPS_OF_A_LIFE {
-            self.step(&mut life)?;
+        running.send(INSTANCE, Ready {});
+        for _ in 0..STEPS_PER_INCARNATION {
+            self.step(&mut running)?;
             self.is_alive()?;
-            while let Some(output) = life.bus.poll_output() {
-                self.carry_out(&mut life, output)?;
+            while let Some(output) = running.bus.poll_output() {
+                self.carry_out(&mut running, output)?;
             }
         }
         Ok(())
     }
 
-    fn step(&mut self, life: &mut Life<'_>) -> Result<(), Difference> {
+    fn step(&mut self, running: &mut RunningBus<'_>) -> Result<(), Difference> {
         let person = Key::of(format!("user-{}", self.draw.below(PERSONS)));
         match self.draw.below(40) {
             0..10 => {
                 let events = vec![self.event(person)];
-                life.send(CLIENT, Publish { request: 1, events, guards: Vec::new() });
+                running.send(CLIENT, Publish { request: 1, events, guards: Vec::new() });
             }
-            10..13 => life.change(&Change::Forgotten(vec![person])),
-            13..17 => life.change(&Change::Lifted(vec![person])),
-            17..19 => life.send(
+            10..13 => running.change(&Change::Forgotten(vec![person])),
+            13..17 => running.change(&Change::Lifted(vec![person])),
+            17..19 => running.send(
                 CLIENT,
                 Read { request: 2, what: ReadWhat::Key { key: person, after: Version::ZERO, types: Vec::new() } },
             ),
             19..23 => {
-                let Some(Deliver { token, event, .. }) = life.deliveries.pop_front() else { return Ok(()) };
+                let Some(Deliver { token, event, .. }) = running.deliveries.pop_front() else { return Ok(()) };
                 // A handler that comes too late copies what it was shown: that must not enter the log.
                 let copy = |_| {
                     NewEvent::new(
@@ -225,11 +226,11 @@ impl Run {
                     )
                 };
                 let events = self.promise.check_sent(event.data.as_str()).err().map(copy).into_iter().collect();
-                life.send(INSTANCE, Complete { position: event.position, token, events, guards: Vec::new() });
+                running.send(INSTANCE, Complete { position: event.position, token, events, guards: Vec::new() });
             }
-            23..32 => std::mem::take(&mut life.answers).into_iter().for_each(|answer| life.input(answer)),
-            32..39 => return self.commit(life),
-            _ => return self.back_up(life.store),
+            23..32 => std::mem::take(&mut running.answers).into_iter().for_each(|answer| running.input(answer)),
+            32..39 => return self.commit(running),
+            _ => return self.back_up(running.store),
         }
         Ok(())
     }
@@ -247,15 +248,15 @@ impl Run {
         event
     }
 
-    fn commit(&mut self, life: &mut Life<'_>) -> Result<(), Difference> {
-        let Some(commit) = life.commit.take() else { return Ok(()) };
+    fn commit(&mut self, running: &mut RunningBus<'_>) -> Result<(), Difference> {
+        let Some(commit) = running.commit.take() else { return Ok(()) };
         self.trouble(if commit.events.iter().any(|event| event.key.as_str() == KEY) { 300 } else { 20 });
-        life.store.commit(&commit).inspect_err(|_| self.doubtful = Some(Arc::clone(&commit)))?;
+        running.store.commit(&commit).inspect_err(|_| self.doubtful = Some(Arc::clone(&commit)))?;
         self.promise.committed(&commit);
         self.outcome.commits += 1;
         self.outcome.events += commit.events.len() as u64;
-        life.input(Input::Committed { sequence: commit.sequence });
-        self.let_follow(life.store).map_err(Difference::Wrong)
+        running.input(Input::Committed { sequence: commit.sequence });
+        self.let_follow(running.store).map_err(Difference::Wrong)
     }
 
     fn let_follow(&mut self, store: &mut SqliteStore) -> Result<(), String> {
@@ -285,18 +286,18 @@ impl Run {
         self.promise.check_backup(&backup, &values).map_err(Difference::Wrong)
     }
 
-    fn carry_out(&mut self, life: &mut Life<'_>, output: Output) -> Result<(), Difference> {
+    fn carry_out(&mut self, running: &mut RunningBus<'_>, output: Output) -> Result<(), Difference> {
         match output {
-            Output::Commit(commit) => life.commit = Some(commit),
+            Output::Commit(commit) => running.commit = Some(commit),
             Output::LookUp { id, look_up } => {
-                life.answers.push_back(Input::LookedUp { id, found: Ok(life.store.look_up(&look_up)?) });
+                running.answers.push_back(Input::LookedUp { id, found: Ok(running.store.look_up(&look_up)?) });
             }
             Output::Read { id, read } => {
-                life.answers.push_back(Input::ReadDone { id, page: Ok(life.store.read(&read)?) });
+                running.answers.push_back(Input::ReadDone { id, page: Ok(running.store.read(&read)?) });
             }
             Output::Answer { answer: AdminAnswer::Done(position), .. } => {
                 self.promise.answered = position;
-                if life.store.clean()? != Cleaning::Waits {
+                if running.store.clean()? != Cleaning::Waits {
                     self.is_alive()?;
                     self.is_clean()?;
                 }
@@ -309,7 +310,7 @@ impl Run {
             Output::Send { frame, .. } => {
                 self.promise.check_sent(&frame.encode()).map_err(Difference::Wrong)?;
                 if let FromBus::Deliver(deliver) = frame {
-                    life.deliveries.push_back(deliver);
+                    running.deliveries.push_back(deliver);
                 }
             }
             Output::Stop { reason } => return Err(Difference::Wrong(reason)),

@@ -36,7 +36,7 @@ struct Question {
     until_us: u64,
 }
 
-/// The open connections of a process, over all lives of its bus.
+/// The open connections of a process, over all incarnations of its bus.
 pub(super) struct Clients {
     host: HostId,
     queue_bytes_max: usize,
@@ -87,7 +87,7 @@ impl Clients {
         self.inbox.push_back(Arrival::Admin(conn, admin, by));
     }
 
-    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, frame: Hashed<ToBus>) {
+    pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, frame: Hashed<ToBus>) {
         if let Some(conn) = self.numbers.get(&connection) {
             self.inbox.push_back(Arrival::Frame(*conn, run_state.through_wire_to_bus(frame)));
         }

@@ -40,7 +40,7 @@ impl BusProcess {
 
     /// Reads the log for somebody; whether the process lives on.
     pub(super) fn read_for(&mut self, run_state: &mut RunState, connection: ConnectionId) -> bool {
-        let (read, passed) = run_state.store_tells_log();
+        let (read, passed) = run_state.read_log_end();
         let response = match &read {
             Ok(events) => Response::json(200, events),
             Err(error) => Response::error(503, &error.to_string()),

@@ -16,7 +16,7 @@ use crate::{
     cluster::database,
     database::{
         client::{Answer, Call, Client},
-        primary::Happened,
+        primary::PrimaryEvent,
         server::Entry,
     },
     engine::{
@@ -60,17 +60,17 @@ pub(super) enum Step {
 type Reply = (Result<Answer, StoreError>, Option<Arc<Entry>>);
 
 /// A call whose caller waits.
-pub(super) struct Open {
+pub(super) struct OpenCall {
     pub(super) from: NodeName,
     reply: oneshot::Sender<Reply>,
     entry: Option<Arc<Entry>>,
     /// A fault makes it late, or has swallowed it.
-    pub(super) is_struck: bool,
+    pub(super) is_faulted: bool,
     /// Its connection breaks before the answer.
     breaks: bool,
 }
 
-impl Open {
+impl OpenCall {
     pub(super) fn is_awaited(&self) -> bool {
         !self.reply.is_closed()
     }
@@ -80,39 +80,42 @@ pub(super) fn broken() -> StoreError {
     StoreError::Io("the connection to the database broke".to_owned())
 }
 
-/// The database, for one life of a process.
-pub(super) fn client(run_state: &Arc<RunState>, life: &Arc<Incarnation>) -> Client {
-    let (run_state, life) = (Arc::clone(run_state), Arc::clone(life));
-    Client::new(life.host.clone(), move |call| {
-        let Some(mut cluster) = run_state.cluster().filter(|_| !life.is_dead()) else { return Box::pin(pending()) };
+/// The database, for one incarnation of a process.
+pub(super) fn client(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>) -> Client {
+    let (run_state, incarnation) = (Arc::clone(run_state), Arc::clone(incarnation));
+    Client::new(incarnation.host.clone(), move |call| {
+        let Some(mut cluster) = run_state.cluster().filter(|_| !incarnation.is_dead()) else {
+            return Box::pin(pending());
+        };
         let (reply, replied) = oneshot::channel();
-        let open = Open { from: life.host.clone(), reply, entry: None, is_struck: false, breaks: false };
+        let open = OpenCall { from: incarnation.host.clone(), reply, entry: None, is_faulted: false, breaks: false };
         cluster.send(&run_state, open, call);
         run_state.attend();
-        let (run_state, life) = (Arc::clone(&run_state), Arc::clone(&life));
+        let (run_state, incarnation) = (Arc::clone(&run_state), Arc::clone(&incarnation));
         Box::pin(async move {
             let (answer, entry) = replied.await.expect("a call is open while it is awaited");
             let is_done = answer.as_ref().is_ok_and(|answer| answer.downcast_ref() == Some(&Written::Acknowledged));
             if let Some(entry) = entry.filter(|_| is_done) {
-                hear(&run_state, &life, &entry);
+                acknowledge(&run_state, &incarnation, &entry);
             }
-            if life.is_dead() { pending().await } else { answer }
+            if incarnation.is_dead() { pending().await } else { answer }
         })
     })
 }
 
 /// A process hears that its write is durable, unless it dies just before.
-fn hear(run_state: &RunState, life: &Incarnation, entry: &Entry) {
+fn acknowledge(run_state: &RunState, incarnation: &Incarnation, entry: &Entry) {
     if let Some(commit) = &entry.commit {
-        run_state.reach(life, Point { name: points::COMMIT_DURABLE, identity: Identity::Sequence(commit.sequence) });
+        run_state
+            .reach(incarnation, Point { name: points::COMMIT_DURABLE, identity: Identity::Sequence(commit.sequence) });
     }
-    if !life.is_dead() && matches!(entry.kind, WriteKind::Commit | WriteKind::Takeover) {
-        run_state.record(&life.host, What::Cluster(InCluster::Acknowledged { number: entry.number }));
+    if !incarnation.is_dead() && matches!(entry.kind, WriteKind::Commit | WriteKind::Takeover) {
+        run_state.record(&incarnation.host, What::Cluster(InCluster::Acknowledged { number: entry.number }));
     }
 }
 
 /// Whether a fault strikes what this host sends or gets now.
-fn strikes(run_state: &RunState, fault: u32, host: &NodeName, permille: u32) -> bool {
+fn is_hit(run_state: &RunState, fault: u32, host: &NodeName, permille: u32) -> bool {
     run_state.chance.happens("database call struck", &(fault, host, run_state.now()), permille)
 }
 
@@ -121,7 +124,7 @@ fn way_us(run_state: &RunState, host: &NodeName) -> u64 {
 }
 
 impl Cluster {
-    fn send(&mut self, run_state: &RunState, mut open: Open, call: Call) {
+    fn send(&mut self, run_state: &RunState, mut open: OpenCall, call: Call) {
         let (id, from, faults) = (self.planned, open.from.clone(), run_state.faults());
         let mut late_us = faults.extra_latency_us(&from, &database()) + faults.extra_store_us();
         let mut is_applied = None;
@@ -129,13 +132,13 @@ impl Cluster {
             is_applied = write.commit().and_then(|commit| faults.fails_commit(commit));
             for (fault, _) in faults.active() {
                 if let Harm::WritesLate { share_permille, delay_us } = fault.what
-                    && strikes(run_state, fault.id, &from, share_permille)
+                    && is_hit(run_state, fault.id, &from, share_permille)
                 {
                     late_us += delay_us;
                 }
             }
         }
-        (open.is_struck, open.breaks) = (late_us > 0, is_applied.is_some());
+        (open.is_faulted, open.breaks) = (late_us > 0, is_applied.is_some());
         self.open.insert(id, open);
         let after_us = way_us(run_state, &from) + late_us;
         let step = match is_applied {
@@ -147,13 +150,13 @@ impl Cluster {
 
     pub(super) fn take(&mut self, run_state: &RunState, step: Step) {
         if let Some((id, link @ (LinkState::Held | LinkState::Cut))) = self.link_of(run_state, &step) {
-            self.strike(id);
+            self.apply_faults(id);
             if link == LinkState::Held {
                 self.plan(run_state, HELD_US, step);
             }
             return;
         }
-        self.servers.tell_time(run_state.now().0);
+        self.servers.set_time(run_state.now().0);
         match step {
             Step::Arrive { id, crashes, .. } if !self.servers.is_connected(crashes) => self.break_off(run_state, id),
             Step::Arrive { id, from, call, .. } => self.arrive(run_state, id, &from, call),
@@ -178,7 +181,7 @@ impl Cluster {
             Step::Return { id, .. } => {
                 let to = &self.open.get(id)?.from;
                 let is_lost = faults.active().any(|(fault, _)| match fault.what {
-                    Harm::DatabaseAnswersLost { share_permille } => strikes(run_state, fault.id, to, share_permille),
+                    Harm::DatabaseAnswersLost { share_permille } => is_hit(run_state, fault.id, to, share_permille),
                     _ => false,
                 });
                 Some((*id, if is_lost { LinkState::Cut } else { faults.link_state(&database(), to) }))
@@ -196,7 +199,7 @@ impl Cluster {
         });
         match call {
             // It has no replica any more, so the write waits for ever.
-            Call::Write(_) if former.is_some() => self.strike(id),
+            Call::Write(_) if former.is_some() => self.apply_faults(id),
             Call::Write(write) => servers.primary.write(id, *write),
             Call::Replication => {
                 let replication = servers.replication();
@@ -225,13 +228,13 @@ impl Cluster {
         self.plan(run_state, after_us, Step::Return { id, answer });
     }
 
-    fn strike(&mut self, id: u64) {
-        self.open.entry(id).and_modify(|open| open.is_struck = true);
+    fn apply_faults(&mut self, id: u64) {
+        self.open.entry(id).and_modify(|open| open.is_faulted = true);
     }
 
     /// A call has met a primary that is gone.
     pub(super) fn break_off(&mut self, run_state: &RunState, id: u64) {
-        self.strike(id);
+        self.apply_faults(id);
         if !self.servers.condition.is_silent() {
             self.answer(run_state, id, 0, Err(broken()));
         }
@@ -240,7 +243,7 @@ impl Cluster {
     /// The calls that this host has under way get no answer but an error.
     pub(in crate::engine::stack) fn reset(&mut self, host: &NodeName) {
         for open in self.open.values_mut().filter(|open| open.from == *host) {
-            (open.is_struck, open.breaks) = (true, true);
+            (open.is_faulted, open.breaks) = (true, true);
         }
     }
 
@@ -248,17 +251,17 @@ impl Cluster {
     pub(super) fn drain(&mut self, run_state: &RunState) {
         while let Some(happened) = self.servers.primary.happened.pop_front() {
             match happened {
-                Happened::Entered { call, entry } => self.entered(run_state, call, &entry),
-                Happened::Replicated(entry) => {
+                PrimaryEvent::Entered { call, entry } => self.entered(run_state, call, &entry),
+                PrimaryEvent::Replicated(entry) => {
                     if let Some(commit) = entry.commit.clone() {
                         run_state.observe(&commit);
                         run_state.record(&entry.by, What::CommitDurable { commit });
                     }
                 }
-                Happened::Answered { call, written } => {
+                PrimaryEvent::Answered { call, written } => {
                     self.answer(run_state, call, 0, written.map(|written| Box::new(written) as Answer));
                 }
-                Happened::Mark(name) => run_state.mark(&database(), name),
+                PrimaryEvent::Mark(name) => run_state.mark(&database(), name),
             }
         }
     }

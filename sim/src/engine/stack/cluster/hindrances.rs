@@ -10,14 +10,14 @@ use crate::{
     cluster::database,
     engine::{
         faults::LinkState,
-        stack::{network::Reachable, run_state::RunState},
+        stack::{network::Reachability, run_state::RunState},
     },
 };
 
 impl Cluster {
     /// Records what has changed.
     pub(super) fn note_hindrances(&mut self, run_state: &RunState) {
-        self.servers.primary.session.take_if(|bus| reachable(run_state, bus) == Some(Reachable::Refuses));
+        self.servers.primary.session.take_if(|bus| reachable(run_state, bus) == Some(Reachability::Refuses));
         for index in 0..self.hindrances.len() {
             let bus = &self.hindrances[index].0;
             self.paused_until.extend(run_state.faults().paused_until(bus).map(|until| (bus.clone(), until)));
@@ -31,7 +31,7 @@ impl Cluster {
     }
 
     fn hindrance(&self, run_state: &RunState, bus: &NodeName) -> Option<&'static str> {
-        let runs = reachable(run_state, bus) == Some(Reachable::Runs);
+        let runs = reachable(run_state, bus) == Some(Reachability::Runs);
         let (faults, now_us, database) = (run_state.faults(), run_state.now().0, database());
         let links = [faults.link_state(bus, &database), faults.link_state(&database, bus)];
         let reasons = [
@@ -43,18 +43,18 @@ impl Cluster {
         ];
         let own = reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason));
         own.or_else(|| self.servers.hindrance())
-            .or_else(|| self.has_struck_call(bus).then_some("a call is late or lost"))
+            .or_else(|| self.has_faulted_call(bus).then_some("a call is late or lost"))
     }
 
     /// Whether a bus waits in vain, or a call is still on its way that it or a former process has given up.
-    fn has_struck_call(&self, bus: &NodeName) -> bool {
+    fn has_faulted_call(&self, bus: &NodeName) -> bool {
         let is_orphan =
             |step: &Step| matches!(step, Step::Arrive { id, from, .. } if from == bus && !self.open.contains_key(id));
-        self.open.values().any(|open| open.is_struck && open.from == *bus) || self.agenda.values().any(is_orphan)
+        self.open.values().any(|open| open.is_faulted && open.from == *bus) || self.agenda.values().any(is_orphan)
     }
 }
 
-fn reachable(run_state: &RunState, bus: &NodeName) -> Option<Reachable> {
+fn reachable(run_state: &RunState, bus: &NodeName) -> Option<Reachability> {
     run_state.id(bus).map(|id| run_state.sockets.reachable(id))
 }
 

@@ -21,7 +21,7 @@ use dacapo_core::{NodeName, Timestamp, hooks::World};
 use tokio::time::{sleep, timeout};
 
 use self::{
-    calls::{Open, Step},
+    calls::{OpenCall, Step},
     servers::Servers,
 };
 use super::{
@@ -39,7 +39,7 @@ pub(crate) struct Cluster {
     /// By time, then in the order of planning.
     agenda: BTreeMap<(u64, u64), Step>,
     planned: u64,
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, OpenCall>,
     /// The bus that took over last.
     pub(super) leader: NodeName,
     /// Each bus with what was last recorded of it.
@@ -63,11 +63,11 @@ impl Cluster {
     }
 
     /// Does what is due; `has_changed`: faults or hosts have. When the next thing is due.
-    pub(super) fn tend(&mut self, run_state: &RunState, has_changed: bool) -> u64 {
+    pub(super) fn reconcile(&mut self, run_state: &RunState, has_changed: bool) -> u64 {
         let now_us = run_state.now().0;
         // A call that will be late hinders its bus from now on, though nothing is due before it arrives.
-        let has_struck = self.open.values().any(|open| open.is_struck);
-        if has_changed || has_struck || self.due_us() <= now_us {
+        let has_faulted = self.open.values().any(|open| open.is_faulted);
+        if has_changed || has_faulted || self.due_us() <= now_us {
             if has_changed || self.servers.condition.until_us <= now_us {
                 self.follow_faults(run_state);
             }
@@ -91,21 +91,21 @@ impl Cluster {
     }
 }
 
-/// The store port of one life of a bus, with the times of production.
-pub(super) fn member(run_state: &Arc<RunState>, life: &Arc<Incarnation>, world: &World) -> Member {
-    let mut config = Config::new(format!("http://{}:{BUS_PORT}", life.host));
+/// The store port of one incarnation of a bus, with the times of production.
+pub(super) fn member(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, world: &World) -> Member {
+    let mut config = Config::new(format!("http://{}:{BUS_PORT}", incarnation.host));
     config.planted = setup::planted(&run_state.plan);
-    Member::new(Arc::new(calls::client(run_state, life)), world.clone(), config)
+    Member::new(Arc::new(calls::client(run_state, incarnation)), world.clone(), config)
 }
 
 /// The operator: accepts every loss that has halted the buses.
-pub(super) async fn accept_losses(run_state: Arc<RunState>, life: Arc<Incarnation>) {
-    let database = calls::client(&run_state, &life);
+pub(super) async fn accept_losses(run_state: Arc<RunState>, incarnation: Arc<Incarnation>) {
+    let database = calls::client(&run_state, &incarnation);
     loop {
         sleep(OPERATOR_LOOKS).await;
         let holder = run_state.chance.number("accepts a loss", &run_state.now());
         if let Ok(Ok(Some(_))) = timeout(OPERATOR_LOOKS, accept_loss(&database, holder)).await {
-            run_state.mark(&life.host, marks::cluster::LOSS_ACCEPTED);
+            run_state.mark(&incarnation.host, marks::cluster::LOSS_ACCEPTED);
         }
     }
 }

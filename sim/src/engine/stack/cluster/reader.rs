@@ -42,14 +42,14 @@ const VISIT: Duration = Duration::from_millis(1_800);
 const OVERLAP: u64 = 2;
 
 /// Runs until it is dropped.
-pub(in crate::engine::stack) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
-    let reader = Reader { run_state, life, seen: AtomicU64::new(0) };
+pub(in crate::engine::stack) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>) {
+    let reader = Reader { run_state, incarnation, seen: AtomicU64::new(0) };
     join_all(buses().iter().map(|bus| reader.visit_again_and_again(bus))).await;
 }
 
 struct Reader {
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     /// The position that it was last shown.
     seen: AtomicU64,
 }
@@ -133,9 +133,9 @@ impl Visit<'_> {
 
     /// What follows the head of an answer with this status. In HTTP/1.0 that is the body as it is, without chunks.
     async fn ask(&self, target: &str, headers: &str, status: &str) -> Option<BufReader<SimStream>> {
-        let (Reader { run_state, life, .. }, bus) = (self.reader, self.bus);
+        let (Reader { run_state, incarnation, .. }, bus) = (self.reader, self.bus);
         let mut stream =
-            BufReader::new(connect(Arc::clone(run_state), Arc::clone(life), bus.clone(), BUS_PORT).await.ok()?);
+            BufReader::new(connect(Arc::clone(run_state), Arc::clone(incarnation), bus.clone(), BUS_PORT).await.ok()?);
         let secret = run_state.plan.settings.guarded.then(|| setup::secret(setup::OPERATOR));
         let token = secret.map(|secret| format!("authorization: Bearer {}\r\n", secret.reveal())).unwrap_or_default();
         stream.write_all(format!("GET {target}\r\nhost: {bus}\r\n{token}{headers}\r\n").as_bytes()).await.ok()?;
@@ -145,16 +145,16 @@ impl Visit<'_> {
     }
 
     fn note(&self, after: Position, events: Vec<Arc<Event>>, end: Position) {
-        let Reader { run_state, life, seen } = self.reader;
+        let Reader { run_state, incarnation, seen } = self.reader;
         seen.store(end.0, Ordering::Relaxed);
         let read =
             InCluster::Read { bus: self.bus.clone(), asked: self.asked, after, at_least: self.seen, events, end };
-        run_state.record(&life.host, What::Cluster(read));
+        run_state.record(&incarnation.host, What::Cluster(read));
     }
 
     fn mark(&self, at_standby: &str) {
         if self.reader.run_state.leader().as_ref() != Some(self.bus) {
-            self.reader.run_state.mark(&self.reader.life.host, at_standby);
+            self.reader.run_state.mark(&self.reader.incarnation.host, at_standby);
         }
     }
 }

@@ -120,7 +120,7 @@ impl Servers {
         Self { primary: Primary::new(planted), replica: Server::with(planted, &[]), no_progress, ..Self::default() }
     }
 
-    pub(super) fn tell_time(&mut self, now_us: u64) {
+    pub(super) fn set_time(&mut self, now_us: u64) {
         self.primary.clock_us = self.clock_ahead_us.saturating_add_unsigned(now_us);
         self.former.take_if(|(_, until_us)| *until_us <= now_us);
     }

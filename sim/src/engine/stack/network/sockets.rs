@@ -12,20 +12,20 @@ use dacapo_core::NodeName;
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{EndId, HostId, Moment, Network, Reachable};
+use super::{EndId, HostId, Moment, Network, Reachability};
 use crate::engine::{
     side::Side,
     stack::{
         run_state::{Incarnation, RunState},
-        sockets::{Accept, Connecting, Sockets, Stream},
+        sockets::{Accept, ConnectFuture, Sockets, Stream},
     },
 };
 
 /// The network, shared by everything that has a socket.
 #[derive(Clone)]
-pub(crate) struct Wires(Arc<Mutex<Network>>);
+pub(crate) struct SharedNetwork(Arc<Mutex<Network>>);
 
-impl Wires {
+impl SharedNetwork {
     pub(crate) fn new(network: Network) -> Self {
         Self(Arc::new(Mutex::new(network)))
     }
@@ -34,7 +34,7 @@ impl Wires {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// When the next parcel arrives.
+    /// When the next packet arrives.
     pub(crate) fn due_us(&self) -> u64 {
         self.lock().due_us().unwrap_or(u64::MAX)
     }
@@ -52,16 +52,33 @@ impl Wires {
     }
 }
 
-impl Sockets for Wires {
-    fn listen(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>> {
-        self.act(run_state, |network, _| network.listen(life, port))?;
-        Ok(Box::new(Callers { wires: self.clone(), run_state: Arc::clone(run_state), life: Arc::clone(life), port }))
+impl Sockets for SharedNetwork {
+    fn listen(
+        &self,
+        run_state: &Arc<RunState>,
+        incarnation: &Arc<Incarnation>,
+        port: u16,
+    ) -> io::Result<Box<dyn Accept>> {
+        self.act(run_state, |network, _| network.listen(incarnation, port))?;
+        Ok(Box::new(Callers {
+            wires: self.clone(),
+            run_state: Arc::clone(run_state),
+            incarnation: Arc::clone(incarnation),
+            port,
+        }))
     }
 
-    fn connect(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting {
-        let connection = self.act(run_state, |network, moment| network.open(moment, life.id, to, port));
+    fn connect(
+        &self,
+        run_state: &Arc<RunState>,
+        incarnation: &Arc<Incarnation>,
+        to: HostId,
+        port: u16,
+    ) -> ConnectFuture {
+        let connection = self.act(run_state, |network, moment| network.open(moment, incarnation.id, to, port));
         let id = (connection, Side::Caller);
-        let stream = End { wires: self.clone(), run_state: Arc::clone(run_state), life: Arc::clone(life), id };
+        let stream =
+            End { wires: self.clone(), run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation), id };
         Box::pin(async move {
             poll_fn(|context| stream.act(|network, _| network.poll_opened(connection, context))).await?;
             Ok(Box::new(stream) as Box<dyn Stream>)
@@ -76,20 +93,20 @@ impl Sockets for Wires {
         self.act(run_state, |network, moment| network.latency_us(moment.faults, from, to))
     }
 
-    fn reachable(&self, host: HostId) -> Reachable {
+    fn reachable(&self, host: HostId) -> Reachability {
         self.lock().reachable(host)
     }
 
-    fn set_reachable(&self, host: HostId, reachable: Reachable) {
+    fn set_reachable(&self, host: HostId, reachable: Reachability) {
         self.lock().set_reachable(host, reachable);
     }
 }
 
 /// One end of a connection.
 struct End {
-    wires: Wires,
+    wires: SharedNetwork,
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     id: EndId,
 }
 
@@ -122,21 +139,21 @@ impl AsyncWrite for End {
 
 impl Drop for End {
     fn drop(&mut self) {
-        self.act(|network, moment| network.close(moment, self.id, self.life.is_silent()));
+        self.act(|network, moment| network.close(moment, self.id, self.incarnation.is_silent()));
     }
 }
 
 /// Those who want in on a port.
 struct Callers {
-    wires: Wires,
+    wires: SharedNetwork,
     run_state: Arc<RunState>,
-    life: Arc<Incarnation>,
+    incarnation: Arc<Incarnation>,
     port: u16,
 }
 
 impl Drop for Callers {
     fn drop(&mut self) {
-        self.wires.act(&self.run_state, |network, moment| network.deafen(moment, &self.life, self.port));
+        self.wires.act(&self.run_state, |network, moment| network.deafen(moment, &self.incarnation, self.port));
     }
 }
 
@@ -144,12 +161,12 @@ impl Accept for Callers {
     fn accept(&mut self) -> BoxFuture<'_, (Box<dyn Stream>, NodeName)> {
         Box::pin(async move {
             let accepted = poll_fn(|context| {
-                self.wires.act(&self.run_state, |network, _| network.poll_accept(&self.life, self.port, context))
+                self.wires.act(&self.run_state, |network, _| network.poll_accept(&self.incarnation, self.port, context))
             });
             let (connection, caller) = accepted.await;
             let id = (connection, Side::Listener);
-            let (run_state, life) = (Arc::clone(&self.run_state), Arc::clone(&self.life));
-            let stream: Box<dyn Stream> = Box::new(End { wires: self.wires.clone(), run_state, life, id });
+            let (run_state, incarnation) = (Arc::clone(&self.run_state), Arc::clone(&self.incarnation));
+            let stream: Box<dyn Stream> = Box::new(End { wires: self.wires.clone(), run_state, incarnation, id });
             (stream, self.run_state.name(caller).clone())
         })
     }

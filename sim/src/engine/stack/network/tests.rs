@@ -47,8 +47,8 @@ impl World {
             now_us: 0,
             other: Arc::new(Incarnation::new(other, HostId(1), 1)),
         };
-        world.network.set_reachable(HostId(0), Reachable::Runs);
-        world.network.set_reachable(HostId(1), Reachable::Runs);
+        world.network.set_reachable(HostId(0), Reachability::Runs);
+        world.network.set_reachable(HostId(1), Reachability::Runs);
         world.network.listen(&world.other, PORT).expect("the port is free");
         world
     }
@@ -189,13 +189,13 @@ fn a_machine_that_is_off_says_nothing_and_one_that_is_back_resets() {
     let (caller, listener) = world.connected();
     world.other.die(true);
     world.close(listener, true);
-    world.network.set_reachable(HostId(1), Reachable::Gone);
+    world.network.set_reachable(HostId(1), Reachability::Gone);
     world.write(caller, "a");
     let id = world.open();
     world.wait(HOP_US * 10);
     assert_eq!(world.read(caller), "nothing yet");
     assert!(world.network.poll_opened(id, &context()).is_pending());
-    world.network.set_reachable(HostId(1), Reachable::Runs);
+    world.network.set_reachable(HostId(1), Reachability::Runs);
     world.write(caller, "b");
     world.wait(HOP_US * 2);
     assert_eq!(world.read(caller), "connection reset");
@@ -223,7 +223,7 @@ fn a_port_that_nobody_listens_on_refuses() {
 }
 
 #[test]
-fn a_dead_lifes_listener_gives_way_to_the_next_life_and_takes_nothing_from_it() {
+fn a_dead_incarnations_listener_gives_way_to_the_next_and_takes_nothing_from_it() {
     let mut world = World::new(Vec::new());
     world.network.listen(&world.other, PORT).expect_err("the port is taken");
     world.other.die(false);

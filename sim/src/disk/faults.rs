@@ -6,7 +6,7 @@ use crate::engine::chance::Chance;
 
 /// What calls have met since it was last asked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Met {
+pub(crate) struct DiskCounts {
     /// Writes, including one in which the machine died.
     pub(crate) writes: u64,
     /// Syncs, likewise.
