@@ -1,20 +1,23 @@
 //! Findings that a project knows of and accepts, such as what a dependency loses at a power cut.
 
-pub(crate) mod pattern;
-
 use std::collections::BTreeMap;
 
-use dacapo_properties::PROMISES;
+use dacapo_core::readable::readable;
+use dacapo_properties::{PROMISES, Violation};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
     fault::{Family, Fault, Harm},
     finding::{Identity, Occurrence},
+    invariants::Judgement,
+    judging::{pattern, properties::ENDS_AS_IN_BASELINE},
     plan::Plan,
     report::Violated,
-    workflows,
 };
+
+/// So many further kinds of violations are told of each invariant.
+const KINDS_MAX: usize = 3;
 
 /// The messages of these properties name a host and its error, which tells findings apart without a fault.
 const NAMING_AN_ERROR: [&str; 4] = ["no_panic", "keeps_running", "starts_again", "handlers_do_not_fail"];
@@ -99,8 +102,8 @@ impl Acceptance {
         if PROMISES.iter().any(|promise| promise.name == violated.property) {
             return None;
         }
-        if violated.property == workflows::PROPERTY {
-            return workflows::acceptance_of(plan);
+        if violated.property == ENDS_AS_IN_BASELINE.0 {
+            return acceptance_of(plan);
         }
         if let Some(own) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
             return Some(own);
@@ -231,4 +234,24 @@ fn cuts_power(fault: &Fault) -> bool {
 /// `db` of `db-0`.
 fn service_of(host: &str) -> &str {
     host.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok()).map_or(host, |(service, _)| service)
+}
+
+/// The acceptance for the finding of a plan, still without a reason.
+pub(crate) fn acceptance_of(plan: &Plan) -> Option<Acceptance> {
+    Some(Acceptance::new(ENDS_AS_IN_BASELINE.0, &format!("{}; **", readable(&plan.details().ending?.what)), ""))
+}
+
+impl Judgement {
+    /// The property and the message of each further violation that is not accepted.
+    pub(crate) fn also_violated(&self, plan: &Plan, accepted: &[Acceptance]) -> Vec<(String, String)> {
+        let (mut lines, mut counts) = (Vec::new(), BTreeMap::new());
+        for Violation { property, message, .. } in &self.others {
+            let kinds: &mut usize = counts.entry(property).or_default();
+            if *kinds < KINDS_MAX && !accepted.iter().any(|it| it.fits(plan, property, message)) {
+                *kinds += 1;
+                lines.push(((*property).to_owned(), readable(message.lines().next().unwrap_or_default()).into_owned()));
+            }
+        }
+        lines
+    }
 }

@@ -15,6 +15,7 @@ pub mod saver;
 pub mod standing;
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
 };
@@ -27,7 +28,7 @@ use self::{inputs::Inputs, standing::Standing};
 use crate::{
     engine::Engine,
     finding::{Identity, Occurrence},
-    plan::{Plan, PlanError},
+    plan::{ImagePin, Plan, PlanError},
     report::Violated,
     secrets,
     shrink::Minimality,
@@ -144,6 +145,15 @@ impl KnownBug {
     #[doc(hidden)]
     pub fn identity(&self) -> Identity {
         self.occurrence(None).identity
+    }
+
+    /// Replaces the images of its plans.
+    #[doc(hidden)]
+    pub fn pin_images(&mut self, images: &BTreeMap<String, ImagePin>) {
+        self.plan.pin_images(images);
+        if let Some(small) = &mut self.small {
+            small.plan.pin_images(images);
+        }
     }
 
     fn occurrence(&self, finding: Option<TrialFinding>) -> Occurrence {

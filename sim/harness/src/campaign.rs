@@ -15,10 +15,6 @@ pub mod examination;
 pub mod mix;
 pub(crate) mod new_faults;
 #[doc(hidden)]
-pub mod policy;
-#[doc(hidden)]
-pub mod properties;
-#[doc(hidden)]
 pub mod pulse;
 #[doc(hidden)]
 pub mod result;
@@ -49,9 +45,10 @@ use crate::{
     run::{Outcome, RunOptions, Runner},
     verify::Difference,
 };
-
-/// From so many seeds on, a mark that was not reached makes a campaign inconclusive.
-pub const SEEDS_CONCLUSIVE: usize = 100;
+pub use crate::{
+    judging::{policy, properties},
+    marks::chances::SEEDS_CONCLUSIVE,
+};
 
 /// The seeds of a campaign that names none: the same in every clone.
 pub fn default_seeds(count: usize) -> Vec<u64> {

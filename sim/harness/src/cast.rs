@@ -1,7 +1,12 @@
 //! The names of the hosts in a run.
 
+pub(crate) mod simulator;
+
+use std::collections::BTreeMap;
+
 use dacapo_core::{NodeName, ServiceName};
-use dacapo_properties::Scenario;
+use dacapo_properties::{Scenario, ServiceSpec};
+use dacapo_service::Route;
 
 /// The hosts of a run, without the extra instances that faults bring.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,4 +70,10 @@ impl Cast {
         hosts.extend(self.customers());
         hosts
     }
+}
+
+/// The routes of each service of a scenario. Those of programs are not known.
+pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
+    let routes = |spec: ServiceSpec| (spec.name.clone(), spec.sample().routes());
+    scenario.services().into_iter().map(routes).collect()
 }

@@ -9,12 +9,13 @@
 //! * A read may have been **renamed**. Once a trial no longer sends it, the same field of another response takes its place.
 //!   An acceptance follows only a field with a name, since every response has a body and a status.
 //!
-//! Other violations are told apart by the shapes of their messages (`shrink::Kinds`).
+//! Other violations are told apart by the shapes of their messages (`kinds`).
 //!
 //! The [`Finding`] itself is plain data of the core. `occurrence` keeps it beside its violation, and `released` reads it from
 //! the words of earlier releases. `hiding` tells whether a trial with one finding can clear another.
 
 mod hiding;
+pub(crate) mod kinds;
 mod occurrence;
 pub(crate) mod released;
 

@@ -7,41 +7,49 @@
 //! An engine records what happens in a [`Recorder`](recorder::Recorder), which passes the records to the properties. At
 //! the end it hands back what it [carried](engine::Carried), and [`Outcome::judged`] makes a verdict of it.
 //!
-//! | module | content |
-//! |---|---|
-//! | [`run`](mod@run) | who carries plans out; one run and its outcome |
-//! | [`engine`] | which engines there are, and what they have in common |
-//! | [`engines`] | which engine a campaign uses for a seed |
-//! | [`cast`] | the names of hosts |
-//! | [`draw`] | random numbers |
-//! | [`actions`] | workloads as lists of actions |
-//! | [`fault`] | the faults |
-//! | [`plan`] | a plan and its settings, as data |
-//! | [`neighbours`](mod@neighbours) | the same plan with other timings |
-//! | [`profile`] | the ranges from which plans are generated |
-//! | [`swarm`] | generating faults |
-//! | [`recorder`] | numbering records, fingerprint, properties |
-//! | [`recording`] | what a recorded run says of itself |
-//! | [`explain`](mod@explain) | what led to a violation, in sentences |
-//! | [`marks`] | coverage marks |
-//! | [`logs`] | what handlers log in a run |
-//! | [`hangs`] | telling a run that does not go on |
-//! | [`shapes`] | whether a campaign still sees something new |
-//! | `invariants` | how declared workflows and invariants are judged |
-//! | [`tested`] | whether a campaign has tested anything |
-//! | [`liveness`] | when a run without further faults must be complete |
-//! | [`campaign`] | many seeds |
-//! | `finding` | what makes two violations one finding |
-//! | `acceptance` | findings that do not fail a campaign |
-//! | `report` | a failure in words, for tests and the command line |
-//! | [`verify`](mod@verify) | running a plan twice and comparing |
-//! | [`seed`] | parsing seeds |
-//! | [`shrink`](mod@shrink) | the smallest plan that still fails the same way |
-//! | [`blame`](mod@blame) | the step at which a failure became inevitable |
-//! | [`bugbase`] | saved failures |
-//! | [`simulation`] | checks for tests |
+//! The modules form layers, listed from the top down. A module names only its own layer and those below; `tools/tidy`
+//! checks that. Some items are defined below the module that exports them. `report::early` belongs to the campaigns.
 //!
-//! With the feature `lua`, the module `lua` makes operations of what workloads in Lua ask for.
+//! | layer | module | content |
+//! |---|---|---|
+//! | entry points | [`simulation`] | checks for tests |
+//! | | `lua` | workloads in Lua, with the feature `lua` |
+//! | | [`actions`] | workloads as lists of actions |
+//! | | [`bugbase`] | saved failures |
+//! | campaigns | [`campaign`] | many seeds |
+//! | | [`partition`] | a campaign on many machines |
+//! | | [`tested`] | whether a campaign has tested anything |
+//! | | `workflows` | the variants of workflows in a campaign |
+//! | | [`shrink`](mod@shrink) | the smallest plan that still fails the same way |
+//! | findings | `finding` | what makes two violations one finding |
+//! | | `acceptance` | findings that do not fail a campaign |
+//! | | `report` | a failure in words, for tests and the command line |
+//! | | [`verify`](mod@verify) | running a plan twice and comparing |
+//! | | [`neighbours`](mod@neighbours) | the same plan with other timings |
+//! | | [`blame`](mod@blame) | the step at which a failure became inevitable |
+//! | stories | [`explain`](mod@explain) | what led to a violation, in sentences |
+//! | | [`recording`] | what a recorded run says of itself |
+//! | runs | [`run`](mod@run) | who carries plans out; one run and its outcome |
+//! | | [`engine`] | which engines there are, and what they have in common |
+//! | | [`engines`] | which engine a campaign uses for a seed |
+//! | | `outside` | simulated external services |
+//! | | [`liveness`] | when a run without further faults must be complete |
+//! | | [`recorder`] | numbering records, fingerprint, properties |
+//! | | `judging` | the built-in properties, and which of them fail a campaign |
+//! | | `invariants` | how declared workflows and invariants are judged |
+//! | | [`marks`] | coverage marks |
+//! | | [`shapes`] | whether a campaign still sees something new |
+//! | | [`logs`] | what handlers log in a run |
+//! | plans | [`plan`] | a plan and its settings, as data |
+//! | | [`fault`] | the faults |
+//! | | [`profile`] | the ranges from which plans are generated |
+//! | | [`swarm`] | generating faults |
+//! | | [`cluster`] | plans for several buses on one database |
+//! | | `secrets` | masking secrets |
+//! | basics | [`cast`] | the names of hosts |
+//! | | [`draw`] | random numbers |
+//! | | [`seed`] | parsing seeds |
+//! | | [`hangs`] | telling a run that does not go on |
 
 mod acceptance;
 pub mod actions;
@@ -65,6 +73,7 @@ pub mod host_logs;
 mod intern;
 #[doc(hidden)]
 pub mod invariants;
+mod judging;
 pub mod liveness;
 pub mod logs;
 #[cfg(feature = "lua")]
@@ -90,6 +99,7 @@ pub mod shrink;
 pub mod simulation;
 pub mod swarm;
 pub mod tested;
+mod text;
 pub mod verify;
 #[doc(hidden)]
 pub mod workflows;

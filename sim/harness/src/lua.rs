@@ -22,7 +22,8 @@ pub use self::invariant::Invariant;
 pub use crate::intern;
 use crate::{
     actions::final_reads,
-    simulation::{Answer, Attempt, Exchange, INSPECTIONS_FROM},
+    plan::requests::INSPECTIONS_FROM,
+    simulation::{Answer, Attempt, Exchange},
 };
 
 /// The operations of these requests, numbered from `first_id`. The error says which request is wrong, and why.

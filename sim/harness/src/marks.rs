@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::trace::{Record, What};
 use dacapo_properties::{Judged, SITUATIONS};
 
-mod chances;
+pub(crate) mod chances;
 pub mod cluster;
 mod frequency;
 mod needs;

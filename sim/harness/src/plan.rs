@@ -7,14 +7,18 @@
 mod aim;
 mod behaviour;
 mod circumstance;
-mod date;
-mod details;
+pub(crate) mod date;
+pub(crate) mod details;
+pub(crate) mod ending;
 mod fields;
 mod fixture;
+pub(crate) mod forgettings;
 mod image;
 mod linux;
 mod outline;
-mod requests;
+pub(crate) mod planned;
+pub(crate) mod releases;
+pub(crate) mod requests;
 pub(crate) mod rest;
 pub(crate) mod time_jump;
 mod trial;
@@ -29,6 +33,7 @@ use dacapo_core::{Limits, NodeName, planted::Bug};
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
+use self::planned::Planned;
 pub use self::{
     aim::{Aim, Hold, ScheduledJob, Step},
     behaviour::{Behaviour, REVISION},
@@ -47,10 +52,8 @@ pub use self::{
 use crate::{
     cast::Cast,
     draw::Stream,
-    engine::forgettings,
     fault::{Family, Fault, Harm, Trigger, points::Message},
     profile::{Profile, Sizes},
-    simulation::{Planned, planned},
     swarm,
 };
 
@@ -401,7 +404,7 @@ impl Plan {
             states_together: !scenario.services().is_empty(),
             ..plan.details()
         });
-        crate::engine::releases::fit(&mut plan, scenario);
+        releases::fit(&mut plan, scenario);
         forgettings::fit(&mut plan);
         plan.name_waiting_outsides(scenario);
         plan.add_planned(scenario);
@@ -530,7 +533,7 @@ impl Plan {
         let cast = Cast::of(scenario, self.settings.customers);
         self.check_operations(&cast, scenario.has_programs_on_bus())?;
         self.check_details(scenario)?;
-        crate::engine::releases::check(self, scenario)?;
+        releases::check(self, scenario)?;
         self.check_faults(&cast)
     }
 

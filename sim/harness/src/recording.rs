@@ -15,8 +15,7 @@ use crate::{
     fault::{self, Harm, Trigger},
     plan::{Plan, PlanError},
     recorder::Keep,
-    run::{Outcome, RunOptions, Runner},
-    verify::Calls,
+    run::{Outcome, RunOptions, Runner, calls::Calls},
 };
 
 /// Runs a plan for its report or its page: with all records, and with the messages and file calls of its programs.

@@ -1,5 +1,7 @@
 //! One run of a plan: who carries it out, and its outcome.
 
+pub(crate) mod calls;
+
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use dacapo_core::{
@@ -9,14 +11,14 @@ use dacapo_core::{
 use dacapo_properties::{Judged, Scenario, Violation};
 
 use crate::{
-    campaign::properties::LOSS_IS_NOTICED,
     engine::{Branch, Carried, Engine},
     fault::Family,
+    judging::properties::LOSS_IS_NOTICED,
     marks::{self, Reached},
     plan::{Expects, Plan, PlanError},
     recorder::{Keep, Recorded, Tamper, Tap},
+    run::calls::Calls,
     shapes::Shapes,
-    verify::Calls,
 };
 
 /// How a run is carried out. Only `engine` and `branch` change what happens in it.
@@ -64,7 +66,7 @@ pub trait Runner: Send + Sync {
     }
     /// The requests and rivals of its recorded test, if it has one.
     #[doc(hidden)]
-    fn claims(&self) -> Option<crate::tested::ledger::Claims> {
+    fn claims(&self) -> Option<crate::judging::ledger::Claims> {
         None
     }
 }
@@ -238,4 +240,16 @@ fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
         _ if lost => unnoticed("a recovered store was not what had been made durable, and nobody said so"),
         _ => Detection::Nothing,
     }
+}
+
+/// These options with one more observer of the records.
+pub(crate) fn tapped(options: &RunOptions, see: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
+    let former = options.tap.clone();
+    let tap = move |record: &Record| {
+        if let Some(former) = &former {
+            former(record);
+        }
+        see(record);
+    };
+    RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }
 }

@@ -6,8 +6,6 @@ mod conflicts;
 mod exposure;
 mod keys;
 mod known_types;
-#[doc(hidden)]
-pub mod ledger;
 mod never_called;
 mod parked;
 mod races;
@@ -22,9 +20,6 @@ mod warning;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::ServiceName;
-use dacapo_properties::{Scenario, ServiceSpec};
-use dacapo_service::Route;
 use serde::{Deserialize, Serialize};
 
 use self::{
@@ -37,9 +32,11 @@ pub use self::{
     tester::Tester,
     warning::Warning,
 };
+pub use crate::judging::ledger;
 use crate::{
-    campaign::{new_faults, policy::Needs, seed::Purpose},
+    campaign::{new_faults, seed::Purpose},
     invariants::Coverage,
+    judging::{pattern::is_exempt, policy::Needs},
     report::Printer,
     workflows::WorkflowSummary,
 };
@@ -47,12 +44,6 @@ use crate::{
 /// The source of a property that only forbids a warning. It holds in a run that tests nothing, too.
 #[doc(hidden)]
 pub const DEMANDED_WARNING: &str = "a warning that the test demands";
-
-/// The routes of each service of a scenario. Those of programs are not known.
-pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
-    let routes = |spec: ServiceSpec| (spec.name.clone(), spec.sample().routes());
-    scenario.services().into_iter().map(routes).collect()
-}
 
 /// What was tested, in one run or many.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -362,10 +353,6 @@ impl Tested {
             .chain(self.routes.gaps())
             .collect()
     }
-}
-
-pub(crate) fn is_exempt(exempt: &[String], name: &str) -> bool {
-    exempt.iter().any(|it| it.strip_suffix('*').map_or(it == name, |begin| name.starts_with(begin)))
 }
 
 #[cfg(test)]

@@ -34,10 +34,10 @@ use crate::{
     cast::Cast,
     deadline::{Budget, Deadline, OutOfTime},
     engine::Branch,
+    finding::kinds::{Failing, Kinds},
     plan::{Plan, PlanError},
     recorder::{CHECKPOINT_RECORDS, Keep},
     run::{RunOptions, Runner},
-    shrink::{Failing, Kinds},
 };
 
 /// Futures that are tried from each step.

@@ -18,12 +18,11 @@ use dacapo_properties::Scenario;
 use super::{examination::Examination, result::SeedResult};
 use crate::{
     engine::Engine,
+    judging::ledger::Claims,
     plan::{Plan, PlanError},
     recorder::Keep,
     report::Telling,
-    run::{Outcome, RunOptions, Runner},
-    tested::ledger::Claims,
-    verify::Calls,
+    run::{Outcome, RunOptions, Runner, calls::Calls},
 };
 
 /// A report needs the plan as it was found, the saved one, and the smallest. Their records are large.

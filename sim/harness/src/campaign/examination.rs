@@ -8,7 +8,6 @@ use dacapo_core::{
 };
 
 use super::{
-    pulse::tapped,
     result::{FinishedRun, SeedFailure, SeedResult},
     timing::TimingTap,
 };
@@ -20,8 +19,8 @@ use crate::{
     plan::{Plan, PlanError},
     recorder::Keep,
     report::{Telling, Violated, difference},
-    run::{Outcome, RunOptions, Runner},
-    verify::{AuditedRun, Calls, RunComparison, compare},
+    run::{Outcome, RunOptions, Runner, calls::Calls, tapped},
+    verify::{AuditedRun, RunComparison, compare},
 };
 
 /// How a plan is run and judged.

@@ -17,8 +17,7 @@ use crate::{
     Engines, Family, Fault, Harm, Plan, Profile, Settings, Trigger,
     draw::Stream,
     engine::Engine,
-    plan::{PlanDetails, rest::has_bus},
-    simulation::planned::is_planned,
+    plan::{PlanDetails, planned::is_planned, rest::has_bus},
 };
 
 /// Of the first 20 seeds, these are not light, besides those of the slower engines. For programs that holds of each 20, so that they

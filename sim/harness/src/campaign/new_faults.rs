@@ -24,10 +24,9 @@ use super::{
 };
 use crate::{
     fault::{Family, Fault},
-    plan::{Plan, rest::has_bus},
+    plan::{Plan, planned::is_planned, rest::has_bus},
     profile::{Profile, Strength},
     report::{FailureReport, Plain, Violated},
-    simulation::planned::is_planned,
 };
 
 /// Each new kind, with the older one whose profiles it joins.

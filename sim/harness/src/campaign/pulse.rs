@@ -11,16 +11,15 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Timestamp, trace::Record};
+use dacapo_core::Timestamp;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    judging::ledger::Claims,
     plan::{Plan, PlanError},
     recorder::Tap,
-    run::{Outcome, RunOptions, Runner},
-    tested::ledger::Claims,
-    verify::Calls,
+    run::{Outcome, RunOptions, Runner, calls::Calls, tapped},
 };
 
 /// Where a run stands.
@@ -117,16 +116,4 @@ impl Runner for TappedRunner<'_> {
     fn claims(&self) -> Option<Claims> {
         self.runner.claims()
     }
-}
-
-/// These options with one more observer of the records.
-pub(crate) fn tapped(options: &RunOptions, see: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
-    let former = options.tap.clone();
-    let tap = move |record: &Record| {
-        if let Some(former) = &former {
-            former(record);
-        }
-        see(record);
-    };
-    RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }
 }

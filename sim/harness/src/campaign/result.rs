@@ -22,10 +22,10 @@ use crate::{
     marks::Reached,
     plan::{Plan, PlanError},
     report::{Telling, Violated},
-    run::{Outcome, RunOptions, Runner},
+    run::{Outcome, RunOptions, Runner, calls::Calls},
     shapes::Shapes,
     tested::{Tested, Tester, TrialKind},
-    verify::{Calls, Difference},
+    verify::Difference,
 };
 
 /// The result of one run.

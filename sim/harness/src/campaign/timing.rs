@@ -19,12 +19,12 @@ use dacapo_core::{
     wire::ToBus,
 };
 
-use super::{pulse::tapped, sampling::RunFeatures};
+use super::sampling::RunFeatures;
 use crate::{
     engine::Engine,
     fault::Fault,
     plan::{Plan, PlanError, time_jump},
-    run::{End, Outcome, RunOptions, Runner},
+    run::{End, Outcome, RunOptions, Runner, tapped},
 };
 
 /// What a run has to do with time.

@@ -13,9 +13,8 @@ pub(crate) use self::faults::draw;
 use crate::{
     cast,
     fault::{Family, Fault, Harm},
-    plan::{Plan, PlanError, StoreKind},
+    plan::{Plan, PlanError, StoreKind, planned::is_planned},
     profile::{Profile, Strength},
-    simulation::planned::is_planned,
 };
 
 /// The hosts of the buses.

@@ -3,9 +3,7 @@
 use dacapo_core::{Now, Timestamp, WallTime};
 
 use crate::engine::faults::ClocksOff;
-
-/// When every run begins by the wall clock: 2026-01-01T00:00:00Z, in microseconds.
-pub const EPOCH_US: u64 = 1_767_225_600_000_000;
+pub use crate::plan::date::EPOCH_US;
 
 /// What a host's clocks show, if they are off by so much.
 pub fn now(run_us: u64, off: ClocksOff) -> Now {

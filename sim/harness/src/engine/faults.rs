@@ -18,12 +18,10 @@ use crate::{
         deadlines::Deadlines,
         disk_faults::{self, DiskFaults},
         identity::{self, Identities},
-        releases::turns,
         wall_clocks::WallClocks,
     },
     fault::{Fault, Harm, Trigger},
-    plan::Plan,
-    simulation::planned::is_planned,
+    plan::{Plan, planned::is_planned, releases::turns},
 };
 
 /// Where a backup cannot be made, such as while the bus is away, it is tried again so much later.

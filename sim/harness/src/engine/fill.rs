@@ -17,7 +17,7 @@ use dacapo_core::{
 use dacapo_properties::Operation;
 use serde_json::Value;
 
-use crate::simulation::INSPECTIONS_FROM;
+use crate::plan::requests::INSPECTIONS_FROM;
 
 /// How such a place begins.
 const OPEN: &str = "${";

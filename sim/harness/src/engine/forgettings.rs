@@ -1,7 +1,7 @@
 //! The fault `person-forgotten`, for all engines.
 //!
 //! * While it lasts, the administrator forgets a few of the persons whom the log has values of, at each look.
-//! * A scenario that [lists personal fields](Scenario::personal_fields) gets it with the swarm, and the administrator declares those
+//! * A scenario that [lists personal fields](dacapo_properties::Scenario::personal_fields) gets it with the swarm, and the administrator declares those
 //!   fields. Any other gets it only by name.
 //! * It is left out of runs in which the store is copied, damaged or replicated. Their properties compare whole events.
 
@@ -12,42 +12,14 @@ use dacapo_core::{
     bus::Admin,
     personal::{self, AffectedKeys, Book, Change, Rule},
 };
-use dacapo_properties::Scenario;
 use serde_json::{Value, json};
 
 use super::faults::FaultTable;
-use crate::{Family, Harm, Plan, Profile};
+use crate::Harm;
+pub use crate::plan::forgettings::fit;
 
 /// Each has a forgetting of its own, so that an instance which is away misses several.
 const PERSONS_PER_LOOK: u64 = 2;
-
-impl Plan {
-    /// Whether an administrator will forget persons.
-    #[doc(hidden)]
-    pub fn forgets_persons(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault.what, Harm::PersonForgotten {}))
-    }
-}
-
-/// The profile with this fault, if a scenario gets it without asking.
-pub(crate) fn widened(profile: &Profile, scenario: &dyn Scenario) -> Option<Profile> {
-    let is_named = [Family::PersonForgotten, Family::RollingUpdate].iter().any(|kind| kind.is_named_in(&profile.name));
-    let strength = profile.families.get(&Family::RollingUpdate).filter(|_| !is_named)?;
-    let mut wider = (!scenario.personal_fields().is_empty()).then(|| profile.clone())?;
-    wider.families.insert(Family::PersonForgotten, *strength);
-    Some(wider)
-}
-
-/// Takes the fault out of a drawn plan that cannot have it.
-#[doc(hidden)]
-pub fn fit(plan: &mut Plan) {
-    use Family as F;
-    let copies = [F::Restore, F::Follower, F::Backup, F::BackupCutShort, F::Cluster];
-    if plan.settings.older.is_some() || plan.mask.keys().any(|kind| copies.contains(kind) || kind.is_destructive()) {
-        plan.mask.remove(&F::PersonForgotten);
-        plan.faults.retain(|fault| fault.family != F::PersonForgotten);
-    }
-}
 
 /// The persons of a log.
 #[derive(Debug, Clone, Default)]

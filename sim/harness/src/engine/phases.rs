@@ -1,22 +1,18 @@
 //! The phases of a run, and when each ends: faults, recovery, completion, final requests.
 
-use dacapo_core::{NodeName, ServiceName, trace::What};
+use dacapo_core::{ServiceName, trace::What};
 use dacapo_properties::{Judge, Operation, Scenario, Violation};
 
+pub use crate::cast::simulator::simulator;
 use crate::{
-    campaign::policy,
     engine::{faults::FaultTable, pending_operations::PendingOperations},
+    judging::policy,
     liveness::{self, LogProgress},
-    plan::{Plan, Settings},
+    plan::{Plan, Settings, requests::first_inspection},
 };
 
 /// How long a healed and finished run goes on, so that what is under way arrives.
 pub const SETTLE_US: u64 = 500_000;
-
-/// Whose doing faults and healing are in the trace.
-pub fn simulator() -> NodeName {
-    NodeName::of("simulator")
-}
 
 /// Who judges a run of this plan: the promises of the bus, and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
@@ -178,11 +174,6 @@ pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
         inspection.at_us = 0;
     }
     inspections
-}
-
-/// The first id that no operation of the plan has.
-pub(crate) fn first_inspection(plan: &Plan) -> u64 {
-    plan.operations.iter().map(|operation| operation.id).max().unwrap_or_default().saturating_add(1)
 }
 
 /// The bound is over, and no property says what is missing: the engine does.

@@ -22,7 +22,7 @@ use dacapo_core::{
 };
 use dacapo_properties::{Moment, Promise, Property, Verdict, releases::of_former_release};
 
-use crate::{Family, Harm, Plan, campaign::properties::UPDATE_PARKS_NO_KEY};
+use crate::{Family, Harm, Plan, judging::properties::UPDATE_PARKS_NO_KEY};
 
 const PROMISE: Promise =
     Promise { name: UPDATE_PARKS_NO_KEY.0, sentence: UPDATE_PARKS_NO_KEY.1, source: "docs/guides/test-services.md" };

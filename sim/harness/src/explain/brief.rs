@@ -14,7 +14,7 @@ use dacapo_core::{
 use dacapo_picture::words::{clipped, count};
 
 use super::origins::Origins;
-use crate::report::within;
+use crate::text::within;
 
 /// The routes that set things up are named within this length.
 const SET_UP_CHARS_MAX: usize = 60;

@@ -20,7 +20,10 @@ use super::{
     FAULTS_MAX, Past, steps,
     writes::{as_event, batch, demanded},
 };
-use crate::{narrate, plan::Plan, simulation::INSPECTIONS_FROM};
+use crate::{
+    narrate,
+    plan::{Plan, requests::INSPECTIONS_FROM},
+};
 
 /// A longer story loses its middle, but for the faults in it.
 const SENTENCES_MAX: usize = 12;

@@ -68,7 +68,7 @@ pub use self::{
     key::{Decision, Race},
     steps::steps,
 };
-use crate::{campaign::properties, engine::phases::BEYOND_LIMITS, plan::Plan};
+use crate::{engine::phases::BEYOND_LIMITS, judging::properties, plan::Plan};
 
 /// With more faults than this, few of them have to do with it.
 const FAULTS_MAX: usize = 4;

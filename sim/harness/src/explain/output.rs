@@ -18,7 +18,7 @@ use super::{
     steps,
     timeline::Line,
 };
-use crate::simulation::INSPECTIONS_FROM;
+use crate::plan::requests::INSPECTIONS_FROM;
 
 /// Lines of a program's last output.
 const LAST_LINES_MAX: usize = 8;

@@ -24,7 +24,11 @@ use super::{
     missed_write::MissedWrite,
     output,
 };
-use crate::{engine::asking, fault::Fault, plan::Plan, simulation::INSPECTIONS_FROM};
+use crate::{
+    engine::asking,
+    fault::Fault,
+    plan::{Plan, requests::INSPECTIONS_FROM},
+};
 
 /// Requests and faults that are all listed.
 const LINES_MAX: usize = 12;

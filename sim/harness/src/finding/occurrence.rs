@@ -10,10 +10,9 @@ use dacapo_properties::Scenario;
 
 use super::{Identity, released};
 use crate::{
-    campaign::pulse::tapped,
+    finding::kinds::Kinds,
     plan::{Plan, PlanError},
-    run::{Outcome, RunOptions, Runner},
-    shrink::Kinds,
+    run::{Outcome, RunOptions, Runner, tapped},
 };
 
 /// A violation of any kind, in a run or in a saved bug.

@@ -17,8 +17,10 @@ use crate::{
     explain::as_text,
     plan::{Plan, TrialOutline},
     report::Violated,
-    tested::Routes,
 };
+
+/// In the heading of a warning, this follows the name of a property that only a strict campaign demands.
+pub(crate) const ONLY_IF_STRICT: &str = " does not hold, which fails a campaign with --strict: ";
 
 pub(super) const LAST_LINE: &str = "\nDiffers: ";
 const BETWEEN_VALUES: &str = " · ";
@@ -52,7 +54,7 @@ pub fn message(finding: &Finding) -> String {
 pub fn in_words(finding: &Finding) -> InProgram {
     let heading = finding.story.iter().position(|line| line.kind == LineKind::DifferencesHeading);
     let (done, difference) = finding.story.split_at(heading.unwrap_or_default());
-    let warning = (finding.severity != Severity::Violation).then(|| Routes::warning_of(finding));
+    let warning = (finding.severity != Severity::Violation).then(|| warning_of(finding));
     InProgram::Compared { warning, text: finding.to_string(), done: as_text(done), difference: as_text(difference) }
 }
 
@@ -130,4 +132,15 @@ pub(super) fn quoted_field(summary: &str) -> Option<&str> {
 /// The verdict in the heading of a mere warning.
 pub(crate) fn warned_of(heading: &str) -> Option<Verdict> {
     Verdict::named(heading.split_once([':', ' '])?.0)
+}
+
+/// The heading of a finding that is no violation, and the route or host that it is about.
+pub(crate) fn warning_of(finding: &Finding) -> (String, String) {
+    let (property, sentence) = finding.verdict.words();
+    let between = match finding.verdict {
+        _ if finding.severity == Severity::IfStrict => ONLY_IF_STRICT,
+        Verdict::TwiceAsOnce | Verdict::InAnyOrder => " does not hold for what looks like a webhook: ",
+        _ => ": ",
+    };
+    ([property, between, sentence].concat(), finding.host.as_ref().unwrap_or(&finding.route).clone())
 }

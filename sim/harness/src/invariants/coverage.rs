@@ -23,7 +23,7 @@ use dacapo_service::invariants::{Declaration, Reading, RoutePattern, Rule, RuleT
 use serde::{Deserialize, Serialize};
 
 use super::{LieTally, long_timers::LongTimer};
-use crate::{report::within, tested::is_exempt};
+use crate::{judging::pattern::is_exempt, text::within};
 
 /// Where the manual says how to judge more.
 const REMEDY: &str = "see docs/guides/invariants.md";

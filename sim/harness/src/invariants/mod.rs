@@ -12,6 +12,7 @@
 //! | `judge` | follows the log of one run |
 //! | `requests` | joins what customers were told with that log, for the rules of routes |
 //! | `long_timers` | the timers that ids wait for, and that are longer than `within` |
+//! | `paths` | the paths that declared workflows take in it |
 //! | `pending` | the work that is left at its end |
 //! | `retelling` | what a violated declaration saw, for its story |
 //! | `coverage` | what the invariants of a campaign have judged, and what they have not |
@@ -21,13 +22,13 @@ mod coverage;
 mod judge;
 mod lies;
 mod long_timers;
+pub(crate) mod paths;
 mod pending;
 mod requests;
 mod retelling;
 
 pub use self::{
     coverage::{Coverage, Row},
-    judge::PassedOver,
     lies::{LieCount, LieKind, LieTally},
 };
 pub(crate) use self::{
@@ -35,3 +36,4 @@ pub(crate) use self::{
     lies::LieTap,
     retelling::Retelling,
 };
+pub use crate::plan::details::PassedOver;

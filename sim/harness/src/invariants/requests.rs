@@ -27,7 +27,7 @@ use dacapo_service::invariants::{AnsweredRequest, RecordedRequest, Skip, Window,
 use crate::{
     Harm, Plan,
     engine::{asking, phases::SETTLE_US},
-    simulation::INSPECTIONS_FROM,
+    plan::requests::INSPECTIONS_FROM,
 };
 
 /// The requests of one run.

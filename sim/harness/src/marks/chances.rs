@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{Mark, Needs, marks, one_in};
-use crate::{campaign::SEEDS_CONCLUSIVE, engine::Engine};
+use crate::engine::Engine;
+
+/// From so many seeds on, a mark that was not reached makes a campaign inconclusive.
+pub const SEEDS_CONCLUSIVE: usize = 100;
 
 /// A mark with a stated frequency is expected after so many times the runs that it takes on average. Chance alone then
 /// keeps it away from one campaign in 22,000.

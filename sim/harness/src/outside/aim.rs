@@ -6,7 +6,7 @@
 
 use dacapo_core::{Key, Version};
 
-use crate::{engine::chance::Chance, fault::Fault, simulation::planned::is_planned};
+use crate::{engine::chance::Chance, fault::Fault, plan::planned::is_planned};
 
 /// Chances, in thousandths.
 const LEAST: u64 = 100;

@@ -6,7 +6,9 @@ use dacapo_core::{WallTime, calendar::DAY_SECONDS};
 use dacapo_picture::calendar;
 
 use super::PlanDetails;
-use crate::engine::EPOCH_US;
+
+/// When every run begins by the wall clock: 2026-01-01T00:00:00Z, in microseconds.
+pub const EPOCH_US: u64 = 1_767_225_600_000_000;
 
 /// The years 1980 to 2199. Clocks count nanoseconds in 63 bits, and faults move them.
 pub(super) const DATES_US: Range<u64> = 315_532_800_000_000..7_258_118_400_000_000;

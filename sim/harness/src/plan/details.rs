@@ -14,11 +14,10 @@ use dacapo_picture::words::count;
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::{Linux, Plan, PlanError, Settings, StoreKind, TimeJump, Trial};
+use super::{Linux, Plan, PlanError, Settings, StoreKind, TimeJump, Trial, planned};
 use crate::{
     cast::Cast,
     fault::{Family, Fault},
-    simulation::planned,
 };
 
 /// How long a run waits for its programs, unless the plan says otherwise.
@@ -127,7 +126,7 @@ pub struct PlanDetails {
     /// The run violates `ends_as_in_baseline` if a workflow deviates in this way.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ending: Option<crate::workflows::Sought>,
+    pub ending: Option<super::ending::Sought>,
     /// Reads that are sent at the end of a run whose scenario has none of its own.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -147,7 +146,7 @@ pub struct PlanDetails {
     /// Accepted violations of declared invariants, which would hide the one that this plan is about.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub passed_over: Vec<crate::invariants::PassedOver>,
+    pub passed_over: Vec<PassedOver>,
 }
 
 /// How `dacapo restore --lost` is run.
@@ -327,6 +326,17 @@ impl From<Written> for Plan {
         plan.set_details(&details.unwrap_or_default());
         plan
     }
+}
+
+/// Violations that do not count in a plan. They are accepted, and the plan is about another one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PassedOver {
+    /// The name of the violated property.
+    pub property: String,
+    /// A pattern, as in an acceptance.
+    pub message: String,
 }
 
 #[cfg(test)]

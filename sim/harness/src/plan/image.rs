@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Plan, bugbase::KnownBug};
+use crate::Plan;
 
 /// A pinned image. Every copy of an image has the same digests here, whichever tool or format it has passed through.
 #[doc(hidden)]
@@ -44,16 +44,5 @@ impl Plan {
         let mut details = self.details();
         details.images.clone_from(images);
         self.set_details(&details);
-    }
-}
-
-impl KnownBug {
-    /// Replaces the images of its plans.
-    #[doc(hidden)]
-    pub fn pin_images(&mut self, images: &BTreeMap<String, ImagePin>) {
-        self.plan.pin_images(images);
-        if let Some(small) = &mut self.small {
-            small.plan.pin_images(images);
-        }
     }
 }

@@ -6,7 +6,9 @@ use dacapo_core::details::{Details as _, Encoding, RequestDetails};
 use dacapo_properties::{Operation, Scenario};
 
 use super::{Plan, PlanDetails, PlanError, rest::has_bus, waits};
-use crate::engine::phases::first_inspection;
+
+/// From here on operations are the test's own look at the end. A workload has fewer.
+pub const INSPECTIONS_FROM: u64 = 1_000_000;
 
 impl Plan {
     /// Refuses damaged details, and requests that cannot be sent as they are written. Those at the end are among them.
@@ -50,4 +52,9 @@ fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) ->
         return Err("the fields of a form need names; use a map or a struct".to_owned());
     }
     details.check()
+}
+
+/// The first id that no operation of the plan has.
+pub(crate) fn first_inspection(plan: &Plan) -> u64 {
+    plan.operations.iter().map(|operation| operation.id).max().unwrap_or_default().saturating_add(1)
 }

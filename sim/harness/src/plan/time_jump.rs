@@ -11,7 +11,7 @@ use dacapo_picture::words::{count, span};
 use serde::{Deserialize, Serialize};
 
 use super::{Plan, PlanDetails, PlanError};
-use crate::engine::phases::simulator;
+use crate::cast::simulator::simulator;
 
 const DAY_US: u64 = DAY_SECONDS * 1_000_000;
 

@@ -3,10 +3,8 @@
 use crate::{
     narrate::line,
     plan::Plan,
-    verify::{
-        Difference,
-        calls::{Call, FirstCall},
-    },
+    run::calls::{Call, FirstCall},
+    verify::Difference,
 };
 
 /// How the warning begins that only the system calls of two runs differ.

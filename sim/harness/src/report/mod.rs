@@ -8,11 +8,13 @@
 //! | `faults` | the faults that were involved, in words |
 //! | `difference` | two runs of one plan that differ, in words |
 //! | `warning` | what a campaign that passed has not tested, and the keys that it parked |
+//! | `minimality` | whether a shrunk plan could be smaller |
 //! | `printer` | where the lines go |
 
 pub(crate) mod difference;
 pub mod early;
 mod faults;
+pub(crate) mod minimality;
 mod printer;
 mod violated;
 mod warning;
@@ -25,13 +27,15 @@ use dacapo_core::{
 };
 use dacapo_picture::words::{count, says_more};
 
+use self::minimality::Minimality;
 pub use self::{
-    printer::{Layout, Plain, Printer, Style, within},
+    printer::{Layout, Plain, Printer, Style},
     violated::{FaultLine, Telling, Violated},
     warning::{warn, warn_of_parked, warn_of_suspicious},
 };
 pub(crate) use self::{violated::story, warning::has_remedy};
-use crate::{explain::as_text, finding::released, plan::Plan, shrink::Minimality};
+pub use crate::text::within;
+use crate::{explain::as_text, finding::released, plan::Plan};
 
 /// All that is known of a violated property.
 pub struct FailureReport<'a> {

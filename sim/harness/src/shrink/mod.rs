@@ -10,7 +10,6 @@
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `failure` | when two failures are the same |
 //! | `target` | what else a smaller plan must keep, so that it passes after a fix |
 //! | `one_id` | the shorter way where the failing id is known |
 //! | `sequences` | only the requests that hang together with a suspect |
@@ -29,7 +28,6 @@
 
 mod clients;
 mod ddmin;
-pub(crate) mod failure;
 mod guess;
 mod items;
 mod lower;
@@ -49,7 +47,6 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use dacapo_core::system::SystemClock;
 use dacapo_properties::Violation;
 
-pub use self::failure::{Failing, Kinds};
 pub(crate) use self::watch::automatic_runs;
 #[doc(hidden)]
 pub use self::watch::{Watch, budget_for, default_budget};
@@ -68,6 +65,10 @@ use crate::{
     plan::{Plan, PlanError},
     recorder::Keep,
     run::{Outcome, RunOptions, Runner},
+};
+pub use crate::{
+    finding::kinds::{Failing, Kinds},
+    report::minimality::Minimality,
 };
 
 /// With so few items, taking them out one by one costs less than a search for the moment of a fault.
@@ -106,16 +107,6 @@ impl fmt::Debug for ShrinkOptions {
         let budget = self.budget.as_ref().map(|(_, budget)| budget);
         f.debug_struct("ShrinkOptions").field("budget", &budget).field("jobs", &self.jobs).finish_non_exhaustive()
     }
-}
-
-/// Whether a shrunk plan could be smaller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Minimality {
-    /// Without any one of its operations or faults it passes, or fails in another way: each was tried.
-    Minimal,
-    /// Its time or its runs ran out before that was known.
-    TimeRanOut,
 }
 
 /// What came of shrinking.

@@ -1,6 +1,6 @@
 //! What a smaller plan must keep of a failure, so that it passes once the bug is fixed.
 //!
-//! * It violates the same property, with a message of the same [kind](super::failure).
+//! * It violates the same property, with a message of the same [kind](crate::finding::kinds).
 //! * An id that fails at the end [rests as it did](FailingId::rests_like).
 //! * No further workflow is stuck. That one would only lack a request, and stay stuck after the fix.
 
@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use dacapo_properties::Scenario;
 
-use super::failure::{Failing, Kinds};
 use crate::{
     explain::FailingId,
+    finding::kinds::{Failing, Kinds},
     plan::Plan,
     recorder::Keep,
     run::{Outcome, RunOptions},

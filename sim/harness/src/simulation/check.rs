@@ -13,19 +13,18 @@ use super::{
     error::{CheckError, SetupError},
     part,
     runs::{Origin, Runs, read},
-    seen::INSPECTIONS_FROM,
     which::{Environment, Which},
     workers, workflows,
 };
 use crate::{
     campaign::{
-        policy::Policy,
         tally::Tally,
         verdict::{ALL_CUT_SHORT, Conclusion, Verdict},
     },
     cast::Cast,
     engine::Engine,
-    plan::{Plan, rest::has_bus},
+    judging::policy::Policy,
+    plan::{Plan, requests::INSPECTIONS_FROM, rest::has_bus},
     profile::Profile,
     report::{self, Layout, Plain, Printer as _},
     run::Runner,

@@ -8,14 +8,12 @@ use dacapo_properties::{
     scenario::{Draw, DrawnWorkload},
 };
 
-use super::{
-    check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, seen::INSPECTIONS_FROM,
-    shape::Shape,
-};
+use super::{check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, shape::Shape};
 use crate::{
     actions::{Actions, final_reads},
     campaign::mix::Mix,
     engine::Engine,
+    plan::requests::INSPECTIONS_FROM,
     profile::Profile,
     run::Runner,
 };

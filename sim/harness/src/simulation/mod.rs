@@ -57,13 +57,13 @@ pub use self::{
     part::MergedCheck,
     planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
-    seen::{Answer, Attempt, Exchange, Eye, INSPECTIONS_FROM, Observation, Seen},
+    seen::{Answer, Attempt, Exchange, Eye, Observation, Seen},
     shape::Shape,
     situation::{Situation, Sometimes, mark, situation},
     type_rules::{at_most_one, followed_by},
     which::{Environment, Which, plan, seed, seeds},
 };
-pub use crate::acceptance::Acceptance;
+pub use crate::{acceptance::Acceptance, plan::requests::INSPECTIONS_FROM};
 
 /// Deprecated: use [`Observation`].
 // Not a type alias, through which variants cannot be imported.

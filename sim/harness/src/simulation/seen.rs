@@ -12,13 +12,10 @@ use dacapo_core::{
 };
 use serde::de::DeserializeOwned;
 
-use crate::engine::asking;
+use crate::{engine::asking, plan::requests::INSPECTIONS_FROM};
 
 /// The steps of a key that a violation names: enough to see what met.
 const STEPS_KEPT: usize = 4;
-
-/// From here on operations are the test's own look at the end. A workload has fewer.
-pub const INSPECTIONS_FROM: u64 = 1_000_000;
 
 /// An observation for the closures of a test.
 #[derive(Debug, Clone, Copy)]

@@ -6,7 +6,7 @@ use dacapo_properties::one_key_per_intent::PROMISE;
 use serde::{Deserialize, Serialize};
 
 use super::Warning;
-use crate::{Plan, acceptance::Acceptance, campaign::policy::Needs};
+use crate::{Plan, acceptance::Acceptance, judging::policy::Needs};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ChangedKeys {

@@ -16,9 +16,9 @@ use super::{
     races::{Gaps, Races},
 };
 use crate::{
-    campaign::policy::Needs,
     engine::phases::simulator,
     finding::released,
+    judging::policy::Needs,
     report::{Layout, Printer, Style},
 };
 
@@ -228,7 +228,7 @@ fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, 
 
 impl Routes {
     /// In the heading of a warning, this follows the name of a property that only a strict campaign demands.
-    pub const ONLY_IF_STRICT: &str = " does not hold, which fails a campaign with --strict: ";
+    pub const ONLY_IF_STRICT: &str = released::ONLY_IF_STRICT;
 
     pub fn is_empty(&self) -> bool {
         self.routes.is_empty()
@@ -463,24 +463,13 @@ impl Routes {
             self.discount(Reason::new(Weight::Named, reworded(finding.verdict.words().1)));
         }
         self.missed_hosts.extend(finding.host.clone().filter(|_| finding.verdict == Verdict::StepIsMissed));
-        let (heading, about) = Self::warning_of(finding);
+        let (heading, about) = released::warning_of(finding);
         let text = with_expected(&finding.to_string(), &finding.story);
         let (property, severity) = (Some(finding.verdict), Some(finding.severity));
         self.warnings
             .entry(heading)
             .or_default()
             .insert(about, Instance { property, severity, seed: None, text, story: Vec::new(), diagnosis: None });
-    }
-
-    /// The heading of a finding that is no violation, and the route or host that it is about.
-    pub(crate) fn warning_of(finding: &Finding) -> (String, String) {
-        let (property, sentence) = finding.verdict.words();
-        let between = match finding.verdict {
-            _ if finding.severity == Severity::IfStrict => Self::ONLY_IF_STRICT,
-            Verdict::TwiceAsOnce | Verdict::InAnyOrder => " does not hold for what looks like a webhook: ",
-            _ => ": ",
-        };
-        ([property, between, sentence].concat(), finding.host.as_ref().unwrap_or(&finding.route).clone())
     }
 
     /// Says which seed its one run had, and what that has violated.

@@ -23,13 +23,17 @@ use super::{
     clients::Judges,
     conflicts::OpenEvents,
     exposure::ExposureFinder,
-    is_exempt, known_types,
+    known_types,
     parked::Finder,
-    routes,
     traffic::{self, Counter},
     waits,
 };
-use crate::{cast::Cast, run::RunOptions, simulation::INSPECTIONS_FROM};
+use crate::{
+    cast::{Cast, routes},
+    judging::pattern::is_exempt,
+    plan::requests::INSPECTIONS_FROM,
+    run::RunOptions,
+};
 
 /// Finds out what runs test, by looking at their records. It follows one run at a time.
 #[derive(Debug, Clone)]

@@ -20,8 +20,8 @@ use super::{
 };
 use crate::{
     engine::{asking, fill::unfilled_event_field},
+    plan::requests::INSPECTIONS_FROM,
     report::{Layout, Printer, within},
-    simulation::INSPECTIONS_FROM,
 };
 
 /// So many kinds of exits, and folders, are printed.

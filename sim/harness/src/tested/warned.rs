@@ -8,7 +8,7 @@ use dacapo_picture::words::{clipped, count};
 use serde::{Deserialize, Serialize};
 
 use super::Warning;
-use crate::campaign::properties::needs_of;
+use crate::judging::properties::needs_of;
 
 /// Instances of a warning that are named: the first ones that differ in more than numbers.
 const NAMED_MAX: usize = 3;

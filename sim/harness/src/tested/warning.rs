@@ -2,7 +2,7 @@
 
 use dacapo_core::finding::Diagnosis;
 
-use crate::campaign::policy::Needs;
+use crate::judging::policy::Needs;
 
 /// A finding that is no violation.
 #[doc(hidden)]

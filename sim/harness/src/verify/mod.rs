@@ -8,7 +8,6 @@
 //!
 //! Of programs the system calls are compared too, since they can differ while the records do not.
 
-pub(crate) mod calls;
 mod context;
 mod field;
 
@@ -17,18 +16,18 @@ use dacapo_core::{
     trace::{Fingerprint, Record, What},
 };
 
-#[doc(hidden)]
-pub use self::calls::Calls;
 pub use self::{
     context::{Context, Subject},
     field::Field,
 };
+#[doc(hidden)]
+pub use crate::run::calls::Calls;
 use crate::{
     engine::phases::simulator,
     plan::{Plan, PlanError},
     recorder::{CHECKPOINT_RECORDS, Keep},
     report,
-    run::{Outcome, RunOptions, Runner},
+    run::{Outcome, RunOptions, Runner, calls},
 };
 
 /// How many records just before the first difference are shown, whatever they are about.

@@ -1,14 +1,13 @@
 //! The workflows of a campaign: their variants, and where `ends_as_in_baseline` is called, their comparison with baselines.
 
-pub(crate) mod declared;
 pub(crate) mod frozen_comparison;
 mod summary;
 mod teller;
 pub(crate) mod variants;
 
-pub(crate) use self::frozen_comparison::acceptance_of;
 pub use self::{
-    frozen_comparison::{CommonBaselines, PROPERTY, Sought, run_seeking},
+    frozen_comparison::{CommonBaselines, PROPERTY, run_seeking},
     summary::{Origin, WorkflowSummary},
     teller::Teller,
 };
+pub use crate::plan::ending::Sought;

@@ -8,13 +8,10 @@ use dacapo_core::{readable::readable, workflow::Variant};
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
-use super::{PROPERTY, declared::DeclaredVariant};
+use super::PROPERTY;
 use crate::{
-    acceptance::Acceptance,
-    campaign::{policy::Needs, result::SeedResult},
-    engine::Engine,
-    plan::Plan,
-    tested::Warning,
+    acceptance::Acceptance, campaign::result::SeedResult, engine::Engine, invariants::paths::DeclaredVariant,
+    judging::policy::Needs, plan::Plan, tested::Warning,
 };
 
 /// Further paths of declared workflows are not kept. Those that have broken an invariant have twice the room.

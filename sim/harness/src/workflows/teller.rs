@@ -15,11 +15,8 @@ use dacapo_core::{
 use dacapo_service::invariants::SimulatedPath;
 use serde::Serialize;
 
-use super::{
-    declared::DeclaredVariant,
-    summary::{Origin, WorkflowSummary},
-};
-use crate::{acceptance::Acceptance, engine::Engine, plan::Plan};
+use super::summary::{Origin, WorkflowSummary};
+use crate::{acceptance::Acceptance, engine::Engine, invariants::paths::DeclaredVariant, plan::Plan};
 
 /// What `dacapo sim` and a test do in different ways.
 pub struct Teller<'a> {

@@ -15,8 +15,9 @@ use dacapo_properties::Scenario;
 use super::Origin;
 use crate::{
     RunOptions,
-    campaign::{pulse::tapped, result::SeedResult},
+    campaign::result::SeedResult,
     plan::{Expects, Plan, PlanError, rest::has_bus},
+    run::tapped,
 };
 
 pub(crate) struct PassedRun {

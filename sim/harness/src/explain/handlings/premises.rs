@@ -30,7 +30,7 @@ use crate::{
         subject::{Subject, is_fact},
     },
     plan::time_jump,
-    report::within,
+    text::within,
 };
 
 /// A timer that fires so much later is told as late.

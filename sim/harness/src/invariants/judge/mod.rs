@@ -14,18 +14,17 @@ use dacapo_core::{
 use dacapo_picture::words::clipped;
 use dacapo_properties::{Judged, Known, Scenario, Verdict, Violation, log::Log};
 use dacapo_service::invariants::{Declaration, Declarations, Evaluator, InMemory, Notice, Objection, Reading};
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::rules::RuleBreach;
 use super::{Coverage, Row, lies::OperationResponse, long_timers::RunTimers, pending::PendingWork, requests::Requests};
 use crate::{
     Plan,
-    acceptance::{Acceptance, pattern},
-    campaign::properties,
     engine::panics,
     intern,
+    invariants::paths::{DeclaredVariant, RunPaths},
+    judging::{pattern, properties},
     mistake::MISTAKE,
-    workflows::declared::{DeclaredVariant, RunPaths},
+    plan::details::PassedOver,
 };
 
 /// The types and sources of the events that an older store, the operator and a hostile client bring.
@@ -33,21 +32,8 @@ const OF_SIMULATOR: [(&str, &str); 3] = [("Inherited", "attic"), ("Noted", "oper
 
 const MESSAGE_CHARS_MAX: usize = 400;
 
-/// So many further kinds of violations are told of each invariant.
-const KINDS_MAX: usize = 3;
-
 /// A violation names the commits of so many of its id's last events.
 const STEPS_MAX: usize = 12;
-
-/// Violations that do not count in a plan. They are accepted, and the plan is about another one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct PassedOver {
-    pub property: String,
-    /// A pattern, as in an acceptance.
-    pub message: String,
-}
 
 /// An id that has violated a declaration, or is stuck.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,21 +61,6 @@ pub(crate) struct Judgement {
     pub(crate) others: Vec<Violation>,
     /// The declaration and the id of each stuck workflow.
     pub(crate) stuck: BTreeSet<(usize, String)>,
-}
-
-impl Judgement {
-    /// The property and the message of each further violation that is not accepted.
-    pub(crate) fn also_violated(&self, plan: &Plan, accepted: &[Acceptance]) -> Vec<(String, String)> {
-        let (mut lines, mut counts) = (Vec::new(), BTreeMap::new());
-        for Violation { property, message, .. } in &self.others {
-            let kinds: &mut usize = counts.entry(property).or_default();
-            if *kinds < KINDS_MAX && !accepted.iter().any(|it| it.fits(plan, property, message)) {
-                *kinds += 1;
-                lines.push(((*property).to_owned(), readable(message.lines().next().unwrap_or_default()).into_owned()));
-            }
-        }
-        lines
-    }
 }
 
 pub(crate) struct RunJudge {

@@ -10,7 +10,7 @@ use dacapo_properties::{Property, Scenario};
 use dacapo_service::invariants::body_value;
 
 use super::{Lie, LieKind, fields};
-use crate::simulation::INSPECTIONS_FROM;
+use crate::plan::requests::INSPECTIONS_FROM;
 
 /// So many tries of a run split the lies that a function has objected to.
 const SPLITS_MAX: usize = 48;

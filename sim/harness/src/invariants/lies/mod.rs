@@ -39,7 +39,7 @@ use serde_json::{Value, json};
 
 pub use self::tally::{LieCount, LieKind, LieTally};
 use super::judge::RunJudge;
-use crate::{Plan, RunOptions, campaign::pulse::tapped, engine::panics, simulation::INSPECTIONS_FROM};
+use crate::{Plan, RunOptions, engine::panics, plan::requests::INSPECTIONS_FROM, run::tapped};
 
 /// One of so many seeds has lies. A function of a script reads the whole log for each try, so with those they are rarer.
 const EVERY_SEEDS: u64 = 10;

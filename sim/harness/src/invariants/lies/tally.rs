@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
-use crate::report::within;
+use crate::text::within;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -11,14 +11,16 @@ use super::{
     comparison::{Comparison, Judgement, run_baseline},
     rules::Deviation,
     run::Run,
-    sought::{Sought, message},
-    usual::UsualBehaviour,
+    sought::message,
 };
 use crate::{
     Engine, RunOptions, Runner, Tested,
     acceptance::Acceptance,
     campaign::{result::SeedResult, seed::Purpose},
-    plan::{Plan, PlanDetails},
+    plan::{
+        Plan, PlanDetails,
+        ending::{Sought, UsualBehaviour},
+    },
     workflows::{
         summary::{DeviationCount, Origin, WorkflowSummary},
         variants::{PassedRun, recording},

@@ -10,11 +10,11 @@ use super::{
     pair::Pair,
     rules::{self, Deviation, contested, direct_calls, final_reads::FinalRead, update},
     run::{NO_BASELINE, Obstacle, Run},
-    usual::{UsualBehaviour, shape_of},
+    usual::shape_of,
 };
 use crate::{
     engine::Engine,
-    plan::Plan,
+    plan::{Plan, ending::UsualBehaviour},
     run::{End, RunOptions, Runner},
     workflows::variants::recording,
 };

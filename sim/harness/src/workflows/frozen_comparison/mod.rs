@@ -8,7 +8,7 @@
 //!    So an outcome that the first baselines happen to lack accuses nobody.
 //! 3. Some seeds get such baselines in any case, for what no single workflow shows: shared keys, and the final reads.
 //!
-//! No seed learns from another, so the result does not depend on the workers. The plan of a finding has a [`Sought`], with
+//! No seed learns from another, so the result does not depend on the workers. The plan of a finding has a [`Sought`](super::Sought), with
 //! which its run is a violation like any other: replays, shrinking and saved bugs need nothing more.
 //!
 //! | module | its job |
@@ -35,14 +35,8 @@ mod usual;
 mod values;
 mod warnings;
 
-pub use self::{
-    campaign::CommonBaselines,
-    sought::{Sought, run_seeking},
-};
-pub(crate) use self::{
-    campaign::WorkflowJudge,
-    sought::{SENTENCE, acceptance_of},
-};
+pub(crate) use self::campaign::WorkflowJudge;
+pub use self::{campaign::CommonBaselines, sought::run_seeking};
 
 /// The name of the property.
-pub const PROPERTY: &str = "ends_as_in_baseline";
+pub const PROPERTY: &str = crate::judging::properties::ENDS_AS_IN_BASELINE.0;

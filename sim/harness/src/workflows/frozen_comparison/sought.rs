@@ -5,30 +5,17 @@ use std::{panic::resume_unwind, thread};
 
 use dacapo_core::readable::readable;
 use dacapo_properties::{Judged, Violation};
-use serde::{Deserialize, Serialize};
 
-use super::{PROPERTY, comparison::Comparison, rules::Deviation, run::Run, usual::UsualBehaviour};
+use super::{PROPERTY, comparison::Comparison, rules::Deviation, run::Run};
 use crate::{
-    acceptance::Acceptance,
-    plan::{Plan, PlanDetails, PlanError},
+    judging::properties::ENDS_AS_IN_BASELINE,
+    plan::{Plan, PlanDetails, PlanError, ending::Sought},
     run::{End, Outcome, RunOptions, Runner},
     workflows::variants::recording,
 };
 
-pub(crate) const SENTENCE: &str = "a workflow ends as it does without faults, unless the code knows the case";
-
 /// As much as a main thread has.
 const STACK_BYTES: usize = 8 << 20;
-
-/// The deviation that a plan shows.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sought {
-    pub(super) what: String,
-    /// Whether it takes the rules for shared keys and the final state.
-    pub(super) thorough: bool,
-    /// What the campaign's first baselines have shown. They are not run again.
-    pub(super) usual: UsualBehaviour,
-}
 
 impl Plan {
     pub(super) fn seeking(mut self, ending: Option<Sought>) -> Self {
@@ -59,7 +46,7 @@ pub fn run_seeking(
     let judgement = apart(|| Comparison::new(runner, plan, &run).judge(&sought.usual, sought.thorough));
     outcome.judged.push(Judged {
         name: PROPERTY,
-        sentence: SENTENCE,
+        sentence: ENDS_AS_IN_BASELINE.1,
         source: "docs/guides/older-forms.md",
         checks: (run.workflows.len() - judgement.unjudged.len()) as u64,
         sometimes: Vec::new(),
@@ -67,7 +54,7 @@ pub fn run_seeking(
     if let Some(deviation) = judgement.deviations.into_iter().find(|it| it.what == sought.what) {
         let (message, steps) = (message(&deviation), deviation.records);
         outcome.violation =
-            Some(Box::new(Violation { property: PROPERTY, sentence: SENTENCE, step: 0, message, steps }));
+            Some(Box::new(Violation { property: PROPERTY, sentence: ENDS_AS_IN_BASELINE.1, step: 0, message, steps }));
         outcome.end = End::Violated;
     }
     Ok(outcome)
@@ -80,11 +67,6 @@ pub(super) fn message(Deviation { what, place, lines, .. }: &Deviation) -> Strin
         message.extend(["\n", &readable(line)]);
     }
     message
-}
-
-/// The acceptance for the finding of a plan, still without a reason.
-pub(crate) fn acceptance_of(plan: &Plan) -> Option<Acceptance> {
-    Some(Acceptance::new(PROPERTY, &format!("{}; **", readable(&plan.details().ending?.what)), ""))
 }
 
 /// Works on another thread. The caller's may collect what handlers log and read, and baselines are no part of that.

@@ -3,31 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    EventType,
     digest::digest_of,
     workflow::{CallResult, StepKind},
 };
-use serde::{Deserialize, Serialize};
 
 use super::{
     run::{Run, TracedStep, TracedWorkflow},
     values::without_ids,
 };
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct UsualBehaviour {
-    /// The [shape](shape_of) of each workflow that has ended.
-    shapes: BTreeSet<String>,
-    /// The types that one workflow has had together.
-    together: BTreeSet<BTreeSet<EventType>>,
-    /// The types that a key has had more than once.
-    repeated: BTreeSet<EventType>,
-    /// The fields that all events of a type have had.
-    fields: BTreeMap<EventType, BTreeSet<String>>,
-    /// The [reactions](reaction_to) to refused calls.
-    #[serde(default)]
-    refusals: BTreeSet<String>,
-}
+use crate::plan::ending::UsualBehaviour;
 
 impl UsualBehaviour {
     pub(super) fn learn(&mut self, baseline: &Run) {

@@ -4,10 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use dacapo_core::digest::digest_of;
 
-use super::{PROPERTY, sought::acceptance_of};
+use super::PROPERTY;
 use crate::{
     Minimality, Plan, PlanError, RunOptions, Runner, ShrinkOptions,
-    campaign::{policy::Needs, result::run_plan},
+    acceptance::acceptance_of,
+    campaign::result::run_plan,
+    judging::policy::Needs,
     recorder::Keep,
     report::{Telling, size},
     shrink::shrink,

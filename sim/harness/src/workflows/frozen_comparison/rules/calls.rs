@@ -11,12 +11,15 @@ use dacapo_core::workflow::{CallResult, StepKind};
 use serde_json::Value;
 
 use super::{Deviation, HANDOVERS, has_stem, is_named};
-use crate::workflows::frozen_comparison::{
-    pair::Pair,
-    run::{Run, TracedStep},
-    traced_call::TracedCall,
-    usual::{UsualBehaviour, reaction_to},
-    values::{is_noise, leaves_of},
+use crate::{
+    plan::ending::UsualBehaviour,
+    workflows::frozen_comparison::{
+        pair::Pair,
+        run::{Run, TracedStep},
+        traced_call::TracedCall,
+        usual::reaction_to,
+        values::{is_noise, leaves_of},
+    },
 };
 
 /// The stems of routes that only send a message, and of types that say it was sent.

@@ -12,12 +12,14 @@ use dacapo_core::{
 use serde_json::Value;
 
 use super::{Deviation, knows_the_case};
-use crate::workflows::frozen_comparison::{
-    baselines::is_contested,
-    pair::Pair,
-    run::{Run, TracedStep},
-    usual::UsualBehaviour,
-    values::is_noise,
+use crate::{
+    plan::ending::UsualBehaviour,
+    workflows::frozen_comparison::{
+        baselines::is_contested,
+        pair::Pair,
+        run::{Run, TracedStep},
+        values::is_noise,
+    },
 };
 
 pub(in super::super) fn find(run: &Run, baseline: &Run, usual: &UsualBehaviour) -> Vec<Deviation> {

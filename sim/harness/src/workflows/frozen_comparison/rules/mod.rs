@@ -38,8 +38,8 @@ use dacapo_core::{
 use super::{
     pair::Pair,
     run::{Obstacle, RENEWALS_MIN, TracedStep},
-    usual::UsualBehaviour,
 };
+use crate::plan::ending::UsualBehaviour;
 
 /// The stems of types that hand a workflow to a person.
 const HANDOVERS: [&str; 4] = ["escalat", "referred", "manual", "flagged"];

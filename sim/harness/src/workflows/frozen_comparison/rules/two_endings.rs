@@ -6,7 +6,10 @@
 use dacapo_core::workflow::StepKind;
 
 use super::{Deviation, follows_deadline, is_named, is_signal};
-use crate::workflows::frozen_comparison::{pair::Pair, run::TracedStep, usual::UsualBehaviour};
+use crate::{
+    plan::ending::UsualBehaviour,
+    workflows::frozen_comparison::{pair::Pair, run::TracedStep},
+};
 
 /// The stems of types that only tell somebody, or note a delay.
 const NOTICES: [&str; 9] = ["remind", "nudge", "dunning", "chase", "warn", "alerted", "overdue", "breach", "delayed"];

@@ -11,13 +11,13 @@ use dacapo_properties::Violation;
 use dacapo_service::invariants::{Case, Cases, Declaration, InMemory, Notice, Path};
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::properties;
+use crate::judging::properties;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct DeclaredVariant {
-    pub(super) workflow: String,
-    pub(super) path: Path,
-    pub(super) broken: Option<String>,
+    pub(crate) workflow: String,
+    pub(crate) path: Path,
+    pub(crate) broken: Option<String>,
 }
 
 #[derive(Default)]

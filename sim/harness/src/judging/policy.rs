@@ -35,7 +35,7 @@ pub struct Needs {
 
 /// How a user asks for one property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Demand {
+pub(crate) enum Demand {
     Baselines,
     Check,
     Webhook,
@@ -96,7 +96,7 @@ impl Policy {
     }
 
     /// Says in a plan of services with an update whether that is judged strictly.
-    pub(super) fn mark_update(&self, mut plan: Plan) -> Plan {
+    pub(crate) fn mark_update(&self, mut plan: Plan) -> Plan {
         if !plan.is_of_programs() && UpdateParksNoKey::of(&plan).is_some() {
             plan.set_details(&PlanDetails { strict_update: self.strict, ..plan.details() });
         }
@@ -112,7 +112,7 @@ impl Needs {
     pub(crate) const BASELINES: Self = Self::demand(Demand::Baselines);
     pub(crate) const NEVER: Self = Self::demand(Demand::Impossible);
 
-    pub(super) const fn demand(demand: Demand) -> Self {
+    pub(crate) const fn demand(demand: Demand) -> Self {
         Self { demand: Some(demand), ..Self::NOTHING }
     }
 

@@ -10,13 +10,15 @@ use dacapo_properties::{PROMISES, Scenario, Violation, cluster};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{finding::released, plan::Plan, tested::routes};
+use crate::{
+    cast::routes,
+    finding::released,
+    judging::pattern::{LINES, is_place},
+    plan::Plan,
+};
 
 /// Errors of scripts: each line of a script is one mistake, whatever values it fails with.
 const SCRIPT_ERRORS: &str = "handlers_do_not_fail";
-
-/// Panics and errors of scripts begin with their place; what comes after the second line are details.
-pub(crate) const LINES: usize = 2;
 
 /// What a smaller plan must still break: a property, in the same way.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -126,13 +128,6 @@ impl Kinds {
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
-}
-
-/// `shop.lua:17` or `src/main.rs:12:5`.
-pub(crate) fn is_place(word: &str) -> bool {
-    let mut parts = word.split(':');
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    parts.next().is_some_and(|file| file.contains('.')) && parts.clone().next().is_some() && parts.all(is_number)
 }
 
 /// The text with a `#` for each JSON object and each text in double quotes.

@@ -126,7 +126,7 @@ impl Reason {
         Self::new(Weight::Named, format!("{ONLY_COPY}; let the test also send it {how}"))
     }
 
-    pub(super) fn is_only_copy(&self) -> bool {
+    pub(crate) fn is_only_copy(&self) -> bool {
         self.why.starts_with(ONLY_COPY)
     }
 
@@ -143,7 +143,7 @@ impl Claim {
     }
 
     /// Makes it a gap if each of its holds is among the seeds that have missed their steps.
-    pub(super) fn demand_a_hold(&mut self, missed: &BTreeSet<u64>) {
+    pub(crate) fn demand_a_hold(&mut self, missed: &BTreeSet<u64>) {
         if !self.holds.is_empty() && self.holds.iter().all(|seed| missed.contains(seed)) {
             self.seeds.clear();
             self.otherwise = State::LeftOut(Reason::new(
@@ -186,7 +186,7 @@ impl Ledger {
     }
 
     /// The names of what is left out with at least this weight, by reason, the weightiest first.
-    pub(super) fn omissions(&self, least: Weight) -> Vec<(&Reason, Vec<&str>)> {
+    pub(crate) fn omissions(&self, least: Weight) -> Vec<(&Reason, Vec<&str>)> {
         let mut names: BTreeMap<&Reason, Vec<&str>> = BTreeMap::new();
         for Entry { name, state, .. } in self.requests.entries.iter().chain(&self.rivals.entries) {
             if let State::LeftOut(reason) = state
@@ -233,7 +233,7 @@ impl Account {
     }
 
     /// Such as `3 with nothing to try, 2 not run yet`, if any is left out.
-    pub(super) fn why_left_out(&self) -> Option<String> {
+    pub(crate) fn why_left_out(&self) -> Option<String> {
         let mut counts: BTreeMap<Weight, u64> = BTreeMap::new();
         for entry in &self.entries {
             if let State::LeftOut(reason) = &entry.state {
@@ -254,7 +254,7 @@ impl Account {
 }
 
 /// The first few different names, and how many more there are.
-pub(super) fn some_names(mut names: Vec<&str>) -> String {
+pub(crate) fn some_names(mut names: Vec<&str>) -> String {
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(*name));
     let shown: Vec<_> = names.iter().take(NAMES_MAX).map(|name| shortened(&readable(name), NAME_CHARS_MAX)).collect();

@@ -1,6 +1,7 @@
-//! Patterns for the messages of violations.
+//! Patterns for the messages of violations, and for the names that a scenario exempts.
 
-use crate::shrink::failure::{LINES, is_place};
+/// Panics and errors of scripts begin with their place; what comes after the second line are details.
+pub(crate) const LINES: usize = 2;
 
 /// A number behind one of these words says what went wrong, and is the same in every run.
 const BEFORE_A_CODE: [&str; 5] = ["code", "errno", "error", "signal", "status"];
@@ -55,6 +56,17 @@ pub(crate) fn matches(pattern: &str, message: &str) -> bool {
 
 fn words(message: &str) -> Vec<&str> {
     message.lines().take(LINES).flat_map(str::split_whitespace).collect()
+}
+
+/// `shop.lua:17` or `src/main.rs:12:5`.
+pub(crate) fn is_place(word: &str) -> bool {
+    let mut parts = word.split(':');
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    parts.next().is_some_and(|file| file.contains('.')) && parts.clone().next().is_some() && parts.all(is_number)
+}
+
+pub(crate) fn is_exempt(exempt: &[String], name: &str) -> bool {
+    exempt.iter().any(|it| it.strip_suffix('*').map_or(it == name, |begin| name.starts_with(begin)))
 }
 
 #[cfg(test)]
