@@ -1,13 +1,14 @@
-//! The modules of `sim/programs` form layers. A module names only those of its own layer and of the layers below. Tests may name any.
+//! The modules of `sim/programs` and of `sim/harness` form layers. A module names only those of its own layer and of the layers
+//! below. Tests may name any.
 
 use std::path::Path;
 
 use crate::tree::{read, rust_files};
 
-const SOURCES: &str = "sim/programs/src";
-
 /// From the top down. A module that is listed apart from its parent has a layer of its own.
-const LAYERS: &[&[&str]] = &[
+type Layers = &'static [&'static [&'static str]];
+
+const PROGRAMS: Layers = &[
     // What users call.
     &["simulation", "runner", "compose", "lua"],
     &["trials"],
@@ -27,14 +28,44 @@ const LAYERS: &[&[&str]] = &[
     &["attendance", "bound", "cache", "error", "file", "refusals", "root", "runtime", "signal", "warning"],
 ];
 
+const HARNESS: Layers = &[
+    // Entry points: what tests and the command call.
+    &["actions", "bugbase", "lua", "simulation"],
+    // Campaigns. Shrinking starts from a run of a campaign, and a campaign shrinks the plans of its warnings.
+    &["campaign", "partition", "report::early", "shrink", "tested", "workflows"],
+    // Findings: what is found out about one failure, and its report.
+    &["acceptance", "blame", "finding", "neighbours", "report", "verify"],
+    // Stories: what has led to a violation.
+    &["explain", "recording"],
+    // Runs: what engines share, and what judges one run.
+    &[
+        "engine",
+        "engines",
+        "host_logs",
+        "invariants",
+        "judging",
+        "liveness",
+        "logs",
+        "marks",
+        "mistake",
+        "outside",
+        "recorder",
+        "run",
+        "shapes",
+    ],
+    // Plans, and how they are drawn.
+    &["cluster", "fault", "plan", "profile", "secrets", "swarm"],
+    &["cast", "deadline", "draw", "hangs", "intern", "seed", "text"],
+];
+
 /// How many layers lie above a module or an item, such as `script::trunk::Leg`.
-fn depth(path: &str) -> Option<usize> {
-    LAYERS.iter().position(|layer| layer.contains(&path)).or_else(|| depth(path.rsplit_once("::")?.0))
+fn depth(layers: Layers, path: &str) -> Option<usize> {
+    layers.iter().position(|layer| layer.contains(&path)).or_else(|| depth(layers, path.rsplit_once("::")?.0))
 }
 
 /// The module of a file of the crate. None for its root and its tests.
-fn module_of(file: &Path) -> Option<String> {
-    let path = file.strip_prefix(SOURCES).ok()?.to_str()?.strip_suffix(".rs")?.trim_end_matches("/mod");
+fn module_of(sources: &str, file: &Path) -> Option<String> {
+    let path = file.strip_prefix(sources).ok()?.to_str()?.strip_suffix(".rs")?.trim_end_matches("/mod");
     let is_test = path.split('/').any(|name| name.ends_with("tests"));
     (!is_test && path != "lib").then(|| path.replace('/', "::"))
 }
@@ -92,39 +123,49 @@ fn read_tree<'a>(tokens: &'a [&'a str], mut path: Vec<&'a str>, found: &mut Vec<
 }
 
 /// What a module names in the layers above its own. `root` is the source of the crate's root, whose exports hide no layer.
-fn upward_paths(module: &str, source: &str, root: &str) -> Vec<String> {
-    let own = depth(module).unwrap_or_else(|| panic!("give `{module}` its place in LAYERS"));
+fn upward_paths(layers: Layers, module: &str, source: &str, root: &str) -> Vec<String> {
+    let own = depth(layers, module).unwrap_or_else(|| panic!("give `{module}` its layer"));
     // An alias counts as a further item of its module.
-    let exports = paths_in("", &root.replace(" as ", "::"));
+    let exports = paths_in("", &root.replace(" as ", "::").replace("pub use ", "pub use self::"));
     let depth_of_export = |path: &str| {
         let name = format!("::{}", path.split("::").next()?);
-        depth(exports.iter().find(|export| export.ends_with(&name))?)
+        depth(layers, exports.iter().find(|export| export.ends_with(&name))?)
     };
     let mut paths = paths_in(module, source);
-    paths.retain(|path| depth(path).or_else(|| depth_of_export(path)).is_some_and(|other| other < own));
+    paths.retain(|path| depth(layers, path).or_else(|| depth_of_export(path)).is_some_and(|other| other < own));
     paths
 }
 
-#[test]
-fn no_module_of_the_simulator_of_programs_names_a_layer_above_its_own() {
-    let root = read(format!("{SOURCES}/lib.rs"));
+fn assert_layered(sources: &str, layers: Layers) {
+    let root = read(format!("{sources}/lib.rs"));
     let (mut modules, mut upward) = (Vec::new(), Vec::new());
     for file in rust_files() {
-        let Some(module) = module_of(&file) else { continue };
-        for path in upward_paths(&module, &read(&file), &root) {
+        let Some(module) = module_of(sources, &file) else { continue };
+        for path in upward_paths(layers, &module, &read(&file), &root) {
             upward.push(format!("{} names {path}", file.display()));
         }
         modules.push(module);
     }
     assert!(upward.is_empty(), "move these down, or pass them in from above:\n{}", upward.join("\n"));
-    for listed in LAYERS.concat() {
-        assert!(modules.iter().any(|module| module == listed), "LAYERS has `{listed}`, which does not exist");
+    for listed in layers.concat() {
+        assert!(modules.iter().any(|module| module == listed), "a layer has `{listed}`, which does not exist");
     }
 }
 
 #[test]
+fn no_module_of_the_simulator_of_programs_names_a_layer_above_its_own() {
+    assert_layered("sim/programs/src", PROGRAMS);
+}
+
+#[test]
+fn no_module_of_the_harness_names_a_layer_above_its_own() {
+    assert_layered("sim/harness/src", HARNESS);
+}
+
+#[test]
 fn a_path_upward_is_found_however_it_is_written() {
-    let upward = |source| upward_paths("engine::outcome", source, "pub use self::trials::{Runs as TrialRuns, Test};");
+    let upward =
+        |source| upward_paths(PROGRAMS, "engine::outcome", source, "pub use self::trials::{Runs as TrialRuns, Test};");
     assert_eq!(
         upward("use crate::{\n script::Move as M,\n trials::{self, judge::*},\n};"),
         ["trials", "trials::judge::*"]
@@ -132,4 +173,5 @@ fn a_path_upward_is_found_however_it_is_written() {
     assert_eq!(upward("let runs = super::super::trials::start();"), ["trials::start"]);
     assert_eq!(upward("fn of(runs: crate::TrialRuns) { crate::Test::new() }"), ["TrialRuns", "Test::new"]);
     assert_eq!(upward("use super::Run; // crate::trials\nmod tests {\n use crate::trials;\n}"), [""; 0]);
+    assert_eq!(upward_paths(HARNESS, "plan", "use crate::Tester;", "pub use tested::{Tested, Tester};"), ["Tester"]);
 }
