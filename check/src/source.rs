@@ -5,7 +5,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use dacapo_backends::{StoreReader, location, overview::Overview};
+use dacapo_backends::{StoreReader, location};
 use dacapo_core::{
     Event, Position, WallTime,
     store::{Query, QueryPage, Reader as _, StoreError},
@@ -16,7 +16,7 @@ use tracing::subscriber::{NoSubscriber, with_default};
 
 use crate::{
     Error,
-    history::{BusReader, Inquiry, standing_of},
+    history::{BusReader, Inquiry, overview_of, standing_of},
 };
 
 /// Where a log is read from.
@@ -77,7 +77,7 @@ impl Source {
         match &mut self.0 {
             Kind::Store { reader: Some(store), .. } => {
                 let standing = standing_of(store)?;
-                let overview = Overview::of_store(&mut **store, &standing, now)?;
+                let overview = overview_of(&mut **store, &standing, now)?;
                 ask(&mut Inquiry::new(&mut **store, &standing, &overview))
             }
             Kind::Bus { client, runtime: Some(runtime), .. } => {

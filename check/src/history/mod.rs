@@ -10,9 +10,11 @@
 //! | `reader`, `reading` | a store or a bus as a log; the events that may belong to a history |
 //! | `progress`, `waits`, `parked_reasons` | which events are open; what has failed, and what is awaited |
 //! | `reason`, `silence` | the words for a cause; where an id has stopped, for which no work is open |
+//! | `backlogs` | the overview of a store, with bounded reads |
 //! | `attention` | the stuck ids and the troubles of services, grouped by cause |
 
 mod attention;
+mod backlogs;
 pub mod parked_reasons;
 pub mod progress;
 mod reader;
@@ -36,6 +38,7 @@ use dacapo_service::invariants::Declaration;
 pub(crate) use self::reader::BusReader;
 pub use self::{
     attention::{Attention, Cause, Inquiry},
+    backlogs::overview_of,
     reader::{LogReader, standing_of},
     reason::Reason,
     waits::{Wait, waits_among},

@@ -3,7 +3,7 @@
 use dacapo_backends::{backup_lag::LatestBackup, clock::SystemClock, overview::Overview};
 use dacapo_check::{
     Row,
-    history::{Attention, Cause, Inquiry, Reason},
+    history::{Attention, Cause, Inquiry, Reason, overview_of},
 };
 use dacapo_core::{Key, Source, WallTime, duration, hooks::Clock as _};
 use maud::{Markup, html};
@@ -40,7 +40,7 @@ pub(super) fn overview(
     // A recorded run is shown as of its last event.
     let last = context.log.at(context.standing.end)?.map(|last| last.time).unwrap_or_default();
     let now = if context.live { SystemClock::new().now().wall } else { last };
-    Ok((Overview::of_store(context.log.reader(), &context.standing, now)?, note))
+    Ok((overview_of(context.log.reader(), &context.standing, now)?, note))
 }
 
 pub(super) fn list(

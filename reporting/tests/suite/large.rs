@@ -64,10 +64,6 @@ fn write(path: &Path, events: u64) {
         let cause = if book.position().is_multiple_of(CORRELATION) { None } else { Some(root) };
         let position = event(&mut book, cause);
         root = if cause.is_none() { position } else { root };
-        if position == events - BATCH / 2 {
-            book.catch_up("accounts", &["ConfirmedCredit", "ConfirmedDebit", "PendingTransaction"]);
-            book.catch_up("transactions", &["AcceptedTransaction", "RejectedTransaction"]);
-        }
     }
     book.commit();
 }
@@ -109,7 +105,7 @@ fn visit(path: &Path, events: u64) -> Vec<(String, u64)> {
         ("/key/acc-71522", "acc-71522"),
         ("/service/accounts", "Completed"),
         (&format!("/correlation/c-{}", MIDDLING + 1), "Events"),
-        ("/", "Newest events"),
+        ("/", "at least 2,000"),
     ];
     let clock = SystemClock::new();
     let began = clock.now().monotonic;

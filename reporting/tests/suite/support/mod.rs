@@ -141,11 +141,6 @@ impl Book {
         self.commit.services.push(service(name, types));
     }
 
-    /// A service is done with all events so far.
-    pub(crate) fn catch_up(&mut self, name: &str, types: &[&str]) {
-        self.commit.services.push(ServiceRecord { frontier: Position(self.position), ..service(name, types) });
-    }
-
     /// A service has handled an event.
     pub(crate) fn done(&mut self, service: &str, position: u64, attempt: u32, after_us: u64, produced: &[u64]) {
         let event = self.commit.events.iter().rev().find(|event| event.position.0 == position).expect("of this commit");
