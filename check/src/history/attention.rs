@@ -103,7 +103,7 @@ impl<'a> Inquiry<'a> {
                 stuck.insert(0, (problem.id.clone(), Vec::from_iter(declaration)));
             }
             attention.stuck = stuck.len();
-            for (id, declarations) in stuck.iter().step_by(stuck.len().div_ceil(EXAMINED_MAX).max(1)) {
+            for (id, declarations) in sample(stuck.len()).map(|index| &stuck[index]) {
                 if self.events >= EVENTS_MAX {
                     break;
                 }
@@ -138,6 +138,17 @@ impl<'a> Inquiry<'a> {
         }
         Ok(has_more)
     }
+}
+
+/// Picks one index of each of some equal stretches. Its place in the stretch varies, since causes may come in turns.
+fn sample(all: usize) -> impl Iterator<Item = usize> {
+    let stretches = all.min(EXAMINED_MAX);
+    (0..stretches).map(move |number| {
+        let (first, end) = (number * all / stretches, (number + 1) * all / stretches);
+        // The oldest id is always examined.
+        let offset = if number == 0 { 0 } else { digest_of(0, &number) % (end - first) as u64 };
+        first + offset as usize
+    })
 }
 
 /// Each with the places of its declarations. Those of the first declaration come first, the oldest first.

@@ -55,3 +55,23 @@ fn each_stuck_id_has_one_cause_and_a_timer_is_the_last_resort() {
     let of_bus = format!("check invariants.lua --bus {}", bus.url);
     says(here, &of_bus, 1, &[of_mugs, causes[1].1, "1 id: post has no instance (packed)", causes[3].1]);
 }
+
+#[test]
+fn a_sample_has_each_of_the_causes_that_come_in_turns() {
+    let scratch = Scratch::new("check-sample");
+    let (here, bus) = (scratch.path(), impatient_bus(scratch.path()));
+    write(here, "invariants.lua", ORDER);
+    for number in 0..400 {
+        let id = format!("order-{number:03}");
+        place_old(&bus, &id);
+        if number % 2 == 1 {
+            bus.publish("Packed", &[&id], &json!({}));
+        }
+    }
+    says(
+        here,
+        OF_STORE,
+        1,
+        &["ids: no service has taken Placed", "ids: no service has taken Packed", "200 of the 400"],
+    );
+}
