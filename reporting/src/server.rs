@@ -210,11 +210,16 @@ fn relative(mut reply: Reply, path: &str) -> Reply {
     };
     reply.location = reply.location.map(|location| location.replacen('/', &root, 1));
     if reply.kind == Kind::Html {
-        for attribute in ["href", "src", "action"] {
-            reply.body = reply.body.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
-        }
+        reply.body = rooted_at(&root, reply.body);
     }
     reply
+}
+
+fn rooted_at(root: &str, mut markup: String) -> String {
+    for attribute in ["href", "src", "action"] {
+        markup = markup.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{root}"));
+    }
+    markup
 }
 
 fn response(reply: Reply) -> Response {
@@ -255,7 +260,7 @@ fn follow(state: ViewerState, ask: Ask) -> Response {
         let live = following.next().await?;
         following.after = live.reached;
         // A carriage return, which a payload may hold between its parts, cannot be sent this way.
-        let data = live.rows.concat().replace('\r', " ");
+        let data = rooted_at("./", live.rows.concat()).replace('\r', " ");
         let event = Event::default().event("rows").id(live.reached.to_string()).data(data);
         Some((Ok::<_, Infallible>(event), following))
     });

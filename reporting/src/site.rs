@@ -22,7 +22,7 @@ use crate::{
     export,
     filter::Filter,
     forgery::Scan,
-    log::{Log, LogError},
+    log::{BeyondEnd, Log, LogError},
     page::{
         self, PageContext, PageError, event_table,
         frame::{self, Head, Here},
@@ -328,10 +328,13 @@ impl Site {
         Ok(Reply::page(frame::alone("Compare", &page::compare::show(&one, &other, self.shown.declared.as_ref(), ask)?)))
     }
 
-    /// What came into the log behind a position.
+    /// What came into the log behind a position. It fails if a restore has left a shorter log.
     pub fn live(&mut self, ask: &Ask, after: Position) -> Result<Live, PageError> {
         let filter = Filter::parse(&[ask.get("q").unwrap_or_default()]).map_err(LogError::Filter)?;
         let context = self.context()?;
+        if after > context.standing.end {
+            return Err(PageError::Missing(BeyondEnd::new(after, context.standing.end).to_string()));
+        }
         let (events, reached) = context.log.since(&filter, after, LIVE_ROWS_MAX)?;
         let outcomes = context.log.outcomes(&events, &context.standing)?;
         let rows =

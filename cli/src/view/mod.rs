@@ -186,6 +186,11 @@ pub(crate) async fn spawn_beside(
         Err(_) => production::listen(SocketAddr::new(listen.ip(), 0)).await?,
     };
     let address = listener.local_addr()?;
+    if !address.ip().is_loopback() {
+        tracing::warn!(
+            "anybody who reaches {address} can read all events; to demand a token, share `dacapo view --auth` instead"
+        );
+    }
     let runs = Some(PathBuf::from(record::DIRECTORY)).filter(|path| path.is_dir());
     let shown = Shown { store: Some(store.to_owned()), runs, declared: Some(bank()), ..Shown::default() };
     let routes =

@@ -104,6 +104,29 @@ fn a_viewer_warns_if_it_admits_everybody_or_nobody() {
 }
 
 #[test]
+fn a_demo_warns_if_others_can_reach_its_viewer() {
+    for (address, warns) in [("0.0.0.0:0", true), ("127.0.0.1:0", false)] {
+        let here = Scratch::new("viewer-of-demo");
+        let log = fs::File::create(here.join("stderr")).expect("can be made");
+        let flags = "demo --customers 0 --listen 127.0.0.1:0 --page 127.0.0.1:0 --service-port 0 --viewer".split(' ');
+        let mut demo = Running::of(dacapo(&here).args(flags).arg(address).stderr(log));
+        assert!(demo.line()["viewer"].is_string());
+        let said = fs::read_to_string(here.join("stderr")).expect("is there");
+        assert_eq!(said.contains("can read all events"), warns, "{said}");
+    }
+}
+
+#[test]
+fn the_links_of_new_rows_stay_below_the_path_of_a_proxy() {
+    let here = Scratch::new("viewer-rows");
+    bus(&here).publish("Joined", &["user-7"], &json!({}));
+    let (_viewer, host) = viewer(&here, &["--listen", "127.0.0.1:0"]);
+    let stream = BufReader::new(http::send(&host, "GET /live?after=0", &[], "").expect("connects"));
+    let rows = stream.lines().map(|line| line.expect("is read")).find(|line| line.contains("user-7")).expect("come");
+    assert!(rows.contains(r#"href="./key/user-7""#) && !rows.contains(r#"href="/"#), "{rows}");
+}
+
+#[test]
 fn the_viewer_and_the_monitor_refuse_endless_headers() {
     let here = Scratch::new("viewer-headers");
     drop(bus(&here));

@@ -281,7 +281,7 @@ const doing = {
 
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey) return;
-  const typing = event.target.closest("input, textarea, select");
+  const typing = event.target.closest("input:not([type=checkbox]), textarea, select");
   if (event.key === "Escape") {
     if (typing) typing.blur();
     unlight();
@@ -374,17 +374,19 @@ document.addEventListener("click", async (event) => {
 
 // New rows of the table: the server sends their HTML.
 function followRows(sign) {
-  let [source, waiting] = [null, []];
+  let [source, waiting, wasOpen, mayBeRestored] = [null, [], false, false];
   const show = () => {
     const isAway = source.readyState !== EventSource.OPEN;
+    // A restore ends the stream, and the rows that are shown may be lost.
+    if (mayBeRestored && !isAway && !isHeld() && !one("#q:focus")) return location.reload();
     if (waiting.length && !isHeld()) addRows(waiting.splice(0));
-    showState(isAway ? "away" : waiting.length ? "held" : "live");
+    showState(isAway ? "away" : waiting.length || mayBeRestored ? "held" : "live");
   };
   const connect = () => {
     source = new EventSource(new URL(`live?after=${sign.dataset.after}&q=${encodeURIComponent(sign.dataset.q)}`, import.meta.url));
-    source.onopen = show;
+    source.onopen = () => { wasOpen = true; show(); };
     // A browser would ask again from the first position.
-    source.onerror = () => { source.close(); show(); };
+    source.onerror = () => { mayBeRestored = wasOpen; source.close(); show(); };
     source.addEventListener("rows", ({ data, lastEventId }) => {
       sign.dataset.after = lastEventId;
       waiting = [...waiting, ...made("template", { innerHTML: data }).content.children].slice(-sign.dataset.rows);

@@ -54,6 +54,9 @@ fn a_search_for_a_paid_and_expired_order_shows_its_race() {
         }
         browser.look(360, 800, true).await;
         browser.fits(".history").await;
+        browser.until("document.querySelector('.history .wrong').getBoundingClientRect().top < innerHeight").await;
+        browser.eval("document.querySelector('label.lead').click()").await;
+        browser.until("document.querySelector('.history li').checkVisibility()").await;
         browser.press("n").await;
         browser.shows("#notice", "Problem 1 of 1").await;
         let marked = "document.querySelector('.history .wrong .event').textContent";
@@ -75,6 +78,22 @@ fn a_search_for_a_paid_and_expired_order_shows_its_race() {
         browser.shows("#live", "live").await;
         drop(view);
         browser.shows("#live", "Not updated since").await;
+    });
+}
+
+#[test]
+fn an_open_table_drops_the_events_that_a_restore_has_lost() {
+    with_people("page-restore", async |scratch, [mut browser]| {
+        let here = scratch.path();
+        bus(here).publish("Placed", &["saved-1"], &json!({}));
+        assert_eq!(code(&run(here, &["backup", "--db", "bus.db", "-o", "backup.db"])), 0);
+        bus(here).publish("Placed", &["lost-1"], &json!({}));
+        let mut view = Running::start(here, &["view", "bus.db", "--listen", "127.0.0.1:0"]);
+        browser.go(&format!("{}events", view.line()["viewer"].as_str().expect("an address"))).await;
+        browser.shows("#rows", "lost-1").await;
+        browser.shows("#live", "live").await;
+        assert_eq!(code(&run(here, &["restore", "backup.db", "--db", "bus.db"])), 0);
+        browser.until("/^(?!.*lost-1).*saved-1/s.test(document.querySelector('#rows')?.textContent)").await;
     });
 }
 

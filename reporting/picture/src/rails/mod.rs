@@ -108,6 +108,8 @@ pub fn list(rows: &[Row], order: Order) -> Markup {
         items.push(item(row, &rail, when));
     }
     html! {
+        // Only a narrow screen has this switch, and hides these rows.
+        @if order != Order::Causes && first_wrong > 1 { label.lead { input type="checkbox"; " Show what came before" } }
         ol.history aria-label=(if order == Order::Causes { "Events below their causes" } else { "Events in the order of the log" }) {
             @if closed > 0 { li.earlier { details {
                 summary { (count(closed as u64, "earlier row", "earlier rows")) }
