@@ -52,7 +52,7 @@ impl<'a> ByHost<'a> {
             lanes: Lanes::of(run, rows),
             has_bus: run.has_bus(),
             faults: run.manifest.faults.iter().map(|fault| (fault.id, fault)).collect(),
-            mortal: rows.lives.iter().map(|life| &life.node).collect(),
+            mortal: rows.lives.iter().map(|uptime| &uptime.node).collect(),
             actions: BTreeMap::new(),
             begun: 0,
         }
@@ -193,15 +193,15 @@ impl<'a> ByHost<'a> {
             svg width="100%" height="100%" aria-hidden="true" {
                 @for (fault, from, to) in &self.rows.faults {
                     @if let Some(part) = part(*from, *to) {
-                        @for column in self.struck(*fault) { (bar("struck", column, 8, &part)) }
+                        @for column in self.columns_hit_by(*fault) { (bar("struck", column, 8, &part)) }
                     }
                 }
                 @for (column, hosts) in self.lanes.hosts.iter().enumerate() {
                     @let x = self.x(column);
                     line .(if self.mortal.contains(&hosts[0]) { "dead" } else { "alive" }) x1=(x) x2=(x) y1="0" y2="100%" {}
                 }
-                @for life in &self.rows.lives {
-                    @if let (Some(column), Some((y, height))) = (self.column(&life.node), part(life.from, life.to)) {
+                @for uptime in &self.rows.lives {
+                    @if let (Some(column), Some((y, height))) = (self.column(&uptime.node), part(uptime.from, uptime.to)) {
                         @let x = self.x(column);
                         line.alive x1=(x) x2=(x) y1=(y) y2=(height) {}
                     }
@@ -227,8 +227,8 @@ impl<'a> ByHost<'a> {
         self.run.records.last().map_or(0, |record| record.step)
     }
 
-    /// The lanes that a fault strikes: all, if it is about none in particular.
-    fn struck(&self, fault: u32) -> Vec<usize> {
+    /// The columns that a fault hits: all, if it is about none in particular.
+    fn columns_hit_by(&self, fault: u32) -> Vec<usize> {
         let hosts = self.faults.get(&fault).map(|fault| fault.hosts.as_slice()).unwrap_or_default();
         let named = |lane: &NodeName| hosts.is_empty() || hosts.iter().any(|host| host == lane.as_str());
         (0..).zip(&self.lanes.hosts).filter(|(_, lane)| lane.iter().any(named)).map(|(column, _)| column).collect()

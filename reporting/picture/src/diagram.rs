@@ -155,7 +155,7 @@ impl<'a> Diagram<'a> {
         Self { run, rows, lanes, column, slots, by_step, middles, lane, words_max }
     }
 
-    /// The same.
+    /// Returns the diagram unchanged.
     #[deprecated(note = "every diagram has all its words")]
     #[must_use]
     pub fn in_full(self) -> Self {
@@ -313,10 +313,10 @@ impl<'a> Diagram<'a> {
                 @let x = self.column[node];
                 line.dead x1=(x) y1="0" x2=(x) y2=(window.height) {}
             }
-            @for life in &self.rows.lives {
-                @if life.from <= window.last() && window.first() <= life.to {
-                    @let x = self.column.get(&life.node).copied().unwrap_or_default();
-                    line.alive x1=(x) y1=(self.edge(window, life.from)) x2=(x) y2=(self.edge(window, life.to)) {}
+            @for uptime in &self.rows.lives {
+                @if uptime.from <= window.last() && window.first() <= uptime.to {
+                    @let x = self.column.get(&uptime.node).copied().unwrap_or_default();
+                    line.alive x1=(x) y1=(self.edge(window, uptime.from)) x2=(x) y2=(self.edge(window, uptime.to)) {}
                 }
             }
         }

@@ -32,7 +32,7 @@ impl<'a> Drawing<'a> {
         Self::ByHost(ByHost::of(run, rows))
     }
 
-    /// The same with rows for the actions that the story tells.
+    /// Adds rows for the actions that the story tells.
     #[must_use]
     pub fn with_detail(mut self, detail: &'a Detail) -> Self {
         if let Self::ByHost(hosts) = &mut self {
@@ -41,7 +41,7 @@ impl<'a> Drawing<'a> {
         self
     }
 
-    /// The same.
+    /// Returns the drawing unchanged.
     #[deprecated(note = "every drawing has all its words")]
     #[must_use]
     pub fn in_full(self) -> Self {

@@ -34,7 +34,7 @@ pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String
     page_with(run, &Detail::of(run), declared, causes)
 }
 
-/// The same for a run whose detail is not in its directory.
+/// The page of a run whose detail is not in its directory.
 pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes: &[Markup]) -> String {
     let title = match &run.manifest.violation {
         Some(violation) => format!("{}: {} is violated", run.manifest.name, violation.property),

@@ -55,7 +55,7 @@ pub fn of_lines(lines: &[impl AsRef<str>]) -> Markup {
 /// A story whose run was not recorded.
 #[doc(hidden)]
 pub fn without_run(story: &[Line]) -> Markup {
-    told(story, None)
+    story_markup(story, None)
 }
 
 /// The story of a run. On another page than its own, each step leads to the `address` of that.
@@ -68,7 +68,7 @@ pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
         [Side::Request(_), _, ..] => true,
         _ => is_trial,
     };
-    told(story, is_drawn.then_some(&steps))
+    story_markup(story, is_drawn.then_some(&steps))
 }
 
 /// The statements, commands and calls of a run, for a search. Those nearest to its story are kept.
@@ -105,7 +105,7 @@ pub(crate) fn is_of_comparison(run: &Run) -> bool {
     run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
 }
 
-fn told(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
+fn story_markup(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
     let story = finding::whole_sentences(story);
     let is_one_block = |one: &Line, other: &Line| match (&one.comparison, &other.comparison) {
         (None, None) => one.kind == other.kind,

@@ -217,7 +217,7 @@ impl Detail {
         rest.iter().take_while(move |it| it.step == step).filter(|it| it.kind != Kind::Undone)
     }
 
-    /// The same in words, without what the record says itself.
+    /// The actions of [`Self::after`] in words, without what the record says itself.
     pub fn lines_after(&self, step: u64) -> impl Iterator<Item = (String, &Action)> {
         self.after(step).filter(|it| !matches!(it.kind, Kind::Log | Kind::Stop)).map(|it| {
             let request = it.request.map(|step| format!("; for step {step}{}", if it.is_guess { "?" } else { "" }));

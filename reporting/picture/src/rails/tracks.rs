@@ -39,7 +39,7 @@ pub(super) struct Rail {
 /// For each track, the row whose effects it leads to.
 type Tracks = [Option<usize>; OF_TREE.0];
 
-struct Placed {
+struct RowLayout {
     above: Tracks,
     below: Tracks,
     /// The track of its node.
@@ -53,7 +53,7 @@ pub(super) fn draw(stops: &[Row], order: Order) -> Vec<Rail> {
     let (tracks_max, track_width) = if order == Order::Causes { OF_TREE } else { OF_LOG };
     let placed = place(stops, tracks_max);
     let widest = placed.iter().map(|row| row.track).max().unwrap_or(0);
-    let rail = |(stop, row): (&Row, &Placed)| {
+    let rail = |(stop, row): (&Row, &RowLayout)| {
         let last_used = row.above.iter().rposition(Option::is_some).unwrap_or(0).max(row.track);
         let tracks = 1 + if order == Order::Causes { last_used } else { widest };
         Rail { picture: picture(stops, stop, row, track_width, tracks), has_cause: row.from.is_some() }
@@ -66,7 +66,7 @@ pub(super) fn sample(shape: Shape, is_wrong: bool) -> Markup {
     html! { svg.rail width="22" height="22" viewBox="-11 -11 22 22" aria-hidden="true" { g.r0 { (node(shape, is_wrong)) } } }
 }
 
-fn place(stops: &[Row], tracks_max: usize) -> Vec<Placed> {
+fn place(stops: &[Row], tracks_max: usize) -> Vec<RowLayout> {
     let mut last_effects: Vec<Option<usize>> = vec![None; stops.len()];
     for (row, stop) in stops.iter().enumerate() {
         if let Some(cause) = stop.cause {
@@ -77,7 +77,7 @@ fn place(stops: &[Row], tracks_max: usize) -> Vec<Placed> {
     for (row, stop) in stops.iter().enumerate() {
         let above = tracks;
         if stop.shape.is_none() {
-            placed.push(Placed { above, below: above, track: 0, from: None });
+            placed.push(RowLayout { above, below: above, track: 0, from: None });
             continue;
         }
         let from = stop.cause.and_then(|cause| tracks.iter().position(|holder| *holder == Some(cause)));
@@ -89,12 +89,12 @@ fn place(stops: &[Row], tracks_max: usize) -> Vec<Placed> {
         if track < tracks_max {
             tracks[track] = last_effects[row].map(|_| row);
         }
-        placed.push(Placed { above, below: tracks, track, from });
+        placed.push(RowLayout { above, below: tracks, track, from });
     }
     placed
 }
 
-fn picture(stops: &[Row], stop: &Row, row: &Placed, track_width: i32, tracks: usize) -> Markup {
+fn picture(stops: &[Row], stop: &Row, row: &RowLayout, track_width: i32, tracks: usize) -> Markup {
     let x = |track: usize| track_width * track as i32 + track_width / 2;
     let class = |stop: &Row| format!("r{}", stop.colour % COLOURS);
     html! { svg.rail width=(track_width * tracks as i32) aria-hidden="true" {

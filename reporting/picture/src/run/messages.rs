@@ -49,7 +49,7 @@ pub(super) fn receiver(messages: &[Message], sent: u64) -> Option<&NodeName> {
 type End = (NodeName, u64);
 
 /// A frame that was sent and has not arrived.
-struct Sent {
+struct SentFrame {
     step: u64,
     digest: u64,
 }
@@ -57,7 +57,7 @@ struct Sent {
 #[derive(Default)]
 struct Matching {
     /// By the end that sent them.
-    open: BTreeMap<End, VecDeque<Sent>>,
+    open: BTreeMap<End, VecDeque<SentFrame>>,
     /// The other end.
     links: BTreeMap<End, End>,
     /// By step of the sending.
@@ -93,7 +93,7 @@ fn frames(records: &[Record]) -> Vec<Message> {
             What::FrameSent { connection, frame } => {
                 let end = (record.node.clone(), *connection);
                 let digest = digest_of(0, frame);
-                matching.open.entry(end.clone()).or_default().push_back(Sent { step: record.step, digest });
+                matching.open.entry(end.clone()).or_default().push_back(SentFrame { step: record.step, digest });
                 sent.push((record.step, end));
             }
             What::FrameReceived { connection, frame } => {
@@ -148,8 +148,9 @@ impl Matching {
         let known = self.links.get(end).cloned().filter(|other| !hello && self.place(other, digest).is_some());
         let other = known.or_else(|| {
             // A new connection, or one whose hello was not seen: the oldest sending like this by somebody else.
-            let fits = |(other, _): &(&End, &VecDeque<Sent>)| other.0 != end.0 && self.place(other, digest).is_some();
-            let step = |(other, open): &(&End, &VecDeque<Sent>)| {
+            let fits =
+                |(other, _): &(&End, &VecDeque<SentFrame>)| other.0 != end.0 && self.place(other, digest).is_some();
+            let step = |(other, open): &(&End, &VecDeque<SentFrame>)| {
                 self.place(other, digest).and_then(|place| open.get(place)).map(|sent| sent.step)
             };
             self.open.iter().filter(fits).min_by_key(step).map(|(other, _)| other.clone())
@@ -206,13 +207,13 @@ mod tests {
             record(9, "b", received(1, pong(1))),
             record(10, "bus", sent(7, pong(3))),
         ];
-        let told: Vec<(u64, Option<String>, Fate)> = messages(&records)
+        let fates: Vec<(u64, Option<String>, Fate)> = messages(&records)
             .into_iter()
             .map(|message| (message.sent, message.to.map(|node| node.to_string()), message.fate))
             .collect();
         let to = |name: &str| Some(name.to_owned());
         assert_eq!(
-            told,
+            fates,
             [
                 (1, to("bus"), Fate::Received { step: 3 }),
                 (2, to("bus"), Fate::Received { step: 4 }),

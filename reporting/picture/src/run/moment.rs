@@ -30,11 +30,11 @@ pub struct Moment {
 impl Moment {
     /// A node after a step.
     pub fn of(records: &[Record], rows: &Rows, node: &NodeName, step: u64, declared: Option<&Declared>) -> Self {
-        let alive = rows.lives.iter().find(|life| life.node == *node && life.from <= step && step < life.to);
+        let alive = rows.lives.iter().find(|uptime| uptime.node == *node && uptime.from <= step && step < uptime.to);
         // A life that the run ends with is not over at its last step.
         let last = records.last().map_or(0, |record| record.step);
-        let alive =
-            alive.or_else(|| rows.lives.iter().find(|life| life.node == *node && life.to == last && step == last));
+        let alive = alive
+            .or_else(|| rows.lives.iter().find(|uptime| uptime.node == *node && uptime.to == last && step == last));
         let mut log: BTreeMap<&Key, Known> = BTreeMap::new();
         let mut balances: BTreeMap<(&Key, Version), i128> = BTreeMap::new();
         let mut knew: BTreeMap<&Key, Known> = BTreeMap::new();
@@ -72,7 +72,7 @@ impl Moment {
         Self {
             node: node.clone(),
             step,
-            alive_since: alive.map(|life| life.from),
+            alive_since: alive.map(|uptime| uptime.from),
             open: rows.open.iter().filter(open).cloned().collect(),
             knew: knew
                 .into_iter()

@@ -118,13 +118,13 @@ impl Rows {
         let last = run.records.last().map_or(0, |record| record.step);
         let mut rows = Self { messages: messages(&run.records), ..Self::default() };
         rows.stretches(&run.records, last);
-        let told = if quiet || run.has_bus() { BTreeMap::new() } else { join(&run.records, &mut rows.messages) };
+        let joined = if quiet || run.has_bus() { BTreeMap::new() } else { join(&run.records, &mut rows.messages) };
         let story: BTreeSet<u64> = run
             .manifest
             .violation
             .iter()
             .flat_map(|violation| violation.steps.iter().copied().chain([violation.step]))
-            .map(|step| told.get(&step).copied().unwrap_or(step))
+            .map(|step| joined.get(&step).copied().unwrap_or(step))
             .collect();
         let faults: BTreeMap<u32, &str> =
             run.manifest.faults.iter().map(|fault| (fault.id, fault.text.as_str())).collect();
@@ -138,7 +138,7 @@ impl Rows {
             What::Program(InProgram::Assertion(assertion)) => assertion.evaluation == Evaluation::Declared,
             _ => false,
         };
-        for record in run.records.iter().filter(|record| !told.contains_key(&record.step) && !is_detail(record)) {
+        for record in run.records.iter().filter(|record| !joined.contains_key(&record.step) && !is_detail(record)) {
             let is_loud = quiet || story.contains(&record.step) || lost.contains(&record.step) || loud(&record.what);
             if !is_loud {
                 fold.push(record);
@@ -184,7 +184,7 @@ impl Rows {
         for record in fold.iter() {
             *counts.entry(quiet_name(&record.what)).or_default() += 1;
         }
-        let told: Vec<String> = counts.iter().map(|(name, number)| format!("{number} × {name}")).collect();
+        let tallies: Vec<String> = counts.iter().map(|(name, number)| format!("{number} × {name}")).collect();
         let pause = first.at.0.saturating_sub(before.0);
         *before = last.at;
         self.rows.push(Row {
@@ -194,7 +194,7 @@ impl Rows {
             pause_us: Some(pause).filter(|pause| *pause >= PAUSE_US),
             node: first.node.clone(),
             kind: RowKind::Fold,
-            text: told.join(", "),
+            text: tallies.join(", "),
             story: false,
         });
         fold.clear();

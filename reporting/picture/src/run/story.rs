@@ -65,7 +65,7 @@ struct Story<'a> {
     /// The steps that are shown whatever their records are.
     named: BTreeSet<u64>,
     /// The rows since a fault last began, so that what repeats is only counted.
-    told: BTreeMap<(NodeName, String), usize>,
+    row_of_text: BTreeMap<(NodeName, String), usize>,
     /// For each event, who last sent it at which step, and what that write demanded.
     writers: BTreeMap<&'a EventId, (&'a NodeName, u64, Option<String>)>,
     events: BTreeMap<Position, &'a Event>,
@@ -78,7 +78,7 @@ impl<'a> Story<'a> {
         let text = match &record.what {
             What::CommitDurable { commit } => return self.commit(commit, row, is_named),
             What::FaultBegun { .. } => {
-                self.told.clear();
+                self.row_of_text.clear();
                 return self.rows.push((row, 1));
             }
             // The answer says how many attempts it took.
@@ -108,7 +108,7 @@ impl<'a> Story<'a> {
             _ => None,
         };
         let Some(text) = text.or_else(|| is_named.then(|| row.text.clone())) else { return };
-        let index = *self.told.entry((row.node.clone(), text.clone())).or_insert(self.rows.len());
+        let index = *self.row_of_text.entry((row.node.clone(), text.clone())).or_insert(self.rows.len());
         match self.rows.get_mut(index).filter(|_| !is_named) {
             Some((_, times)) => *times += 1,
             None => self.rows.push((Row { text, ..row }, 1)),
