@@ -97,7 +97,7 @@ impl Follow {
 }
 
 async fn watch(monitor: &Monitor) -> Result<Infallible, Error> {
-    let (mut news, mut told_broken) = (News::default(), 0);
+    let (mut news, mut reported_broken) = (News::default(), 0);
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if monitor.has_died() {
@@ -112,7 +112,7 @@ async fn watch(monitor: &Monitor) -> Result<Infallible, Error> {
         }
         // No command knows these closures, so only the monitor can say how to accept what is broken.
         let (broken, lines) = monitor.look(|snapshot, _| snapshot.acceptances())?;
-        if status.has_caught_up && std::mem::replace(&mut told_broken, broken) < broken {
+        if status.has_caught_up && std::mem::replace(&mut reported_broken, broken) < broken {
             print(&format!("once they are settled, give this to `accepting`, with a reason:\n{}", lines.join("\n")));
         }
     }

@@ -15,12 +15,12 @@ use crate::{
 
 const MESSAGE: &str = "this event broke the rule as it was then; the message is dropped, since a value is forgotten";
 
-pub(crate) struct Kept {
+pub(crate) struct KeptViolation {
     id_digest: i64,
     line: Option<String>,
 }
 
-impl Kept {
+impl KeptViolation {
     pub(crate) fn is_of(&self, id: &str) -> bool {
         self.id_digest == digest(id)
     }
@@ -52,10 +52,11 @@ pub(crate) fn keep_all(cache: &Connection) -> Result<(), Error> {
     Ok(())
 }
 
-pub(crate) fn of_event(cache: &Connection, event: &EventId, invariant: &str) -> Result<Vec<Kept>, Error> {
+pub(crate) fn of_event(cache: &Connection, event: &EventId, invariant: &str) -> Result<Vec<KeptViolation>, Error> {
     let mut kept = cache.prepare_cached("SELECT id, line FROM kept WHERE event = ? AND invariant = ?")?;
-    let rows =
-        kept.query_map([event.as_str(), invariant], |row| Ok(Kept { id_digest: row.get(0)?, line: row.get(1)? }))?;
+    let rows = kept.query_map([event.as_str(), invariant], |row| {
+        Ok(KeptViolation { id_digest: row.get(0)?, line: row.get(1)? })
+    })?;
     Ok(rows.collect::<Result<_, _>>()?)
 }
 

@@ -25,7 +25,7 @@ pub struct Rules {
     pub not_run: Vec<String>,
     /// The fields that are absent on purpose. A `*` at the end stands for any rest.
     pub untested: Vec<String>,
-    accepted: Vec<Accepted>,
+    accepted: Vec<Acceptance>,
     /// Their lines.
     pub(crate) acceptances: String,
     /// A warning for each comment that resembles an acceptance.
@@ -36,7 +36,7 @@ pub struct Rules {
 
 /// The old violations and stuck ids of one declaration.
 #[derive(Debug)]
-struct Accepted {
+struct Acceptance {
     declaration: usize,
     position: Position,
     time: WallTime,
@@ -45,7 +45,7 @@ struct Accepted {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct AcceptanceJson {
     invariant: String,
     position: Position,
     time: String,
@@ -107,8 +107,8 @@ impl Rules {
         self.untested.iter().any(|it| it.strip_suffix('*').map_or(it == path, |begin| path.starts_with(begin)))
     }
 
-    fn read(&self, json: &str) -> Result<Accepted, String> {
-        let Written { invariant, position, time, reason } =
+    fn read(&self, json: &str) -> Result<Acceptance, String> {
+        let AcceptanceJson { invariant, position, time, reason } =
             serde_json::from_str(json).map_err(|error| format!("{error}; copy the line that `dacapo check` prints"))?;
         let Some(declaration) = self.list().iter().position(|it| it.name == invariant) else {
             return Err(format!(
@@ -119,7 +119,7 @@ impl Rules {
         if reason.trim().is_empty() {
             return Err("its reason is empty; say why these ids may stay as they are".to_owned());
         }
-        Ok(Accepted { declaration, position, time: parsed.time, reason })
+        Ok(Acceptance { declaration, position, time: parsed.time, reason })
     }
 
     /// What the functions have read. The names of other fields are left out, since data may have personal values as names.
@@ -149,7 +149,7 @@ impl Rules {
         self.accepted_of(declaration).map(|it| it.reason.clone()).collect()
     }
 
-    fn accepted_of(&self, declaration: usize) -> impl Iterator<Item = &Accepted> {
+    fn accepted_of(&self, declaration: usize) -> impl Iterator<Item = &Acceptance> {
         self.accepted.iter().filter(move |it| it.declaration == declaration)
     }
 }

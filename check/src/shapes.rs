@@ -43,7 +43,7 @@ struct Field {
 }
 
 /// A field that has stopped coming.
-pub(crate) struct Lost {
+pub(crate) struct LostField {
     /// It is written as in `event.data.items[].price`.
     pub(crate) path: String,
     pub(crate) last_time: WallTime,
@@ -65,7 +65,7 @@ impl Shape {
         self.data.note(data, &Noting { number: self.events, time, script });
     }
 
-    pub(crate) fn lost(&self) -> Vec<Lost> {
+    pub(crate) fn lost(&self) -> Vec<LostField> {
         let mut lost = Vec::new();
         self.data.find_lost("event.data", self.events, &mut lost);
         lost
@@ -90,7 +90,7 @@ impl Place {
         }
     }
 
-    fn find_lost(&self, path: &str, events: u64, lost: &mut Vec<Lost>) {
+    fn find_lost(&self, path: &str, events: u64, lost: &mut Vec<LostField>) {
         for (name, field) in &self.fields {
             let path = format!("{path}.{name}");
             // A few events do not show that a field is new, and not rare.
@@ -98,7 +98,7 @@ impl Place {
             let usual_gap = (field.last - since + 1).div_ceil(field.count);
             if events - field.last >= usual_gap * GAPS_UNTIL_LOST {
                 let successor = self.successor_of(field, events);
-                lost.push(Lost { path: path.clone(), last_time: field.last_time, successor });
+                lost.push(LostField { path: path.clone(), last_time: field.last_time, successor });
             }
             field.below.find_lost(&path, events, lost);
         }

@@ -8,7 +8,7 @@ use dacapo_core::{EventType, calendar::rfc3339_millis, details::is_safe};
 use dacapo_picture::words::span;
 use dacapo_service::invariants::{Declaration, Reading, RuleTally, Skip};
 
-use crate::{Snapshot, cache::Tally, shapes::Lost};
+use crate::{Snapshot, cache::Tally, shapes::LostField};
 
 /// A declaration is slow if its turns take so long on average, and so long together.
 const SLOW_TURN_US: u64 = 1_000;
@@ -125,7 +125,7 @@ impl Snapshot<'_> {
         };
         let mut sentences = Vec::new();
         for (event_type, shape) in self.head.shapes.iter().filter(|(it, _)| declaration.types.contains(*it)) {
-            for Lost { path, last_time, successor } in shape.lost() {
+            for LostField { path, last_time, successor } in shape.lost() {
                 if !is_missed(&path) || self.rules.is_untested(&path) {
                     continue;
                 }

@@ -132,8 +132,8 @@ impl<'a> Batch<'a> {
             self.head.types.insert(event.event_type.clone(), self.head.happened);
         }
         let rules = self.rules;
-        for ruling in evaluator.take_rulings() {
-            self.take_ruling(ruling, event)?;
+        for outcome in evaluator.take_rulings() {
+            self.record_outcome(outcome, event)?;
         }
         for Notice { declaration, id, .. } in &notices {
             self.head.tallies[*declaration].types.extend(rules.list()[*declaration].type_of(event).cloned());

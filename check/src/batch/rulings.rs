@@ -20,57 +20,57 @@ const STATE_CHARS_MAX: usize = 2_000;
 
 impl Batch<'_> {
     /// `folded` is the event at which the rule has run.
-    pub(super) fn take_ruling(&mut self, mut ruling: Ruling, folded: &Event) -> Result<(), Error> {
-        let tally = &mut self.head.tallies[ruling.declaration];
-        if tally.misses_event && !ruling.lookups.is_empty() && matches!(ruling.verdict, RuleVerdict::Broken(_)) {
-            ruling = ruling.skipped(Skip::IdNotJudged);
+    pub(super) fn record_outcome(&mut self, mut outcome: Ruling, folded: &Event) -> Result<(), Error> {
+        let tally = &mut self.head.tallies[outcome.declaration];
+        if tally.misses_event && !outcome.lookups.is_empty() && matches!(outcome.verdict, RuleVerdict::Broken(_)) {
+            outcome = outcome.skipped(Skip::IdNotJudged);
         }
-        let ruling = &ruling;
-        tally.rules[ruling.rule].count(ruling);
-        let event = ruling.request.as_ref().and_then(|request| request.record.as_deref()).unwrap_or(folded);
-        match &ruling.verdict {
+        let outcome = &outcome;
+        tally.rules[outcome.rule].count(outcome);
+        let event = outcome.request.as_ref().and_then(|request| request.record.as_deref()).unwrap_or(folded);
+        match &outcome.verdict {
             RuleVerdict::Broken(objection) => {
                 let mut objection = objection.clone();
-                let rule = &self.rules.list()[ruling.declaration].rules[ruling.rule];
+                let rule = &self.rules.list()[outcome.declaration].rules[outcome.rule];
                 objection.line.get_or_insert_with(|| rule.line.clone());
                 if objection.is_mistake {
-                    self.note_mistake(ruling.declaration, &ruling.id, &objection);
+                    self.note_mistake(outcome.declaration, &outcome.id, &objection);
                 } else {
-                    let read = ruling.lookups.iter().take(LOOKUPS_MAX).cloned().map(bounded).collect();
-                    let facts = (self.trail_of(ruling, &ruling.id, event), read);
-                    self.accuse((ruling.declaration, &ruling.id), objection, event, Some(facts));
+                    let read = outcome.lookups.iter().take(LOOKUPS_MAX).cloned().map(bounded).collect();
+                    let facts = (self.trail_of(outcome, &outcome.id, event), read);
+                    self.accuse((outcome.declaration, &outcome.id), objection, event, Some(facts));
                 }
             }
             RuleVerdict::Skipped(Skip::Forgotten | Skip::IdNotJudged) if self.has_kept_violations => {
-                self.accuse_of_hidden_violation(ruling, event)?;
+                self.accuse_of_hidden_violation(outcome, event)?;
             }
             RuleVerdict::Kept | RuleVerdict::Skipped(_) => {}
         }
         Ok(())
     }
 
-    fn accuse_of_hidden_violation(&mut self, ruling: &Ruling, event: &Event) -> Result<(), Error> {
-        let name = &self.rules.list()[ruling.declaration].name;
+    fn accuse_of_hidden_violation(&mut self, outcome: &Ruling, event: &Event) -> Result<(), Error> {
+        let name = &self.rules.list()[outcome.declaration].name;
         for kept in kept::of_event(self.cache, &event.id, name)? {
-            let mut ids = [&ruling.id].into_iter().chain(ruling.lookups.iter().map(|lookup| &lookup.id));
+            let mut ids = [&outcome.id].into_iter().chain(outcome.lookups.iter().map(|lookup| &lookup.id));
             // At any other event, the violation may be that of a step, which finds it by itself.
-            let stand_in = ruling.request.is_some().then(|| event.key.as_str());
+            let stand_in = outcome.request.is_some().then(|| event.key.as_str());
             if let Some(id) = ids.find(|id| kept.is_of(id)).map(String::as_str).or(stand_in) {
-                let facts = (self.trail_of(ruling, id, event), Vec::new());
-                self.accuse((ruling.declaration, id), kept.into_violation(), event, Some(facts));
+                let facts = (self.trail_of(outcome, id, event), Vec::new());
+                self.accuse((outcome.declaration, id), kept.into_violation(), event, Some(facts));
             }
         }
         Ok(())
     }
 
     /// The events of the accused id, the last one of each other id that the rule has read, and those that it has judged.
-    fn trail_of(&mut self, ruling: &Ruling, id: &str, judged: &Event) -> Vec<Position> {
-        let own = self.find_record(ruling.declaration, id).map(|record| record.trail.clone());
+    fn trail_of(&mut self, outcome: &Ruling, id: &str, judged: &Event) -> Vec<Position> {
+        let own = self.find_record(outcome.declaration, id).map(|record| record.trail.clone());
         let mut trail = BTreeSet::from_iter(own.unwrap_or_default());
-        for lookup in ruling.lookups.iter().take(LOOKUPS_MAX) {
-            trail.extend(self.find_record(ruling.declaration, &lookup.id).and_then(|record| record.trail.last()));
+        for lookup in outcome.lookups.iter().take(LOOKUPS_MAX) {
+            trail.extend(self.find_record(outcome.declaration, &lookup.id).and_then(|record| record.trail.last()));
         }
-        trail.extend(ruling.request.iter().flat_map(|request| &request.events).map(|event| event.position));
+        trail.extend(outcome.request.iter().flat_map(|request| &request.events).map(|event| event.position));
         trail.insert(judged.position);
         let surplus = trail.len().saturating_sub(TRAIL_MAX);
         trail.into_iter().skip(surplus).collect()

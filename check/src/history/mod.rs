@@ -229,8 +229,8 @@ fn shared_correlations(events: &[Arc<Event>], owners: &[Owner], is_related: &[bo
     let mut own_types: BTreeSet<&EventType> = BTreeSet::new();
     for (event, owner) in events.iter().zip(owners) {
         // All calls to one external service have one type.
-        let is_telling = !is_bookkeeping(&event.event_type) && called(event.event_type.as_str()).is_none();
-        if *owner == Owner::Subject && is_telling {
+        let is_distinctive = !is_bookkeeping(&event.event_type) && called(event.event_type.as_str()).is_none();
+        if *owner == Owner::Subject && is_distinctive {
             own_types.insert(&event.event_type);
         }
     }
