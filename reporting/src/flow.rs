@@ -26,7 +26,7 @@ use crate::{
     log::{Log, LogError},
     progress::{Progress, beginning, called, ending, step_name},
     words::{count, grouped},
-    workflows::{Census, Part},
+    workflows::{Part, WorkflowCounts},
 };
 
 /// Types on a map: first those with a problem, then the commonest.
@@ -135,20 +135,20 @@ impl Flow {
     pub(crate) fn of(
         log: &mut Log,
         standing: &Standing,
-        census: &Census,
+        cases: &WorkflowCounts,
         readers: Readers,
         declared: Option<&Snapshot<'_>>,
     ) -> Result<Self, LogError> {
         let mut counts = Counts::default();
-        counts.add_events(census);
+        counts.add_events(cases);
         match declared {
             Some(snapshot) => {
-                counts.add_order(census, snapshot)?;
-                counts.add_cases(census.part, snapshot)?;
+                counts.add_order(cases, snapshot)?;
+                counts.add_cases(cases.part, snapshot)?;
             }
-            None => counts.add_endings(census),
+            None => counts.add_endings(cases),
         }
-        counts.add_older_parked(log, standing, census)?;
+        counts.add_older_parked(log, standing, cases)?;
         let read_models = read_models(log, standing, &counts, readers)?;
         let mut flow = counts.into_flow(standing);
         flow.is_capped |= read_models.len() > READ_MODELS_MAX;
@@ -196,20 +196,20 @@ impl Counts {
         node
     }
 
-    fn add_events(&mut self, census: &Census) {
+    fn add_events(&mut self, cases: &WorkflowCounts) {
         // The type at which the arrows to an event's effects begin.
         let mut origins: Unordered<&str, (&EventType, ArrowKind)> = Unordered::default();
-        for step in census.events.chunk_by(|one, next| one.correlation == next.correlation && one.time == next.time) {
+        for step in cases.events.chunk_by(|one, next| one.correlation == next.correlation && one.time == next.time) {
             let first = beginning(step);
             for event in step {
                 let origin = event.causation.as_ref().and_then(|cause| origins.get(cause.as_str())).copied();
                 if event.event_type.as_str() == timer::SET {
                     let from = origin.map_or(&first.event_type, |(from, _)| from);
                     origins.insert(event.id.as_str(), (from, ArrowKind::Timer));
-                    self.add_timer(census, event, from);
+                    self.add_timer(cases, event, from);
                 } else if !is_bookkeeping(&event.event_type) {
                     origins.insert(event.id.as_str(), (&event.event_type, ArrowKind::Cause));
-                    self.add_event(census, event, origin);
+                    self.add_event(cases, event, origin);
                 } else if let Some(origin) = origin {
                     origins.insert(event.id.as_str(), origin);
                 }
@@ -217,10 +217,10 @@ impl Counts {
         }
     }
 
-    fn add_event(&mut self, census: &Census, event: &Event, origin: Option<(&EventType, ArrowKind)>) {
+    fn add_event(&mut self, cases: &WorkflowCounts, event: &Event, origin: Option<(&EventType, ArrowKind)>) {
         let node = self.node(&event.event_type, event);
         node.count += 1;
-        match census.obstacles.at(event).map(|obstacle| obstacle.progress) {
+        match cases.obstacles.at(event).map(|obstacle| obstacle.progress) {
             Some(Progress::Parked) => node.parked += 1,
             Some(Progress::Failing) => node.failing += 1,
             Some(_) => node.waiting += 1,
@@ -232,8 +232,8 @@ impl Counts {
     }
 
     /// A waiting timer is on the map before any has fired.
-    fn add_timer(&mut self, census: &Census, request: &Arc<Event>, from: &EventType) {
-        if let Some(obstacle) = census.obstacles.at(request)
+    fn add_timer(&mut self, cases: &WorkflowCounts, request: &Arc<Event>, from: &EventType) {
+        if let Some(obstacle) = cases.obstacles.at(request)
             && let Some((event_type, _)) = obstacle.timer()
         {
             self.node(&event_type, request).waiting += 1;
@@ -241,8 +241,8 @@ impl Counts {
         }
     }
 
-    fn add_endings(&mut self, census: &Census) {
-        for (_, row) in census.rows().filter(|(_, row)| row.progress == Progress::Completed) {
+    fn add_endings(&mut self, cases: &WorkflowCounts) {
+        for (_, row) in cases.rows().filter(|(_, row)| row.progress == Progress::Completed) {
             for workflow in &row.workflows {
                 let last = ending(&workflow.events).pop().unwrap_or(&workflow.events[0]);
                 if let Some(node) = self.nodes.get_mut(&last.event_type) {
@@ -252,7 +252,7 @@ impl Counts {
         }
     }
 
-    fn add_order(&mut self, census: &Census, snapshot: &Snapshot<'_>) -> Result<(), LogError> {
+    fn add_order(&mut self, cases: &WorkflowCounts, snapshot: &Snapshot<'_>) -> Result<(), LogError> {
         // Two workflows may have the same pair of events.
         let mut pairs = BTreeSet::new();
         for (workflow, row) in snapshot.rules.list().iter().zip(snapshot.rows()?) {
@@ -260,7 +260,7 @@ impl Counts {
                 continue;
             }
             let mut last_steps: Unordered<String, &Event> = Unordered::default();
-            for event in &census.events {
+            for event in &cases.events {
                 for id in workflow.ids_of(event) {
                     let Some(last) = last_steps.insert(id, event) else { continue };
                     if event.causation.is_none() && pairs.insert((last.position, event.position)) {
@@ -290,9 +290,14 @@ impl Counts {
         Ok(())
     }
 
-    fn add_older_parked(&mut self, log: &mut Log, standing: &Standing, census: &Census) -> Result<(), StoreError> {
+    fn add_older_parked(
+        &mut self,
+        log: &mut Log,
+        standing: &Standing,
+        cases: &WorkflowCounts,
+    ) -> Result<(), StoreError> {
         for lane in standing.lanes.iter().filter(|lane| lane.parked.is_some()).take(PARKED_MAX) {
-            if let Some(event) = log.first_open(lane)?.filter(|event| !census.part.contains(event.position)) {
+            if let Some(event) = log.first_open(lane)?.filter(|event| !cases.part.contains(event.position)) {
                 self.node(&event.event_type, &event).parked += 1;
             }
         }

@@ -155,7 +155,7 @@ impl Log {
         Ok(Self { reader, path: path.to_owned(), scan, monitor, violation, first, conflicts })
     }
 
-    /// The same, with the search of another reader of this store.
+    /// Shares the search of another reader of this store.
     pub(crate) fn sharing(self, scan: Scan) -> Self {
         Self { scan, ..self }
     }

@@ -65,7 +65,7 @@ pub fn write(path: &Path, manifest: &Manifest, records: Vec<Record>) -> Result<R
     write_with(path, manifest, records, Detail::NONE)
 }
 
-/// The same, with the detail of its programs.
+/// Writes a run as [`write()`] does, with the detail of its programs.
 #[doc(hidden)]
 pub fn write_with(path: &Path, manifest: &Manifest, records: Vec<Record>, detail: &Detail) -> Result<Run, RunError> {
     let io = |doing, source| RunError::Io { doing, path: path.to_owned(), source };

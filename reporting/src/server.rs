@@ -88,7 +88,7 @@ pub fn router(shown: Shown, hosts: Vec<String>) -> Result<Router, ViewError> {
     router_with(shown, &Services::new(), hosts)
 }
 
-/// The same, showing what keys held in these services.
+/// Makes routes that also show what keys held in these services.
 pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Result<Router, ViewError> {
     router_with_bus(shown, services, None, hosts)
 }
@@ -171,8 +171,8 @@ fn work(site: &mut Site, queue: &Mutex<mpsc::Receiver<Job>>) {
 async fn answer(State(state): State<ViewerState>, request: Request) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !is_ours(host, &state.hosts) {
-        let told = "this host name is not allowed; use the IP address, or allow the name with --host\n";
-        return guarded((StatusCode::MISDIRECTED_REQUEST, told).into_response());
+        let refusal = "this host name is not allowed; use the IP address, or allow the name with --host\n";
+        return guarded((StatusCode::MISDIRECTED_REQUEST, refusal).into_response());
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return guarded((StatusCode::METHOD_NOT_ALLOWED, "the viewer is read-only: use GET\n").into_response());

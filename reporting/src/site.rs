@@ -144,7 +144,7 @@ const RUNS_KEPT: usize = 4;
 
 /// A run with its log.
 #[derive(Debug)]
-struct Opened {
+struct RunWithLog {
     run: Arc<Run>,
     /// None if no bus took part.
     log: Option<Log>,
@@ -155,7 +155,7 @@ struct Opened {
 pub struct Site {
     shown: Arc<Shown>,
     log: Option<Log>,
-    runs: BTreeMap<String, Opened>,
+    runs: BTreeMap<String, RunWithLog>,
     services: Services,
     bus: Option<Arc<dyn RunningBus>>,
     campaigns: Arc<Campaigns>,
@@ -171,7 +171,7 @@ impl Site {
         Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default() })
     }
 
-    /// The same, showing what keys held in these services.
+    /// Lets it show what keys held in these services.
     #[must_use]
     pub fn with_services(self, services: Services) -> Self {
         Self { services, ..self }
@@ -194,7 +194,7 @@ impl Site {
         Self { bus, ..self }
     }
 
-    /// The same, sharing the search for forged payments with other sites. It begins now.
+    /// Lets it share the search for forged payments with other sites. It begins now.
     pub(crate) fn sharing(mut self, scan: &Scan) -> Self {
         self.log = self.log.map(|log| log.sharing(scan.clone()));
         // What fails here fails again for the first page, which tells it.
@@ -274,7 +274,7 @@ impl Site {
     }
 
     /// A run by the name of its directory, read again if it was recorded anew.
-    fn opened(&mut self, id: &str) -> Result<&mut Opened, PageError> {
+    fn opened(&mut self, id: &str) -> Result<&mut RunWithLog, PageError> {
         let missing = || PageError::Missing(format!("there is no run {id:?} here"));
         // A name of a directory, never a way to another one.
         let is_name = !id.is_empty() && Path::new(id).components().count() == 1 && !id.starts_with('.');
@@ -289,7 +289,7 @@ impl Site {
             }
             let run = Arc::new(Run::open(&path)?);
             let log = run.has_bus().then(|| run::judged_log(&run)).transpose()?;
-            self.runs.insert(id.to_owned(), Opened { run, log });
+            self.runs.insert(id.to_owned(), RunWithLog { run, log });
         }
         self.runs.get_mut(id).ok_or_else(missing)
     }

@@ -269,7 +269,7 @@ fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, 
     for node in nodes() {
         *types.entry(node.event.event_type.as_str()).or_default() += 1;
     }
-    let told: Vec<String> = types.iter().map(|(name, number)| format!("{number} × {name}")).collect();
+    let tallies: Vec<String> = types.iter().map(|(name, number)| format!("{number} × {name}")).collect();
     let what = match kind {
         FoldKind::FanOut => "further effects",
         FoldKind::Chain => "in a chain",
@@ -280,7 +280,7 @@ fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, 
     let head = count(members.len() as u64, "event", "events");
     html! {
         a .node.fold .wrong[wrong > 0] href=[(picture.open)(at)] data-p=(first) {
-            title { (head) " " (what) ": " (told.join(", ")) }
+            title { (head) " " (what) ": " (tallies.join(", ")) }
             rect.box.behind x=(x + 6) y=(y - 5) width=(width - 12) height=(NODE_HEIGHT) rx="8" {}
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
             text.name x=(x + 14) y=(y + 20) { "▸ " (head) }

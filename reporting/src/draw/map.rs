@@ -38,7 +38,7 @@ pub fn draw(flows: &Flows, symbols: &Symbols, link: &dyn Fn(&str) -> Option<Stri
     of_services(flows, symbols, link, &|_| Edge::default())
 }
 
-/// The same, with marks and links on its edges.
+/// Draws the map of services, with marks and links on its edges.
 pub(crate) fn of_services(
     flows: &Flows,
     symbols: &Symbols,
@@ -58,7 +58,7 @@ pub(crate) fn of_services(
     drawn(flows, &names, &downwards, symbols, link, &grouped, edge)
 }
 
-/// The same for accounts, which stand from top to bottom in the order of `names`. `shown` writes an amount.
+/// Draws the map of accounts, which stand from top to bottom in the order of `names`. `shown` writes an amount.
 pub(crate) fn of_money(
     flows: &Flows,
     names: &[&str],

@@ -50,7 +50,7 @@ pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes) -> String {
     graph_with(graph, symbols, outcomes, None)
 }
 
-/// The same, with amounts of money on the cards.
+/// Draws a graph with amounts of money on the cards.
 pub(crate) fn graph_with(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
     let folded = graph.fold(&Folding::default());
     let picture = Picture::still(graph, &folded, symbols, outcomes);

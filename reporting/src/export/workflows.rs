@@ -12,7 +12,7 @@ use crate::{
     flow::{Flow, Readers},
     log::{Log, LogError},
     progress::Progress,
-    workflows::{Beginning, Campaigns, Census, Part, Row, Simulated, Span, awaited},
+    workflows::{Beginning, Campaigns, Coverage, Part, Row, Span, WorkflowCounts, awaited},
 };
 
 /// Examples of a variant in the file.
@@ -20,7 +20,7 @@ pub(super) const EXAMPLES_MAX: usize = 20;
 
 /// The workflows that began in the newest part of a span.
 pub struct Workflows {
-    census: Census,
+    counts: WorkflowCounts,
     flow: Flow,
 }
 
@@ -39,36 +39,36 @@ impl Workflows {
     pub fn read_with(log: &mut Log, filter: &Filter, declared: Option<&Snapshot<'_>>) -> Result<Self, LogError> {
         let span = span_of(log, filter)?;
         let standing = log.standing()?;
-        let census = Census::of(log, &standing, span, None)?;
-        Ok(Self { flow: Flow::of(log, &standing, &census, Readers::new(), declared)?, census })
+        let counts = WorkflowCounts::of(log, &standing, span, None)?;
+        Ok(Self { flow: Flow::of(log, &standing, &counts, Readers::new(), declared)?, counts })
     }
 
     /// Says how to get the rest, if only a part of the span was read.
     pub fn rest(&self) -> Option<String> {
-        let part = self.census.part;
+        let part = self.counts.part;
         part.has_older.then(|| format!("{part}. For older ones, add the filter before:{}", part.first))
     }
 
     /// The variants, and which of them the campaigns have reached.
     pub fn json(&self, campaigns: &Campaigns) -> String {
-        format!("{:#}\n", json(&self.census, campaigns))
+        format!("{:#}\n", json(&self.counts, campaigns))
     }
 
     /// The map as a picture.
     pub fn svg(&self) -> String {
-        svg(&self.flow, self.census.part)
+        svg(&self.flow, self.counts.part)
     }
 
     /// The map for Graphviz.
     pub fn dot(&self) -> String {
-        dot::flow(&self.flow, &self.flow.caption(self.census.part))
+        dot::flow(&self.flow, &self.flow.caption(self.counts.part))
     }
 
     /// The map as a page that needs no other file.
     pub fn html(&self) -> String {
         let body = html! {
             h1 { "Map" }
-            p.faint { (self.flow.caption(self.census.part)) }
+            p.faint { (self.flow.caption(self.counts.part)) }
             (zoomable("Map of types", &draw::flow::draw(&self.flow, None, &|_| None)))
         };
         alone("Map", &[], &body)
@@ -96,17 +96,17 @@ pub(crate) fn svg(flow: &Flow, part: Part) -> String {
     dressed(&draw::flow::draw(flow, Some(&flow.caption(part)), &|_| None).into_string())
 }
 
-pub(crate) fn json(census: &Census, campaigns: &Campaigns) -> Value {
-    let variants: Vec<Value> = census.rows().map(|(beginning, row)| variant(beginning, row, campaigns)).collect();
-    json!({ "read": census.part, "begun_earlier": census.begun_earlier, "grouping": "guessed", "variants": variants })
+pub(crate) fn json(counts: &WorkflowCounts, campaigns: &Campaigns) -> Value {
+    let variants: Vec<Value> = counts.rows().map(|(beginning, row)| variant(beginning, row, campaigns)).collect();
+    json!({ "read": counts.part, "begun_earlier": counts.begun_earlier, "grouping": "guessed", "variants": variants })
 }
 
 fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
     let (simulated, reached) = match campaigns.judge(row.example()) {
-        Simulated::Unknown => ("unknown", None),
-        Simulated::Reached(reached) => ("reached", Some(reached)),
-        Simulated::NotEnded => ("not_ended", None),
-        Simulated::Never => ("never", None),
+        Coverage::Unknown => ("unknown", None),
+        Coverage::Reached(reached) => ("reached", Some(reached)),
+        Coverage::NotEnded => ("not_ended", None),
+        Coverage::Never => ("never", None),
     };
     let mut examples = Vec::new();
     for workflow in row.workflows.iter().rev().take(EXAMPLES_MAX) {

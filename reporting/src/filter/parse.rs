@@ -12,7 +12,7 @@ impl Filter {
         Self::parse_at(texts, SystemClock::new().now().wall)
     }
 
-    /// The same, where today is the day of `now`.
+    /// Parses a filter in which today is the day of `now`.
     pub fn parse_at<S: AsRef<str>>(texts: &[S], now: WallTime) -> Result<Self, NoFilter> {
         let mut terms = Vec::new();
         for text in texts {

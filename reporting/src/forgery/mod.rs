@@ -24,7 +24,7 @@ pub(crate) const MARK: &str = "no request";
 
 /// A payment without a request.
 #[derive(Debug, Clone)]
-pub(crate) struct Forged {
+pub(crate) struct Forgery {
     /// The event that moved the money.
     pub(crate) id: EventId,
     cause: Option<EventId>,
@@ -38,7 +38,7 @@ pub(crate) struct Forged {
     pub(crate) origin_type: EventType,
 }
 
-impl Forged {
+impl Forgery {
     /// The event with which it began.
     pub(crate) fn origin(&self) -> Position {
         self.chain.last().copied().unwrap_or(self.position)
@@ -46,7 +46,7 @@ impl Forged {
 }
 
 /// The forged payments among these events, in order.
-pub(crate) fn among(log: &mut Log, declared: &Declared, events: &[Arc<Event>]) -> Result<Vec<Forged>, StoreError> {
+pub(crate) fn among(log: &mut Log, declared: &Declared, events: &[Arc<Event>]) -> Result<Vec<Forgery>, StoreError> {
     let pays = |event: &&Arc<Event>| declared.paying_types().any(|name| name == event.event_type.as_str());
     let mut chains: Vec<Vec<Arc<Event>>> = events.iter().filter(pays).map(|event| vec![Arc::clone(event)]).collect();
     if chains.is_empty() || !log.scan().knows_requests(log)? {
@@ -73,7 +73,7 @@ pub(crate) fn among(log: &mut Log, declared: &Declared, events: &[Arc<Event>]) -
 }
 
 /// The forged payment that an event is, has led to, or books.
-pub(crate) fn around(log: &mut Log, declared: &Declared, event: &Arc<Event>) -> Result<Option<Forged>, StoreError> {
+pub(crate) fn around(log: &mut Log, declared: &Declared, event: &Arc<Event>) -> Result<Option<Forgery>, StoreError> {
     let subject = money::movement(log, declared, event)?.map_or_else(|| Arc::clone(event), |(moved, _)| moved);
     let (mut near, _) = log.effects(&subject.id, money::SIBLINGS_MAX)?;
     near.push(Arc::clone(&subject));
@@ -82,14 +82,14 @@ pub(crate) fn around(log: &mut Log, declared: &Declared, event: &Arc<Event>) -> 
 }
 
 /// Judges an event with all its causes, of which none names a request.
-fn judged(log: &mut Log, declared: &Declared, chain: &[Arc<Event>]) -> Result<Option<Forged>, StoreError> {
+fn judged(log: &mut Log, declared: &Declared, chain: &[Arc<Event>]) -> Result<Option<Forgery>, StoreError> {
     let (Some(event), Some(origin)) = (chain.first(), chain.last()) else { return Ok(None) };
     if log.request_of(origin)?.is_some() {
         return Ok(None);
     }
     // The debit of a transfer is no second payment.
     let own = money::movement(log, declared, event)?.filter(|(moved, _)| moved.position == event.position);
-    Ok(own.map(|(_, flow)| Forged {
+    Ok(own.map(|(_, flow)| Forgery {
         id: event.id.clone(),
         cause: event.causation.clone(),
         position: event.position,

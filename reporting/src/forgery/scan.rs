@@ -15,7 +15,7 @@ use dacapo_core::{
     store::{Query, StoreError},
 };
 
-use super::{Forged, among, names_request};
+use super::{Forgery, among, names_request};
 use crate::{declared::Declared, log::Log};
 
 /// A page looks through so many events itself, which takes a few milliseconds.
@@ -29,7 +29,7 @@ const SAMPLE: usize = 200;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Findings {
     /// The oldest ones, in order.
-    pub(crate) payments: Arc<Vec<Forged>>,
+    pub(crate) payments: Arc<Vec<Forgery>>,
     pub(crate) count: u64,
     pub(crate) amount: i128,
     /// The log is searched up to here.
@@ -102,7 +102,7 @@ impl Scan {
     }
 
     /// The forged payment that the event at a position is, or has led to.
-    pub(crate) fn at(&self, position: Position) -> Option<Forged> {
+    pub(crate) fn at(&self, position: Position) -> Option<Forgery> {
         let state = self.state();
         state.findings.payments.get(*state.marked.get(&position)?).cloned()
     }
@@ -188,7 +188,7 @@ impl Scan {
 }
 
 impl State {
-    fn add(&mut self, forged: Forged) {
+    fn add(&mut self, forged: Forgery) {
         let Findings { payments, count, amount, .. } = &mut self.findings;
         *count += 1;
         *amount += i128::from(forged.flow.amount);

@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use super::{
     PageContext, PageError, parts,
     summary::summary,
-    workflows::declared::{Judged, elements::id},
+    workflows::declared::{Verdicts, elements::id},
 };
 use crate::{
     site::RunningBus,
@@ -46,7 +46,7 @@ pub(super) fn overview(
 pub(super) fn list(
     context: &mut PageContext<'_>,
     overview: &Overview,
-    judged: Option<&Judged<'_>>,
+    judged: Option<&Verdicts<'_>>,
     bus: Option<&dyn RunningBus>,
 ) -> Result<Markup, PageError> {
     let snapshot = judged.map(|judged| judged.snapshot);
@@ -82,7 +82,7 @@ pub(super) fn list(
 pub(super) fn cause_cards(
     context: &PageContext<'_>,
     found: &Attention,
-    judged: Option<(&Judged<'_>, &[Row])>,
+    judged: Option<(&Verdicts<'_>, &[Row])>,
     bus: Option<&dyn RunningBus>,
 ) -> Result<Markup, PageError> {
     let stuck = format!("{}?show=stuck", context.link(&["workflows"]));

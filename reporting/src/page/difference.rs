@@ -87,7 +87,7 @@ mod tests {
     fn only_what_differs_is_marked() {
         assert_eq!(marked("demands a@3, b@1", "demands a@4, b@1").0, "demands <mark>a@3</mark>, b@1");
         assert_eq!(marked("completed already of 7", "completed of 7").0, "completed <mark>already</mark> of 7");
-        let told = fields(r#"{"n":1,"events":[{"first":1}]}"#, r#"{"n":1,"events":[{"first":11}]}"#);
-        assert_eq!(told.0, r#"<div class="mono small">events.0.first: <mark>1</mark></div>"#);
+        let shown = fields(r#"{"n":1,"events":[{"first":1}]}"#, r#"{"n":1,"events":[{"first":11}]}"#);
+        assert_eq!(shown.0, r#"<div class="mono small">events.0.first: <mark>1</mark></div>"#);
     }
 }

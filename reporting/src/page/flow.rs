@@ -17,7 +17,7 @@ use crate::{
     progress::step_name,
     site::{Kind, Reply, RunningBus},
     words::grouped,
-    workflows::Census,
+    workflows::WorkflowCounts,
 };
 
 /// The page, or its file.
@@ -28,16 +28,16 @@ pub(crate) fn show(
     declared: Option<&Snapshot<'_>>,
 ) -> Result<Reply, PageError> {
     let span = span::asked(context, ask)?;
-    let census = Census::of(context.log, &context.standing, span, None)?;
+    let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     let (readers, bus_error) = match bus.map(RunningBus::readers) {
         Some(Ok(readers)) => (readers, None),
         Some(Err(error)) => (Readers::new(), Some(error)),
         None => (Readers::new(), None),
     };
-    let flow = Flow::of(context.log, &context.standing, &census, readers, declared)?;
+    let flow = Flow::of(context.log, &context.standing, &counts, readers, declared)?;
     match ask.get("as") {
-        Some("svg") => return Ok(Reply::of(Kind::Svg, export::workflows::svg(&flow, census.part))),
-        Some("dot") => return Ok(Reply::of(Kind::Dot, export::dot::flow(&flow, &flow.caption(census.part)))),
+        Some("svg") => return Ok(Reply::of(Kind::Svg, export::workflows::svg(&flow, counts.part))),
+        Some("dot") => return Ok(Reply::of(Kind::Dot, export::dot::flow(&flow, &flow.caption(counts.part)))),
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use svg or dot"))),
         None => {}
     }
@@ -48,7 +48,7 @@ pub(crate) fn show(
     };
     let body = html! {
         h1 { "Map" }
-        (span::read(context, ask, &["map"], &census))
+        (span::read(context, ask, &["map"], &counts))
         (span::form(context, ask, "map"))
         (tabs(context, Some(&files)))
         @if let Some(error) = bus_error { p.alert { "Read models may be missing, since the bus cannot tell its readers: " (error) } }

@@ -13,7 +13,7 @@ use super::{PageContext, PageError, parts};
 use crate::{
     declared::{Declared, Flow},
     filter::{Field, Filter},
-    forgery::{self, Findings, Forged, MARK},
+    forgery::{self, Findings, Forgery, MARK},
     words::{count, grouped},
 };
 
@@ -61,7 +61,7 @@ fn listed(context: &PageContext<'_>, declared: &Declared, findings: &Findings) -
     }
 }
 
-fn line(context: &PageContext<'_>, declared: &Declared, forged: &Forged) -> Markup {
+fn line(context: &PageContext<'_>, declared: &Declared, forged: &Forgery) -> Markup {
     html! {
         a href=(context.link(&["event", forged.id.as_str()])) { (payment(declared, &forged.flow)) }
         span.faint { ", published by " bdi { (forged.source) } " at " (parts::time(forged.time)) }

@@ -31,7 +31,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Mark
     with_states(context, &Services::new(), name, ask)
 }
 
-/// The same with what the key held in these services.
+/// The page of a key, with what it held in these services.
 pub(crate) fn with_states(
     context: &mut PageContext<'_>,
     code: &Services,

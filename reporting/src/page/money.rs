@@ -46,7 +46,7 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
 pub(crate) fn file(context: &mut PageContext<'_>, ask: &Ask) -> Result<String, PageError> {
     let trace = trace(context, declared(context)?, ask)?;
     let trace = trace.ok_or_else(|| PageError::Asked("name the account or the event to trace".to_owned()))?;
-    let positions: BTreeSet<Position> = trace.forged.iter().map(forgery::Forged::origin).take(TRACED_MAX).collect();
+    let positions: BTreeSet<Position> = trace.forged.iter().map(forgery::Forgery::origin).take(TRACED_MAX).collect();
     let origins = events_at(context, positions)?;
     let moves = trace.trail.moves.iter().map(|one| Arc::clone(&one.event));
     let mut events: Vec<_> = moves.chain(origins.iter().cloned()).collect();

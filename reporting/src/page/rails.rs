@@ -103,11 +103,11 @@ impl Annotator<'_> {
             let is_told = self.waits_at(event).any(|wait| wait.reason.service() == Some(&handling.service));
             return html! { @if !is_told { (parts::outcome_chips(std::slice::from_ref(handling))) } };
         };
-        let tells_silence = self.handlers == Handlers::Active(Some(event.position));
-        html! { @if !produced.is_empty() || *attempt > 1 || tells_silence || self.handlers == Handlers::All { span {
+        let shows_silence = self.handlers == Handlers::Active(Some(event.position));
+        html! { @if !produced.is_empty() || *attempt > 1 || shows_silence || self.handlers == Handlers::All { span {
             "handled by " (handling.service) @if let Some(instance) = instance.as_ref().filter(|_| self.handlers == Handlers::All) { " (" (instance) ")" }
             @if *attempt > 1 { " at attempt " (attempt) }
-            @if produced.is_empty() && tells_silence { ", which emitted nothing" }
+            @if produced.is_empty() && shows_silence { ", which emitted nothing" }
         } } }
     }
 }

@@ -23,7 +23,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
     with_code(context, &Services::new(), None, name)
 }
 
-/// The same with a way to its rehearsal, if its code is among these.
+/// The page of a service, with a way to its rehearsal, if its code is among these.
 pub(crate) fn with_code(
     context: &mut PageContext<'_>,
     code: &Services,

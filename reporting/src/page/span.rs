@@ -8,7 +8,7 @@ use crate::{
     ask::Ask,
     calendar,
     words::{count, encoded},
-    workflows::{Census, Span},
+    workflows::{Span, WorkflowCounts},
 };
 
 /// Values of `?last=`, with their names. They count back from the log's last event, so they also suit a copy.
@@ -64,18 +64,18 @@ pub(super) fn form(context: &PageContext<'_>, ask: &Ask, page: &str) -> Markup {
 }
 
 /// Says what was read, and leads to the rest.
-pub(super) fn read(context: &PageContext<'_>, ask: &Ask, path: &[&str], census: &Census) -> Markup {
+pub(super) fn read(context: &PageContext<'_>, ask: &Ask, path: &[&str], counts: &WorkflowCounts) -> Markup {
     let to =
         |before: &str| link(context, ask, path, &[("before", before), ("show", ask.get("show").unwrap_or_default())]);
-    html! { p.part.dated.cut[census.part.has_older] {
-        (census.part)
-        @if let (Some(first), Some(last)) = (census.events.first(), census.events.last()) {
+    html! { p.part.dated.cut[counts.part.has_older] {
+        (counts.part)
+        @if let (Some(first), Some(last)) = (counts.events.first(), counts.events.last()) {
             ", from " (parts::time(first.time)) " to " (parts::time(last.time))
         }
         ". "
-        @if census.begun_earlier > 0 { (count(census.begun_earlier as u64, "workflow that began earlier is", "workflows that began earlier are")) " not counted. " }
+        @if counts.begun_earlier > 0 { (count(counts.begun_earlier as u64, "workflow that began earlier is", "workflows that began earlier are")) " not counted. " }
         @if ask.get("before").is_some() { a href=(to("")) { "Newest part" } " " }
-        @if census.part.has_older { a href=(to(&census.part.first.to_string())) { "Older part" } }
+        @if counts.part.has_older { a href=(to(&counts.part.first.to_string())) { "Older part" } }
     } }
 }
 

@@ -9,7 +9,7 @@ use super::{PageContext, parts};
 use crate::{
     declared::Declared,
     draw::{self, map::Edge},
-    forgery::{Forged, MARK},
+    forgery::{Forgery, MARK},
     money::{self, Move, Start, Trail, Way, Whereabouts},
     symbols::Symbols,
     words::{count, grouped},
@@ -32,7 +32,7 @@ pub(super) struct Trace<'a> {
     pub(super) about: Markup,
     pub(super) trail: Trail,
     /// Those of its moves that nobody asked for, in order.
-    pub(super) forged: Vec<Forged>,
+    pub(super) forged: Vec<Forgery>,
 }
 
 /// The pages that links lead to. A file has none, and links to its own table.

@@ -44,7 +44,7 @@ pub(crate) enum InCampaign<'a> {
 
 /// Whether a simulation has shown what a workflow did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Simulated<'a> {
+pub(crate) enum Coverage<'a> {
     /// No campaign's file was given.
     Unknown,
     Reached(&'a ReachedVariant),
@@ -100,17 +100,17 @@ impl Campaigns {
         self.paths.values().flatten().filter(move |run| run.broken.as_deref() == Some(invariant))
     }
 
-    pub(crate) fn judge(&self, workflow: &Workflow) -> Simulated<'_> {
+    pub(crate) fn judge(&self, workflow: &Workflow) -> Coverage<'_> {
         if self.files.is_empty() {
-            return Simulated::Unknown;
+            return Coverage::Unknown;
         }
         let progress = workflow.progress();
         let has_ended = !progress.is_open() && progress != Progress::Unknown;
         match self.reached.get(&workflow.variant) {
             // Some timers renew themselves for ever, in a simulation too.
-            Some(reached) if has_ended || progress == Progress::Timer => Simulated::Reached(reached),
-            None if has_ended => Simulated::Never,
-            _ => Simulated::NotEnded,
+            Some(reached) if has_ended || progress == Progress::Timer => Coverage::Reached(reached),
+            None if has_ended => Coverage::Never,
+            _ => Coverage::NotEnded,
         }
     }
 

@@ -11,7 +11,7 @@ use dacapo_core::{Event, Position, personal};
 use dacapo_service::invariants::{self, Evaluator, InMemory};
 use serde_json::Value;
 
-use super::{Beginning, Census, Workflow};
+use super::{Beginning, Workflow, WorkflowCounts};
 use crate::progress::{Progress, called};
 
 /// These limit the drafts that are judged for one page.
@@ -44,13 +44,13 @@ enum By {
 
 impl Draft {
     /// The first that holds, for one of the commonest beginnings.
-    pub(crate) fn of(census: &Census) -> Option<Self> {
+    pub(crate) fn of(counts: &WorkflowCounts) -> Option<Self> {
         let mut events: Vec<(&Arc<Event>, Progress)> = Vec::new();
-        for (_, row) in census.rows() {
+        for (_, row) in counts.rows() {
             events.extend(row.workflows.iter().flat_map(|it| &it.events).map(|event| (event, row.progress)));
         }
         events.sort_by_key(|(event, _)| event.position);
-        for beginning in census.beginnings.iter().take(BEGINNINGS_MAX) {
+        for beginning in counts.beginnings.iter().take(BEGINNINGS_MAX) {
             let fields = shared_fields(beginning.usual().example()).into_iter().map(By::Field);
             for by in [By::Key].into_iter().chain(fields).chain([By::Correlation]) {
                 let Some(mut draft) = Self::by(beginning, by) else { continue };

@@ -1,6 +1,6 @@
 //! The guessed workflows of a log, counted by their variants. [`dacapo_core::workflow`] defines both, as for campaigns.
 //!
-//! A census counts the workflows that *began* in one part of the log, as they stand now. Its cost does not grow with
+//! [`WorkflowCounts`] has the workflows that *began* in one part of the log, as they stand now. Its cost does not grow with
 //! the log. Only a fact makes one stuck, such as a parked key. Declared workflows are counted by [`dacapo_check`].
 //!
 //! | module | its job |
@@ -25,7 +25,7 @@ use dacapo_core::{Event, EventType, digest::digest_of, store::StoreError};
 use self::beyond::Beyond;
 pub use self::campaigns::Campaigns;
 pub(crate) use self::{
-    campaigns::{InCampaign, Simulated},
+    campaigns::{Coverage, InCampaign},
     draft::Draft,
     part::{Part, Span},
     workflow::Workflow,
@@ -40,7 +40,7 @@ pub(crate) const RARE_ONE_IN: usize = 100;
 /// Timers whose keys are searched beyond the part. Further ones count as waiting.
 const TIMERS_CHECKED_MAX: usize = 200;
 
-pub(crate) struct Census {
+pub(crate) struct WorkflowCounts {
     pub(crate) part: Part,
     /// The events of the part, in order.
     pub(crate) events: Vec<Arc<Event>>,
@@ -68,7 +68,7 @@ pub(crate) struct Row {
     pub(crate) progress: Progress,
 }
 
-impl Census {
+impl WorkflowCounts {
     /// Counts the workflows of a span. It also finds that of the event `focus`.
     pub(crate) fn of(
         log: &mut Log,

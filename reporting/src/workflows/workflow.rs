@@ -100,7 +100,7 @@ impl Workflow {
         names
     }
 
-    /// The same, but with a call for each kind of response. All calls to one external service have one name, so a charge and
+    /// The names of its steps, with a call for each kind of response. All calls to one external service have one name, so a charge and
     /// its refund would look like a repeated charge. Each name comes with whether it is repeated.
     pub(crate) fn path(&self) -> Vec<(&str, bool)> {
         let mut responses = vec![None; self.steps.len()];

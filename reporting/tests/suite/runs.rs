@@ -112,7 +112,7 @@ fn manifest(records: &[Record]) -> Manifest {
     }
 }
 
-/// The same; the first event was published in vain before, and a completion of the third met a conflict.
+/// The records of a run in which the first event was published in vain before, and a completion of the third met a conflict.
 fn with_conflicts(commits: u64) -> Vec<Record> {
     let bus = |what| Record { step: 0, at: Timestamp(0), node: NodeName::of("bus"), what };
     let published = NewEvent::new(

@@ -11,7 +11,7 @@ use crate::{
     page::{PageContext, span, state},
     progress::{Progress, step_name},
     words::{count, grouped, shortened},
-    workflows::{Beginning, Campaigns, Row, Simulated, Workflow, awaited},
+    workflows::{Beginning, Campaigns, Coverage, Row, Workflow, awaited},
 };
 
 /// Rows of a list on one page.
@@ -96,13 +96,13 @@ impl Pages<'_> {
     /// Whether a campaign has reached the variant of a workflow, with the command that shows it.
     pub(super) fn simulation_card(&self, workflow: &Workflow) -> Markup {
         html! { @match self.campaigns.judge(workflow) {
-            Simulated::Unknown | Simulated::NotEnded => {}
-            Simulated::Reached(reached) => div.card.good.simulation {
+            Coverage::Unknown | Coverage::NotEnded => {}
+            Coverage::Reached(reached) => div.card.good.simulation {
                 h3 { "Reached in simulation" }
                 p { "Seed " (reached.seed) " has a workflow with the same steps and the same ending." }
                 (command(&reached.replay))
             },
-            Simulated::Never => div.card.warn.simulation {
+            Coverage::Never => div.card.warn.simulation {
                 h3 { "Never simulated" }
                 p { "No workflow went this way in " (count(self.campaigns.seeds, "seed", "seeds")) ". Add requests like these to the workload, or run more seeds." }
                 @match self.campaigns.nearest(&workflow.variant) {

@@ -10,7 +10,7 @@ use crate::{
     progress::step_name,
     site::{Kind, Reply},
     words::{count, grouped},
-    workflows::{Beginning, Campaigns, Census, Draft, Row, Simulated},
+    workflows::{Beginning, Campaigns, Coverage, Draft, Row, WorkflowCounts},
 };
 
 /// Cards of stuck workflows above the list of all.
@@ -57,7 +57,7 @@ const TABS: [Tab; 5] = [
         parameter: NEVER_SIMULATED,
         name: "Never simulated",
         explanation: "These endings are in this log, and no seed has reached them.",
-        has: |campaigns, _, row| campaigns.judge(row.example()) == Simulated::Never,
+        has: |campaigns, _, row| campaigns.judge(row.example()) == Coverage::Never,
     },
 ];
 
@@ -68,25 +68,25 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
         || PageError::Asked(format!("there is no list {asked:?}; use stuck, waiting, rare or {NEVER_SIMULATED}"));
     let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or_else(unknown)?;
     let span = span::asked(context, ask)?;
-    let census = Census::of(context.log, &context.standing, span, None)?;
+    let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     match ask.get("as") {
         // One line is JSON and JSON Lines alike. `Kind` is released, and cannot grow.
         Some("json") => {
-            return Ok(Reply::of(Kind::JsonLines, format!("{}\n", export::workflows::json(&census, campaigns))));
+            return Ok(Reply::of(Kind::JsonLines, format!("{}\n", export::workflows::json(&counts, campaigns))));
         }
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
         None => {}
     }
     let pages = Pages { context, ask, campaigns };
-    let listed: Vec<_> = census.rows().filter(|(beginning, row)| (tab.has)(campaigns, beginning, row)).collect();
+    let listed: Vec<_> = counts.rows().filter(|(beginning, row)| (tab.has)(campaigns, beginning, row)).collect();
     let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
     let body = html! {
-        (pages.heading(&example_key(&census)))
-        (guess(context, &census))
-        (span::read(context, ask, &["workflows"], &census))
+        (pages.heading(&example_key(&counts)))
+        (guess(context, &counts))
+        (span::read(context, ask, &["workflows"], &counts))
         (span::form(context, ask, "workflows"))
-        @if asked.is_empty() { (stuck_cards(&pages, &census)) }
-        (tabs(&pages, &census, asked))
+        @if asked.is_empty() { (stuck_cards(&pages, &counts)) }
+        (tabs(&pages, &counts, asked))
         @if asked == NEVER_SIMULATED && campaigns.files.is_empty() {
             (Pages::no_campaign())
         } @else {
@@ -101,14 +101,14 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
 }
 
 /// Says that the grouping is a guess, and offers a declaration if one holds for these workflows.
-fn guess(context: &PageContext<'_>, census: &Census) -> Markup {
+fn guess(context: &PageContext<'_>, counts: &WorkflowCounts) -> Markup {
     let file = html! { code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } };
     html! { div.card #guess {
         h3 { "This grouping is a guess" }
         p { "It goes by causes, correlations and keys, so counts may be wrong, and a workflow that stops is not noticed." }
         // A declaration that holds for a failed run would accept its bug.
         @if context.run.as_ref().is_some_and(|run| run.manifest.violation.is_some()) {}
-        @else if let Some(draft) = Draft::of(census) {
+        @else if let Some(draft) = Draft::of(counts) {
             p {
                 "This declaration holds for the " (count(draft.completed as u64, "completed workflow", "completed workflows"))
                 " that it describes. Write it into " (file) ":"
@@ -123,14 +123,14 @@ fn guess(context: &PageContext<'_>, census: &Census) -> Markup {
     } }
 }
 
-fn example_key(census: &Census) -> String {
-    census.rows().next().map_or_else(|| "a key".to_owned(), |(_, row)| row.example().key.to_string())
+fn example_key(counts: &WorkflowCounts) -> String {
+    counts.rows().next().map_or_else(|| "a key".to_owned(), |(_, row)| row.example().key.to_string())
 }
 
-fn tabs(pages: &Pages<'_>, census: &Census, asked: &str) -> Markup {
+fn tabs(pages: &Pages<'_>, counts: &WorkflowCounts, asked: &str) -> Markup {
     html! { nav.tabs aria-label="Lists" {
         @for (number, tab) in (1..).zip(&TABS).filter(|(_, tab)| pages.context.live || tab.parameter != NEVER_SIMULATED) {
-            @let rows = census.rows().filter(|(beginning, row)| (tab.has)(pages.campaigns, beginning, row));
+            @let rows = counts.rows().filter(|(beginning, row)| (tab.has)(pages.campaigns, beginning, row));
             a href=(pages.link(&["workflows"], &[("show", tab.parameter)])) aria-current=[(tab.parameter == asked).then_some("page")] data-key=(number) {
                 (tab.name)
                 @if tab.parameter != NEVER_SIMULATED || !pages.campaigns.files.is_empty() {
@@ -143,8 +143,8 @@ fn tabs(pages: &Pages<'_>, census: &Census, asked: &str) -> Markup {
     } }
 }
 
-fn stuck_cards(pages: &Pages<'_>, census: &Census) -> Markup {
-    html! { div.cards { @for (_, row) in census.rows().filter(|(_, row)| row.is_stuck()).take(CARDS_MAX) { div.card.bad {
+fn stuck_cards(pages: &Pages<'_>, counts: &WorkflowCounts) -> Markup {
+    html! { div.cards { @for (_, row) in counts.rows().filter(|(_, row)| row.is_stuck()).take(CARDS_MAX) { div.card.bad {
         h3 {
             (count(row.workflows.len() as u64, "workflow is", "workflows are")) " stuck: "
             a href=(pages.variant_link(row)) { (title(row.example())) }
@@ -196,10 +196,10 @@ fn table_row(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
         td.number.mono data-label="median" { (lasting(median_us)) }
         td.number.mono data-label="longest" { (lasting(longest_us)) }
         @match pages.campaigns.judge(row.example()) {
-            Simulated::Unknown => {}
-            Simulated::Reached(reached) => td { a.chip.good href=(link) { "reached: seed " (reached.seed) } },
-            Simulated::NotEnded => td.faint.nowrap { "not ended yet" },
-            Simulated::Never => td { a.chip.warn href=(link) { strong { "never simulated" } } },
+            Coverage::Unknown => {}
+            Coverage::Reached(reached) => td { a.chip.good href=(link) { "reached: seed " (reached.seed) } },
+            Coverage::NotEnded => td.faint.nowrap { "not ended yet" },
+            Coverage::Never => td { a.chip.warn href=(link) { strong { "never simulated" } } },
         }
     } }
 }

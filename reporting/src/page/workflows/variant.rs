@@ -7,7 +7,7 @@ use crate::{
     ask::Ask,
     page::{PageContext, PageError, frame, parts, span, state, summary::summary},
     words::grouped,
-    workflows::{Beginning, Campaigns, Census, Row},
+    workflows::{Beginning, Campaigns, Row, WorkflowCounts},
 };
 
 /// The page.
@@ -18,14 +18,14 @@ pub(crate) fn show(
     ask: &Ask,
 ) -> Result<Markup, PageError> {
     let span = span::asked(context, ask)?;
-    let census = Census::of(context.log, &context.standing, span, None)?;
+    let counts = WorkflowCounts::of(context.log, &context.standing, span, None)?;
     let pages = Pages { context, ask, campaigns };
-    let found = census.rows().find(|(_, row)| row.id() == id);
+    let found = counts.rows().find(|(_, row)| row.id() == id);
     let title = found.map_or_else(|| "Variant".to_owned(), |(_, row)| title(row.example()));
     let body = html! {
         (pages.crumbs("Variant"))
         h1 { (title) @if let Some((_, row)) = found { " " (state_chip(row.progress)) } }
-        (span::read(context, ask, &["variant", id], &census))
+        (span::read(context, ask, &["variant", id], &counts))
         @match found {
             Some((beginning, row)) => { (facts(&pages, beginning, row)) (examples(&pages, beginning, row)) }
             None => p.empty { "No workflow that began among these events has this variant now." },

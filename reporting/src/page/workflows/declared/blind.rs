@@ -3,7 +3,7 @@
 use dacapo_check::Row;
 use maud::{Markup, html};
 
-use super::elements::{Judged, id};
+use super::elements::{Verdicts, id};
 use crate::{
     page::{PageContext, PageError},
     words::grouped,
@@ -15,7 +15,7 @@ pub(super) const NOT_JUDGED: &str = "not-judged";
 /// The ids or warnings that a card names.
 const NAMED_MAX: usize = 3;
 
-impl Judged<'_> {
+impl Verdicts<'_> {
     /// A card for each declaration that leaves ids out, and one for the warnings. One run is too short for most of those.
     pub(crate) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
         let (list, warnings) = (context.link(&["workflows"]), self.snapshot.warnings());

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// What these pages work with.
-pub(crate) struct Judged<'a> {
+pub(crate) struct Verdicts<'a> {
     pub(crate) snapshot: &'a Snapshot<'a>,
     pub(super) status: &'a Status,
     pub(super) campaigns: &'a Campaigns,
@@ -30,7 +30,7 @@ pub(crate) struct Judged<'a> {
     pub(crate) violation: Option<Problem>,
 }
 
-impl Judged<'_> {
+impl Verdicts<'_> {
     pub(super) fn pages<'a>(&'a self, context: &'a PageContext<'a>) -> Pages<'a> {
         Pages { context, ask: self.ask, campaigns: self.campaigns }
     }

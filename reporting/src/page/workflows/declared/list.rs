@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use super::{
     blind::NOT_JUDGED,
-    elements::{Judged, chip, steps, title},
+    elements::{Verdicts, chip, steps, title},
     problems::number,
 };
 use crate::{
@@ -95,8 +95,8 @@ struct Line<'a> {
 }
 
 /// The page, or the same as JSON.
-pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result<Reply, PageError> {
-    let Judged { snapshot, campaigns, ask, .. } = *judged;
+pub(super) fn show(context: &mut PageContext<'_>, judged: &Verdicts<'_>) -> Result<Reply, PageError> {
+    let Verdicts { snapshot, campaigns, ask, .. } = *judged;
     let asked = ask.get("show").unwrap_or_default();
     let unknown =
         format!("there is no list {asked:?}; use violated, stuck, waiting, rare, {NEVER_SIMULATED} or {NOT_JUDGED}");
@@ -146,7 +146,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result
     Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
 }
 
-fn lines<'a>(judged: &Judged<'a>) -> Result<Vec<Line<'a>>, PageError> {
+fn lines<'a>(judged: &Verdicts<'a>) -> Result<Vec<Line<'a>>, PageError> {
     let variants = judged.snapshot.variants(judged.selection()?, &State::ALL)?;
     let mut totals: BTreeMap<usize, u64> = BTreeMap::new();
     for variant in &variants {
@@ -190,7 +190,7 @@ fn addends(rows: &[Row], number: impl Fn(&Row) -> u64) -> String {
 }
 
 fn tables(
-    judged: &Judged<'_>,
+    judged: &Verdicts<'_>,
     pages: &Pages<'_>,
     all: &[Line<'_>],
     has: fn(&Line<'_>) -> bool,
@@ -219,7 +219,7 @@ fn tables(
     })
 }
 
-fn table_row(judged: &Judged<'_>, pages: &Pages<'_>, line: &Line<'_>) -> Result<Markup, PageError> {
+fn table_row(judged: &Verdicts<'_>, pages: &Pages<'_>, line: &Line<'_>) -> Result<Markup, PageError> {
     let Line { variant, total, simulated } = line;
     let (path, link) = (judged.snapshot.path(variant)?, pages.link(&["variant", &judged.variant_id(variant)], &[]));
     Ok(html! { tr {

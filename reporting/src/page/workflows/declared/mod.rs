@@ -13,7 +13,7 @@ use std::time::Duration;
 use dacapo_check::{Snapshot, Status};
 use maud::{Markup, html};
 
-pub(crate) use self::elements::Judged;
+pub(crate) use self::elements::Verdicts;
 use super::one::{self, Sources};
 use crate::{
     page::{PageContext, PageError, flow, frame, overview, parts},
@@ -36,7 +36,7 @@ pub(crate) fn route(
     monitor.refresh(PATIENCE);
     monitor.look(|snapshot, status| {
         let Sources { ask, campaigns, bus, .. } = sources;
-        let judged = Judged { snapshot, status, campaigns, ask, bus, violation: context.log.violation().cloned() };
+        let judged = Verdicts { snapshot, status, campaigns, ask, bus, violation: context.log.violation().cloned() };
         let progress = progress(context, snapshot, status);
         let sources = if status.has_caught_up {
             Sources { judged: Some(&judged), ..sources }

@@ -4,7 +4,7 @@ use dacapo_check::{Error, Group, Problem, Row, State, history::Inquiry};
 use dacapo_core::digest::digest_of;
 use maud::{Markup, html};
 
-use super::elements::{Judged, id};
+use super::elements::{Verdicts, id};
 use crate::{
     page::{PageContext, PageError, attention},
     words::{count, grouped},
@@ -17,7 +17,7 @@ pub(super) fn number(row: &Row, state: State) -> u64 {
     if state == State::Violated { row.violated } else { row.stuck }
 }
 
-impl Judged<'_> {
+impl Verdicts<'_> {
     /// A card for each declaration that has violated ids, with at most so many groups.
     pub(crate) fn violated(&self, context: &PageContext<'_>, rows: &[Row], max: usize) -> Result<Markup, PageError> {
         Ok(html! { @for broken in self.broken(rows, State::Violated)? { (self.card(context, &broken, max)?) } })
@@ -73,16 +73,16 @@ impl Judged<'_> {
         Ok(Page { title: None, problems, others })
     }
 
-    fn broken(&self, rows: &[Row], state: State) -> Result<Vec<Broken>, PageError> {
+    fn broken(&self, rows: &[Row], state: State) -> Result<Vec<ProblemIds>, PageError> {
         let mut all = Vec::new();
         for (declaration, row) in rows.iter().enumerate().filter(|(_, row)| number(row, state) > 0) {
             let groups = self.snapshot.groups(declaration, state)?;
-            all.push(Broken { declaration, name: row.name.clone(), ids: number(row, state), groups });
+            all.push(ProblemIds { declaration, name: row.name.clone(), ids: number(row, state), groups });
         }
         Ok(all)
     }
 
-    fn card(&self, context: &PageContext<'_>, broken: &Broken, groups_max: usize) -> Result<Markup, PageError> {
+    fn card(&self, context: &PageContext<'_>, broken: &ProblemIds, groups_max: usize) -> Result<Markup, PageError> {
         let oldest = self.snapshot.problems(broken.declaration, State::Violated, 0, 1)?;
         let all = link(context, State::Violated);
         let shown = &broken.groups[..broken.groups.len().min(groups_max)];
@@ -120,7 +120,7 @@ impl Judged<'_> {
 }
 
 /// The violated or the stuck ids of one declaration.
-struct Broken {
+struct ProblemIds {
     declaration: usize,
     name: String,
     ids: u64,
@@ -144,7 +144,7 @@ fn link(context: &PageContext<'_>, state: State) -> String {
     format!("{}?show={}", context.link(&["workflows"]), if state == State::Violated { "violated" } else { "stuck" })
 }
 
-impl Broken {
+impl ProblemIds {
     /// The name of a group in addresses.
     fn id_of(&self, group: &Group) -> String {
         format!("{:016x}", digest_of(0, &(&self.name, &group.line, &group.wording)))

@@ -3,7 +3,7 @@
 use dacapo_check::State;
 use maud::{Markup, html};
 
-use super::elements::{self, Judged, chip, steps, title};
+use super::elements::{self, Verdicts, chip, steps, title};
 use crate::{
     page::{
         PageContext, PageError, frame, parts,
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The page; none if no case has this variant now.
-pub(super) fn show(context: &PageContext<'_>, judged: &Judged<'_>, id: &str) -> Result<Option<Markup>, PageError> {
+pub(super) fn show(context: &PageContext<'_>, judged: &Verdicts<'_>, id: &str) -> Result<Option<Markup>, PageError> {
     let (snapshot, selection, pages) = (judged.snapshot, judged.selection()?, judged.pages(context));
     let all = snapshot.variants(selection, &State::ALL)?;
     let Some(variant) = all.iter().find(|variant| judged.variant_id(variant) == id) else { return Ok(None) };

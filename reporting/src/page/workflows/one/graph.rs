@@ -11,7 +11,7 @@ use dacapo_picture::{
 use dacapo_service::invariants::happened;
 use maud::{Markup, html};
 
-use super::Known;
+use super::IdFacts;
 use crate::{
     page::{
         PageContext, PageError, parts,
@@ -24,8 +24,8 @@ use crate::{
 /// Shared correlations that the note below the graph names.
 const SHARED_NAMED_MAX: usize = 3;
 
-pub(super) fn show(context: &mut PageContext<'_>, known: &Known<'_>) -> Result<Markup, PageError> {
-    let (history, rows) = (known.history, rows(context, known)?);
+pub(super) fn show(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Markup, PageError> {
+    let (history, rows) = (facts.history, rows(context, facts)?);
     let correlations: BTreeSet<&CorrelationId> = history.events.iter().map(|event| &event.correlation).collect();
     Ok(html! { section #history {
         h2 {
@@ -43,8 +43,8 @@ pub(super) fn show(context: &mut PageContext<'_>, known: &Known<'_>) -> Result<M
     } })
 }
 
-fn rows(context: &mut PageContext<'_>, known: &Known<'_>) -> Result<Vec<Row>, PageError> {
-    let Known { id, history, problems, .. } = *known;
+fn rows(context: &mut PageContext<'_>, facts: &IdFacts<'_>) -> Result<Vec<Row>, PageError> {
+    let IdFacts { id, history, problems, .. } = *facts;
     let events = with_refusals(context, id, &history.events)?;
     let (causes, waits) = (causes::among(&events), &history.waits);
     let marked = problems.iter().filter_map(breaking_position).chain(waits.iter().map(|wait| wait.event.position));
@@ -72,11 +72,11 @@ fn rows(context: &mut PageContext<'_>, known: &Known<'_>) -> Result<Vec<Row>, Pa
         }
     }
     rows.append(&mut awaited);
-    for ruling in known.judgement.iter().flat_map(|judgement| judgement.rulings()) {
-        let Some(steps) = ruling.awaited_steps() else { continue };
+    for status in facts.judgement.iter().flat_map(|judgement| judgement.statuses()) {
+        let Some(steps) = status.awaited_steps() else { continue };
         rows.push(awaited_row(&html! {
-            strong { (steps) } " " span.data { "by the rule " (ruling.declaration.name) }
-            @if ruling.state.is_problem() { " " span.chip.bad { "overdue" } }
+            strong { (steps) } " " span.data { "by the rule " (status.declaration.name) }
+            @if status.state.is_problem() { " " span.chip.bad { "overdue" } }
         }));
     }
     Ok(rows)

@@ -15,7 +15,7 @@ use crate::{
         },
     },
     words::count,
-    workflows::{Census, Workflow},
+    workflows::{Workflow, WorkflowCounts},
 };
 
 /// A key with more events is like no other, so a comparison is not worth its reads.
@@ -23,7 +23,7 @@ const KEY_EVENTS_MAX: usize = 100;
 
 pub(super) struct Guess {
     pub(super) workflow: Workflow,
-    census: Census,
+    counts: WorkflowCounts,
 }
 
 impl Guess {
@@ -43,9 +43,9 @@ impl Guess {
         event: &Arc<Event>,
     ) -> Result<Option<Self>, PageError> {
         let span = span::asked(context, ask)?;
-        let mut census = Census::of(context.log, &context.standing, span, Some(event))?;
-        let workflow = census.focus.take().filter(|workflow| !is_batch(workflow));
-        Ok(workflow.map(|workflow| Self { workflow, census }))
+        let mut counts = WorkflowCounts::of(context.log, &context.standing, span, Some(event))?;
+        let workflow = counts.focus.take().filter(|workflow| !is_batch(workflow));
+        Ok(workflow.map(|workflow| Self { workflow, counts }))
     }
 
     /// Whether the workflow has the first steps of a key and the newest, and so shares it with no other.
@@ -64,8 +64,8 @@ impl Guess {
     }
 
     pub(super) fn section(&self, pages: &Pages<'_>) -> Markup {
-        let Self { workflow, census } = self;
-        let alike = census.rows().find(|(_, row)| row.is_like(workflow));
+        let Self { workflow, counts } = self;
+        let alike = counts.rows().find(|(_, row)| row.is_like(workflow));
         html! {
             h2 { "Among the other workflows" }
             p {
@@ -75,8 +75,8 @@ impl Guess {
                 }
             }
             @if !workflow.is_partial { div.cards { (pages.simulation_card(workflow)) } }
-            @if let Some(beginning) = census.beginning_of(workflow) { (beside::section(pages, workflow, beginning)) }
-            p.part { "It is compared with these events. " (census.part) "." }
+            @if let Some(beginning) = counts.beginning_of(workflow) { (beside::section(pages, workflow, beginning)) }
+            p.part { "It is compared with these events. " (counts.part) "." }
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::page::{
     PageContext, PageError,
     violations::is_same,
     workflows::declared::{
-        Judged,
+        Verdicts,
         elements::{chip, steps},
     },
 };
@@ -18,14 +18,14 @@ use crate::page::{
 const PROBLEMS_MAX: usize = 12;
 
 pub(super) struct Judgement<'a> {
-    pub(super) judged: &'a Judged<'a>,
+    pub(super) judged: &'a Verdicts<'a>,
     pub(super) dossier: Dossier,
     /// Its own.
     pub(super) problems: Vec<Problem>,
 }
 
 /// How an id stands with one declaration.
-pub(super) struct Ruling<'a> {
+pub(super) struct RuleStatus<'a> {
     pub(super) place: usize,
     pub(super) declaration: &'a Declaration,
     pub(super) record: &'a Record,
@@ -34,36 +34,36 @@ pub(super) struct Ruling<'a> {
 }
 
 impl<'a> Judgement<'a> {
-    pub(super) fn of(judged: &'a Judged<'a>, id: &str) -> Result<Self, PageError> {
+    pub(super) fn of(judged: &'a Verdicts<'a>, id: &str) -> Result<Self, PageError> {
         let dossier = judged.snapshot.dossier(id)?.unwrap_or_default();
         let mut problems = Vec::new();
         for declaration in dossier.records.keys() {
             problems.extend(judged.snapshot.problem(*declaration, id)?);
         }
         let recorded =
-            judged.violation.as_ref().filter(|it| it.id == id && !problems.iter().any(|known| is_same(known, it)));
+            judged.violation.as_ref().filter(|it| it.id == id && !problems.iter().any(|facts| is_same(facts, it)));
         problems.extend(recorded.cloned());
         Ok(Self { judged, dossier, problems })
     }
 
     /// For a guessed workflow on a key that it shares with others.
-    pub(super) fn without_id(judged: &'a Judged<'a>) -> Self {
+    pub(super) fn without_id(judged: &'a Verdicts<'a>) -> Self {
         Self { judged, dossier: Dossier::default(), problems: Vec::new() }
     }
 
-    pub(super) fn rulings(&self) -> impl Iterator<Item = Ruling<'_>> {
+    pub(super) fn statuses(&self) -> impl Iterator<Item = RuleStatus<'_>> {
         let snapshot = self.judged.snapshot;
         self.dossier.records.iter().map(move |(&place, record)| {
             let ((state, since), declaration) = (snapshot.standing(place, record), &snapshot.rules.list()[place]);
             // A run may know more than its log shows.
             let problem = self.problems.iter().find(|problem| problem.invariant == declaration.name);
             let state = problem.map_or(state, |problem| if problem.is_stuck { State::Stuck } else { State::Violated });
-            Ruling { place, declaration, record, state, since }
+            RuleStatus { place, declaration, record, state, since }
         })
     }
 
     pub(super) fn has_workflow(&self) -> bool {
-        self.rulings().any(|ruling| ruling.declaration.steps().is_some())
+        self.statuses().any(|status| status.declaration.steps().is_some())
     }
 
     /// An invariant may know the same events by another id, such as that of a payment or a shelf.
@@ -79,7 +79,7 @@ impl<'a> Judgement<'a> {
         let snapshot = self.judged.snapshot;
         html! { @if !self.dossier.records.is_empty() {
             h2 { "Judged by" }
-            div.cards #rules { @for Ruling { place, declaration, record, state, .. } in self.rulings() {
+            div.cards #rules { @for RuleStatus { place, declaration, record, state, .. } in self.statuses() {
                 @let case = snapshot.newest_case(place, record);
                 div.card {
                     h3 {
@@ -101,7 +101,7 @@ impl<'a> Judgement<'a> {
     }
 }
 
-impl Ruling<'_> {
+impl RuleStatus<'_> {
     /// The steps that its workflow waits for: those that may come next, or else the endings. None if it waits for nothing.
     pub(super) fn awaited_steps(&self) -> Option<String> {
         let steps = self.declaration.steps()?;

@@ -23,7 +23,7 @@ use maud::{Markup, html};
 
 pub(crate) use self::address::{id_link, searched};
 use self::{guess::Guess, judgement::Judgement};
-use super::{declared::Judged, elements::Pages};
+use super::{declared::Verdicts, elements::Pages};
 use crate::{
     ask::Ask,
     filter::{Filter, Term, What},
@@ -38,13 +38,13 @@ pub(crate) struct Sources<'a> {
     pub(crate) ask: &'a Ask,
     pub(crate) campaigns: &'a Campaigns,
     pub(crate) bus: Option<&'a dyn RunningBus>,
-    pub(crate) judged: Option<&'a Judged<'a>>,
+    pub(crate) judged: Option<&'a Verdicts<'a>>,
     /// Stands for the verdicts while the log is being judged.
     pub(crate) progress: Option<&'a Markup>,
 }
 
 /// All that is known of an id.
-struct Known<'a> {
+struct IdFacts<'a> {
     id: &'a str,
     history: &'a History,
     /// Its own, and then those of other ids that its events have a part in.
@@ -132,29 +132,29 @@ fn page<'a>(
         let cause = history.cause(context.log.store())?;
         history.waits.splice(..0, cause.filter(|cause| cause.reason.is_final()));
     }
-    let known = Known { id: subject.id, history: &history, problems: &problems, judgement };
-    let graph = graph::show(context, &known)?;
+    let facts = IdFacts { id: subject.id, history: &history, problems: &problems, judgement };
+    let graph = graph::show(context, &facts)?;
     let pages = Pages { context, ask: sources.ask, campaigns: sources.campaigns };
-    let mut findings = verdict::findings(context, &known, sources.bus)?;
+    let mut findings = verdict::findings(context, &facts, sources.bus)?;
     // Before its verdict is known, no id is called at rest.
     findings.retain(|finding| sources.progress.is_none() || finding.rank != verdict::Rank::Neutral);
     let body = html! { div.one {
         (pages.crumbs("One id"))
-        h1 { bdi { (known.id) } }
+        h1 { bdi { (facts.id) } }
         @if let Some(judged) = sources.judged { (judged.alerts()) }
         @if let Some(progress) = sources.progress { (progress) }
         (verdict::cards(&findings))
         (graph)
         p.actions {
             @if subject.key.as_ref().is_some_and(|key| history.events.iter().any(|event| event.key == *key)) {
-                a.button href=(context.link(&["key", known.id])) { "All events of its key" }
+                a.button href=(context.link(&["key", facts.id])) { "All events of its key" }
             }
-            a.button href=(context.table(&text_filter(known.id))) { "Events that mention it" }
+            a.button href=(context.table(&text_filter(facts.id))) { "Events that mention it" }
         }
-        @if let Some(judgement) = known.judgement { (judgement.section(context)) }
+        @if let Some(judgement) = facts.judgement { (judgement.section(context)) }
         @if let Some(guess) = guess { (guess.section(&pages)) }
     } };
-    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, known.id, &body)))
+    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, facts.id, &body)))
 }
 
 /// A search for a text. Its quotation marks keep it from leading back to the id.

@@ -14,8 +14,8 @@ use dacapo_picture::{
 use maud::{Markup, html};
 
 use super::{
-    Known,
-    judgement::{Judgement, Ruling},
+    IdFacts,
+    judgement::{Judgement, RuleStatus},
     waiting,
 };
 use crate::{
@@ -64,20 +64,20 @@ impl Rank {
 
 pub(super) fn findings(
     context: &PageContext<'_>,
-    known: &Known<'_>,
+    facts: &IdFacts<'_>,
     bus: Option<&dyn RunningBus>,
 ) -> Result<Vec<Finding>, PageError> {
     let mut all: Vec<Finding> =
-        known.history.waits.iter().map(|wait| waiting::finding(context, known.id, bus, wait)).collect();
-    for problem in known.problems {
-        all.push(of_problem(context, known, problem)?);
+        facts.history.waits.iter().map(|wait| waiting::finding(context, facts.id, bus, wait)).collect();
+    for problem in facts.problems {
+        all.push(of_problem(context, facts, problem)?);
     }
-    if let Some(judgement) = known.judgement {
-        all.extend(judgement.rulings().filter_map(|ruling| of_not_judged(&ruling)));
-        all.extend(judgement.rulings().filter_map(|ruling| of_ruling(judgement, &ruling)));
+    if let Some(judgement) = facts.judgement {
+        all.extend(judgement.statuses().filter_map(|status| of_not_judged(&status)));
+        all.extend(judgement.statuses().filter_map(|status| of_status(judgement, &status)));
     }
     if all.is_empty() {
-        all.extend(last_step(context, known));
+        all.extend(last_step(context, facts));
     }
     all.sort_by_key(|finding| finding.rank);
     if all.first().is_some_and(|worst| worst.rank <= Rank::NotJudged) {
@@ -93,39 +93,39 @@ pub(super) fn cards(findings: &[Finding]) -> Markup {
     } } } }
 }
 
-fn of_problem(context: &PageContext<'_>, known: &Known<'_>, problem: &Problem) -> Result<Finding, PageError> {
-    let breaking = breaking_position(problem).and_then(|position| known.history.index_of(position));
-    let is_own = problem.id == known.id;
-    let mut rulings = known.judgement.iter().flat_map(|judgement| judgement.rulings());
-    let ruling = rulings.find(|ruling| is_own && ruling.declaration.name == problem.invariant);
+fn of_problem(context: &PageContext<'_>, facts: &IdFacts<'_>, problem: &Problem) -> Result<Finding, PageError> {
+    let breaking = breaking_position(problem).and_then(|position| facts.history.index_of(position));
+    let is_own = problem.id == facts.id;
+    let mut statuses = facts.judgement.iter().flat_map(|judgement| judgement.statuses());
+    let status = statuses.find(|status| is_own && status.declaration.name == problem.invariant);
     let details = html! {
         p {
             @if is_own { "It" } @else { (elements::id(context, &problem.id)) }
             @if problem.is_stuck { " is overdue by the rule " } @else { " has broken the rule " }
             strong { (problem.invariant) } @if !problem.line.is_empty() { " (" code { (problem.line) } ")" }
             @if problem.is_stuck { ", and open since " } @else { " at " } (parts::since(context, problem.since)) "."
-            @if let Some(steps) = ruling.as_ref().and_then(Ruling::awaited_steps) { " It still awaits " strong { (steps) } "." }
+            @if let Some(steps) = status.as_ref().and_then(RuleStatus::awaited_steps) { " It still awaits " strong { (steps) } "." }
         }
         @if let Some(index) = breaking { p {
-            (origin(context, known.history, index)) (overtaken(context, known.history, index))
-            @if known.history.events.len() > SHORT_EVENTS_MAX {
-                " " a href={ "#" (anchor(known.history.events[index].position)) } { "Show it below" }
+            (origin(context, facts.history, index)) (overtaken(context, facts.history, index))
+            @if facts.history.events.len() > SHORT_EVENTS_MAX {
+                " " a href={ "#" (anchor(facts.history.events[index].position)) } { "Show it below" }
             }
         } }
         @for lookup in &problem.read { p.faint {
             "The rule has read " (elements::id(context, &lookup.id)) ": "
             @match &lookup.state { Some(state) => code { bdi { (state) } }, None => "it had no event", }
         } }
-        @if let Some(judgement) = known.judgement { (judgement.judged.replay(&problem.invariant, &problem.id)?) }
+        @if let Some(judgement) = facts.judgement { (judgement.judged.replay(&problem.invariant, &problem.id)?) }
     };
     let (rank, label) = if problem.is_stuck { (Rank::Stuck, "Stuck") } else { (Rank::Violated, "Violated") };
     Ok(Finding { rank, label, headline: html! { bdi { (problem.message) } }, details })
 }
 
 /// An id may be violated, and not judged from a later event on.
-fn of_not_judged(ruling: &Ruling<'_>) -> Option<Finding> {
-    let (position, reason) = ruling.record.not_judged()?;
-    let headline = html! { (ruling.declaration.name) " says nothing about it from position " (position) " on" };
+fn of_not_judged(status: &RuleStatus<'_>) -> Option<Finding> {
+    let (position, reason) = status.record.not_judged()?;
+    let headline = html! { (status.declaration.name) " says nothing about it from position " (position) " on" };
     Some(Finding {
         rank: Rank::NotJudged,
         label: "Not judged",
@@ -135,24 +135,24 @@ fn of_not_judged(ruling: &Ruling<'_>) -> Option<Finding> {
 }
 
 /// None for an id that is violated, stuck or not judged, which has another finding.
-fn of_ruling(judgement: &Judgement<'_>, ruling: &Ruling<'_>) -> Option<Finding> {
-    let (name, entry) = (&ruling.declaration.name, &ruling.record.entry);
-    let (rank, label, headline, details) = match ruling.state {
+fn of_status(judgement: &Judgement<'_>, status: &RuleStatus<'_>) -> Option<Finding> {
+    let (name, entry) = (&status.declaration.name, &status.record.entry);
+    let (rank, label, headline, details) = match status.state {
         State::Violated | State::Stuck | State::NotJudged => return None,
         State::Open | State::Waiting => {
-            let headline = html! { @match (ruling.awaited_steps(), &entry.unsatisfied) {
+            let headline = html! { @match (status.awaited_steps(), &entry.unsatisfied) {
                 (Some(steps), _) => { "Awaits " (steps) }
                 (None, Some(unsatisfied)) => bdi { (unsatisfied.message) },
                 (None, None) => "It has not ended",
             } };
-            let details = html! { p { "By the rule " strong { (name) } @match ruling.deadline() {
+            let details = html! { p { "By the rule " strong { (name) } @match status.deadline() {
                 Some(deadline) => { ", it counts as stuck from " span.dated { (parts::time(deadline)) } "." }
                 None => ", it may wait for ever.",
             } } };
             (Rank::Open, "Open", headline, details)
         }
         State::Accepted => {
-            let reasons = judgement.judged.snapshot.rules.reasons(ruling.place).join("; ");
+            let reasons = judgement.judged.snapshot.rules.reasons(status.place).join("; ");
             (Rank::Neutral, "Accepted", html! { "It has broken " (name) }, html! { p { bdi { (reasons) } } })
         }
         State::Satisfied => {
@@ -167,12 +167,12 @@ fn of_ruling(judgement: &Judgement<'_>, ruling: &Ruling<'_>) -> Option<Finding> 
 }
 
 /// What is said if nothing is wrong, and no declared workflow knows how the id ends.
-fn last_step(context: &PageContext<'_>, known: &Known<'_>) -> Option<Finding> {
-    let history = known.history;
+fn last_step(context: &PageContext<'_>, facts: &IdFacts<'_>) -> Option<Finding> {
+    let history = facts.history;
     let newest = history.steps().next_back().or(history.events.last())?;
     // Of the events of the last commit, the one on its own key says most.
     let mut last_commit = history.steps().rev().take_while(|step| step.time == newest.time);
-    let last = last_commit.find(|step| step.key.as_str() == known.id).unwrap_or(newest);
+    let last = last_commit.find(|step| step.key.as_str() == facts.id).unwrap_or(newest);
     let details = html! {
         p { (origin(context, history, history.index_of(last.position)?)) " " (data(context, last)) }
         p.faint.dated {
