@@ -57,7 +57,7 @@ pub struct ActionHandler {
 }
 
 /// A refused request; `?` returns it as the outcome.
-type Refused = Outcome;
+type Refusal = Outcome;
 
 impl ActionHandler {
     /// A handler for these services and this ledger.
@@ -75,18 +75,18 @@ impl ActionHandler {
         result.unwrap_or_else(|refused| refused)
     }
 
-    async fn open(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refused> {
+    async fn open(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
         let request = request_of(fields)?;
         let name = typed::text(field(fields, "name"));
         if name.is_empty() || name.chars().count() > SLUG_MAX {
-            let told = format!("Enter a name of 1 to {SLUG_MAX} letters, such as Holidays.");
-            return Err(Outcome::rejected("name", told));
+            let sentence = format!("Enter a name of 1 to {SLUG_MAX} letters, such as Holidays.");
+            return Err(Outcome::rejected("name", sentence));
         }
         let slug = slug(&name);
         if slug.is_empty() {
-            let told =
+            let sentence =
                 format!("“{name}” has no letter from a to z and no digit, which the account's id needs. Add one.");
-            return Err(Outcome::rejected("name", told));
+            return Err(Outcome::rejected("name", sentence));
         }
         // A user's id holds no "-", so that no two users can mean the same account.
         let account =
@@ -120,7 +120,7 @@ impl ActionHandler {
         }
     }
 
-    async fn move_money(&self, action: Action, user: &UserId, fields: &Fields) -> Result<Outcome, Refused> {
+    async fn move_money(&self, action: Action, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
         let request = request_of(fields)?;
         let pence = amount(field(fields, "amount")).map_err(|sentence| Outcome::rejected("amount", sentence))?;
         let (account, name) = self.own(user, field(fields, "account")).await?;
@@ -139,8 +139,8 @@ impl ActionHandler {
         match (answer.status, action) {
             (200..300, _) => {}
             (409, Action::Withdraw) => {
-                let told = format!("There is not enough money in {name}. Withdraw less, or make a deposit first.");
-                return Err(Outcome::rejected("insufficient_funds", told));
+                let sentence = format!("There is not enough money in {name}. Withdraw less, or make a deposit first.");
+                return Err(Outcome::rejected("insufficient_funds", sentence));
             }
             (409, _) => {
                 return Err(Outcome::rejected(
@@ -162,7 +162,7 @@ impl ActionHandler {
         Ok(Outcome::Accepted { sentence, position })
     }
 
-    async fn pay(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refused> {
+    async fn pay(&self, user: &UserId, fields: &Fields) -> Result<Outcome, Refusal> {
         let request = request_of(fields)?;
         let pence = amount(field(fields, "amount")).map_err(|sentence| Outcome::rejected("amount", sentence))?;
         let to = typed::account(field(fields, "to"));
@@ -175,8 +175,8 @@ impl ActionHandler {
         let reference = typed::text(field(fields, "reference"));
         // A letter may take several bytes, and a picture many.
         if reference.chars().count() > REFERENCE_MAX || reference.len() > TEXT_BYTES_MAX {
-            let told = format!("Write a reference of at most {REFERENCE_MAX} letters; emoji count as several.");
-            return Err(Outcome::rejected("reference", told));
+            let sentence = format!("Write a reference of at most {REFERENCE_MAX} letters; emoji count as several.");
+            return Err(Outcome::rejected("reference", sentence));
         }
         let (from, _) = self.own(user, field(fields, "account")).await?;
         let to = self.called(to);
@@ -215,7 +215,7 @@ impl ActionHandler {
     }
 
     /// The account with its name, if it is the user's. It waits for a ledger that is being rebuilt.
-    async fn own(&self, user: &UserId, account: &str) -> Result<(AccountId, String), Refused> {
+    async fn own(&self, user: &UserId, account: &str) -> Result<(AccountId, String), Refusal> {
         let none = || Outcome::rejected("account", "This is not your account. Choose one of yours.");
         let id = AccountId::new(account).map_err(|_| none())?;
         let own = |ledger: &Ledger| {
@@ -248,7 +248,7 @@ fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
 }
 
 /// The request's id; only what a page of ours makes is taken.
-fn request_of(fields: &Fields) -> Result<&str, Refused> {
+fn request_of(fields: &Fields) -> Result<&str, Refusal> {
     let request = field(fields, "request");
     let is_one =
         request.len() == REQUEST_DIGITS && request.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));

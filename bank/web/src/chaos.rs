@@ -48,9 +48,9 @@ pub struct ChaosControl {
 
 /// Both ends.
 pub fn channel() -> (ChaosStatus, ChaosControl) {
-    let (told, reports) = watch::channel(Report::default());
+    let (reporter, reports) = watch::channel(Report::default());
     let (wishes, asked) = mpsc::channel(4);
-    (ChaosStatus { reports, wishes }, ChaosControl { reports: Arc::new(told), wishes: asked })
+    (ChaosStatus { reports, wishes }, ChaosControl { reports: Arc::new(reporter), wishes: asked })
 }
 
 impl ChaosStatus {

@@ -22,7 +22,7 @@ impl fmt::Debug for Secret {
 }
 
 /// What is kept of a secret.
-pub(crate) type Kept = [u8; 32];
+pub(crate) type SecretHash = [u8; 32];
 
 impl Secret {
     /// A new one.
@@ -42,7 +42,7 @@ impl Secret {
     }
 
     /// What is kept of it.
-    pub(crate) fn kept(&self) -> Kept {
+    pub(crate) fn kept(&self) -> SecretHash {
         self.hash("session")
     }
 
@@ -58,7 +58,7 @@ impl Secret {
         own.len() == token.len() && differ == 0
     }
 
-    fn hash(&self, purpose: &str) -> Kept {
+    fn hash(&self, purpose: &str) -> SecretHash {
         Sha256::new().chain_update(purpose).chain_update([0]).chain_update(&self.0).finalize().into()
     }
 }

@@ -14,17 +14,17 @@ use crate::{follower::Follower, ledger::Ledger};
 /// The ledger, shared.
 #[derive(Debug)]
 pub struct SharedLedger {
-    kept: Mutex<Kept>,
+    state: Mutex<LedgerState>,
     /// Counts the changes of what can be read.
     moved: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct LedgerState {
     /// Counts the followers; only the latest one is heard.
     follower: u64,
     /// Counts the ledgers.
-    life: u64,
+    generation: u64,
     caught_up: bool,
     ledger: Ledger,
 }
@@ -32,15 +32,19 @@ struct Kept {
 impl SharedLedger {
     /// An empty ledger without a follower; see [`begin`](Self::begin).
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { kept: Mutex::default(), moved: watch::Sender::new(0) })
+        Arc::new(Self { state: Mutex::default(), moved: watch::Sender::new(0) })
     }
 
     /// Empties the ledger, and returns a new follower for it.
     pub fn begin(self: &Arc<Self>) -> Follower {
         let follower = {
-            let mut kept = self.kept();
-            *kept = Kept { follower: kept.follower + 1, life: kept.life + 1, ..Kept::default() };
-            kept.follower
+            let mut state = self.state();
+            *state = LedgerState {
+                follower: state.follower + 1,
+                generation: state.generation + 1,
+                ..LedgerState::default()
+            };
+            state.follower
         };
         self.wake();
         Follower::new(Arc::clone(self), follower)
@@ -48,35 +52,35 @@ impl SharedLedger {
 
     /// The log was replaced: empties the ledger; the same follower continues.
     pub(crate) fn log_replaced(&self, follower: u64) {
-        let mut kept = self.kept();
-        if kept.follower != follower {
+        let mut state = self.state();
+        if state.follower != follower {
             return;
         }
-        *kept = Kept { follower, life: kept.life + 1, ..Kept::default() };
-        drop(kept);
+        *state = LedgerState { follower, generation: state.generation + 1, ..LedgerState::default() };
+        drop(state);
         self.wake();
     }
 
     pub(crate) fn take(&self, follower: u64, event: &Event) {
-        let mut kept = self.kept();
-        if kept.follower != follower {
+        let mut state = self.state();
+        if state.follower != follower {
             return;
         }
-        kept.ledger.take(event);
-        let wake = kept.caught_up;
-        drop(kept);
+        state.ledger.take(event);
+        let wake = state.caught_up;
+        drop(state);
         if wake {
             self.wake();
         }
     }
 
     pub(crate) fn caught_up(&self, follower: u64) {
-        let mut kept = self.kept();
-        if kept.follower != follower {
+        let mut state = self.state();
+        if state.follower != follower {
             return;
         }
-        kept.caught_up = true;
-        drop(kept);
+        state.caught_up = true;
+        drop(state);
         self.wake();
     }
 
@@ -84,15 +88,15 @@ impl SharedLedger {
         self.moved.send_modify(|moved| *moved += 1);
     }
 
-    fn kept(&self) -> std::sync::MutexGuard<'_, Kept> {
+    fn state(&self) -> std::sync::MutexGuard<'_, LedgerState> {
         // The ledger is consistent after every event, also if another thread has panicked.
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the ledger, with the number of times that it was emptied; none until it has caught up.
     pub fn read<T>(&self, read: impl FnOnce(u64, &Ledger) -> T) -> Option<T> {
-        let kept = self.kept();
-        kept.caught_up.then(|| read(kept.life, &kept.ledger))
+        let state = self.state();
+        state.caught_up.then(|| read(state.generation, &state.ledger))
     }
 
     /// Notifies of every change.

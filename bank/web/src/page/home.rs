@@ -66,7 +66,7 @@ pub(crate) fn page(home: &Home<'_>) -> Markup {
                 (statement(home))
             }
             div.right {
-                (deeds(home))
+                (action_forms(home))
                 section.card.orders aria-labelledby="orders-title" {
                     h2 #orders-title { "Payments and requests" }
                     ol #orders .list reversed aria-live="polite" {
@@ -113,7 +113,7 @@ fn statement(home: &Home<'_>) -> Markup {
 }
 
 /// The four things that one can ask for, one of them at a time.
-fn deeds(home: &Home<'_>) -> Markup {
+fn action_forms(home: &Home<'_>) -> Markup {
     let is_empty = home.view.accounts.is_empty();
     let tab = |action: &str, text: &str, key: &str| {
         let rejected = home.typed.keys().find_map(|id| id.split('-').next());

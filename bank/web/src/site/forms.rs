@@ -13,7 +13,7 @@ use axum::{
 };
 use serde_json::json;
 
-use super::{Site, TOLD_MAX, login, responses, visitor::Visitor};
+use super::{PENDING_OUTCOMES_MAX, Site, login, responses, visitor::Visitor};
 use crate::{
     Outcome,
     actions::{Action, Fields},
@@ -115,14 +115,14 @@ async fn chaos(
 impl Site {
     /// Stores an outcome for the visitor's next page. If there are too many, one is dropped.
     fn tell(&self, visitor: &Visitor, outcome: Outcome, typed: Fields) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.len() >= TOLD_MAX {
-            told.pop_first();
+        let mut pending = self.pending_outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+        if pending.len() >= PENDING_OUTCOMES_MAX {
+            pending.pop_first();
         }
-        told.insert(visitor.secret.kept(), (outcome, typed));
+        pending.insert(visitor.secret.kept(), (outcome, typed));
     }
 
-    pub(super) fn told(&self, visitor: &Visitor) -> Option<(Outcome, Fields)> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner).remove(&visitor.secret.kept())
+    pub(super) fn take_outcome(&self, visitor: &Visitor) -> Option<(Outcome, Fields)> {
+        self.pending_outcomes.lock().unwrap_or_else(PoisonError::into_inner).remove(&visitor.secret.kept())
     }
 }

@@ -24,7 +24,7 @@ use super::{Site, visitor::Visitor};
 use crate::{
     chaos::Report,
     ledger::{News, View},
-    secrets::Kept,
+    secrets::SecretHash,
 };
 
 /// Changes within this time are sent together.
@@ -80,7 +80,7 @@ pub(super) async fn live(
     upgrade.max_message_size(MESSAGE_BYTES_MAX).on_upgrade(async move |socket| {
         let _permit = permit;
         let (at, mark) = (Position(asked.after), asked.mark);
-        let mut channel = Channel { site, user, kept, socket, life: None, at, mark, is_reading: false };
+        let mut channel = Channel { site, user, kept, socket, generation: None, at, mark, is_reading: false };
         // Whoever closes the page ends it this way.
         let _ = channel.run().await;
     })
@@ -96,10 +96,10 @@ async fn turn_away(mut socket: WebSocket) {
 struct Channel {
     site: Arc<Site>,
     user: UserId,
-    kept: Kept,
+    kept: SecretHash,
     socket: WebSocket,
     /// The number of the ledger that the page has data of; none at the beginning.
-    life: Option<u64>,
+    generation: Option<u64>,
     /// The page knows everything up to here.
     at: Position,
     /// What the page says that the user's mark was there, until it was told anything.
@@ -133,13 +133,13 @@ impl Channel {
                 Ok(()) = moved.changed() => {
                     sleep(GATHER).await;
                     moved.mark_unchanged();
-                    self.tell_changes().await?;
+                    self.send_changes().await?;
                 }
-                Some(report) = report(&mut weather) => self.tell(&LiveMessage::Weather(&report)).await?,
+                Some(report) = report(&mut weather) => self.send_update(&LiveMessage::Weather(&report)).await?,
                 _ = signs.tick() => {
                     self.look_at_session().await?;
                     let sign = if self.is_reading { LiveMessage::Reading } else { LiveMessage::Here };
-                    self.tell(&sign).await?;
+                    self.send_update(&sign).await?;
                 }
             }
         }
@@ -147,48 +147,50 @@ impl Channel {
 
     async fn look_at_session(&mut self) -> Result<(), ConnectionClosed> {
         if matches!(self.site.vault.who(self.kept).await, Ok(None)) {
-            self.tell(&LiveMessage::Ended).await?;
+            self.send_update(&LiveMessage::Ended).await?;
             return Err(ConnectionClosed);
         }
         Ok(())
     }
 
-    async fn tell_changes(&mut self) -> Result<(), ConnectionClosed> {
-        let (user, at, known, mark) = (&self.user, self.at, self.life, self.mark.as_deref());
-        let read = self.site.ledger.read(|life, ledger| {
-            let is_other = known.is_some_and(|known| known != life);
+    async fn send_changes(&mut self) -> Result<(), ConnectionClosed> {
+        let (user, at, known, mark) = (&self.user, self.at, self.generation, self.mark.as_deref());
+        let read = self.site.ledger.read(|generation, ledger| {
+            let is_other = known.is_some_and(|known| known != generation);
             let news = match mark {
                 _ if is_other || at == Position::ZERO || at > ledger.position() => None,
                 Some(mark) => ledger.news_since(user, at, mark),
                 None => ledger.news(user, at),
             };
             let mark = ledger.mark(user);
-            let told = match news {
+            let update = match news {
                 Some(news) => LiveMessage::News { position: ledger.position(), news, mark },
                 None => LiveMessage::State { view: ledger.view(user), mark },
             };
-            (life, ledger.position(), told)
+            (generation, ledger.position(), update)
         });
-        let Some((life, position, told)) = read else {
+        let Some((generation, position, update)) = read else {
             if !std::mem::replace(&mut self.is_reading, true) {
-                self.tell(&LiveMessage::Reading).await?;
+                self.send_update(&LiveMessage::Reading).await?;
             }
             return Ok(());
         };
         let was_reading = std::mem::take(&mut self.is_reading);
-        self.life = Some(life);
+        self.generation = Some(generation);
         self.at = position;
         self.mark = None;
-        match &told {
+        match &update {
             // The page says that the ledger is being rebuilt until it is told anything else.
-            LiveMessage::News { news, .. } if news.is_empty() && was_reading => self.tell(&LiveMessage::Here).await,
+            LiveMessage::News { news, .. } if news.is_empty() && was_reading => {
+                self.send_update(&LiveMessage::Here).await
+            }
             LiveMessage::News { news, .. } if news.is_empty() => Ok(()),
-            told => self.tell(told).await,
+            update => self.send_update(update).await,
         }
     }
 
-    async fn tell(&mut self, told: &LiveMessage<'_>) -> Result<(), ConnectionClosed> {
-        let text = serde_json::to_string(told).expect("what is told can be JSON");
+    async fn send_update(&mut self, update: &LiveMessage<'_>) -> Result<(), ConnectionClosed> {
+        let text = serde_json::to_string(update).expect("what is told can be JSON");
         self.socket.send(Message::text(text)).await.map_err(|_| ConnectionClosed)
     }
 }

@@ -27,7 +27,7 @@ use crate::{
 const NAME_LETTERS: std::ops::RangeInclusive<usize> = 2..=20;
 /// Letters of a password. The upper limit bounds the work of the hasher.
 const PASSWORD_LETTERS: std::ops::RangeInclusive<usize> = 8..=200;
-/// The same for an unknown name and for a wrong password.
+/// An unknown name and a wrong password get this one error.
 const WRONG: &str = "Wrong name or password.";
 
 /// Why somebody cannot log in or sign up.
@@ -50,8 +50,8 @@ impl LoginError {
 impl From<VaultError> for LoginError {
     fn from(error: VaultError) -> Self {
         tracing::error!(%error, "the vault does not respond");
-        let told = "The bank cannot look up its customers just now. Try again.";
-        Self::because(StatusCode::SERVICE_UNAVAILABLE, told)
+        let sentence = "The bank cannot look up its customers just now. Try again.";
+        Self::because(StatusCode::SERVICE_UNAVAILABLE, sentence)
     }
 }
 
@@ -112,18 +112,18 @@ async fn enter(
 async fn admit_new(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<Person, LoginError> {
     let text = |name: &str| fields.get(name).map_or("", String::as_str);
     let id = user_of(text("name")).ok_or_else(|| {
-        let told = "Choose a name of 2 to 20 letters from a to z and digits, beginning with a letter.";
-        LoginError::because(StatusCode::UNPROCESSABLE_ENTITY, told)
+        let sentence = "Choose a name of 2 to 20 letters from a to z and digits, beginning with a letter.";
+        LoginError::because(StatusCode::UNPROCESSABLE_ENTITY, sentence)
     })?;
     let password = typed::password(text("password"));
     let letters = password.chars().count();
     if !PASSWORD_LETTERS.contains(&letters) {
-        let told = if letters > *PASSWORD_LETTERS.end() {
+        let sentence = if letters > *PASSWORD_LETTERS.end() {
             "Choose a password of at most 200 letters."
         } else {
             "Choose a password of at least 8 letters, without spaces at its ends; a few words make a good one."
         };
-        return Err(LoginError::because(StatusCode::UNPROCESSABLE_ENTITY, told));
+        return Err(LoginError::because(StatusCode::UNPROCESSABLE_ENTITY, sentence));
     }
     site.sign_ups_of_address.take(&visitor.address.to_string(), site.now()).map_err(LoginError::wait)?;
     // Whoever signs up again under a name that was not finished shows its password: the tries are those of a log-in.
@@ -194,12 +194,12 @@ async fn make(site: &Site, person: &Person) -> Result<(), LoginError> {
         Some(200..300) => Ok(site.vault.made(&person.id).await?),
         Some(_) => {
             site.vault.give_back(person).await?;
-            let told = "The bank could not make you a customer. Sign up again.";
-            Err(LoginError::because(StatusCode::CONFLICT, told))
+            let sentence = "The bank could not make you a customer. Sign up again.";
+            Err(LoginError::because(StatusCode::CONFLICT, sentence))
         }
         None => {
-            let told = "The bank is not responding. Try again: the name stays yours.";
-            Err(LoginError::because(StatusCode::SERVICE_UNAVAILABLE, told))
+            let sentence = "The bank is not responding. Try again: the name stays yours.";
+            Err(LoginError::because(StatusCode::SERVICE_UNAVAILABLE, sentence))
         }
     }
 }

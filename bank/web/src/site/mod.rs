@@ -37,7 +37,7 @@ use crate::{
     actions::{ActionHandler, Fields},
     chaos::ChaosStatus,
     limiter::{Limiter, Pace},
-    secrets::Kept,
+    secrets::SecretHash,
     service_client::ServiceAddresses,
     vault::{Vault, VaultError},
 };
@@ -47,7 +47,7 @@ const BODY_BYTES_MAX: usize = 16 << 10;
 /// Pages that are told live at once.
 const SOCKETS_MAX: usize = 1_024;
 /// Outcomes that wait for the page that shows them, where there is no script.
-const TOLD_MAX: usize = 10_000;
+const PENDING_OUTCOMES_MAX: usize = 10_000;
 
 /// How the site is set up.
 #[derive(Debug, Clone)]
@@ -102,7 +102,7 @@ pub struct Site {
     /// Counts the cuts of all live channels.
     cuts: watch::Sender<u64>,
     /// By session: what became of its last form, until its next page shows it.
-    told: Mutex<BTreeMap<Kept, (Outcome, Fields)>>,
+    pending_outcomes: Mutex<BTreeMap<SecretHash, (Outcome, Fields)>>,
 }
 
 impl fmt::Debug for Site {
@@ -133,7 +133,7 @@ impl Site {
             sockets: Arc::new(Semaphore::new(SOCKETS_MAX)),
             left: watch::Sender::new(0),
             cuts: watch::Sender::new(0),
-            told: Mutex::default(),
+            pending_outcomes: Mutex::default(),
             config,
         })
     }
@@ -202,8 +202,8 @@ fn foreign(site: &Site, headers: &HeaderMap) -> Option<(StatusCode, &'static str
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let host = header(header::HOST).unwrap_or_default();
     if !is_ours(host, &site.config.hosts) {
-        let told = "this host name is not allowed; use localhost or the IP address\n";
-        return Some((StatusCode::MISDIRECTED_REQUEST, told));
+        let sentence = "this host name is not allowed; use localhost or the IP address\n";
+        return Some((StatusCode::MISDIRECTED_REQUEST, sentence));
     }
     // A browser says from which page a form or a socket comes; what is no browser says nothing, and has no cookie
     // either.

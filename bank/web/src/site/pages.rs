@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Site,
-    responses::{self, Refused},
+    responses::{self, Refusal},
     visitor::{User, Visitor},
 };
 use crate::{
@@ -30,7 +30,7 @@ const LEDGER_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 /// Everything that the page's script knows, to begin with.
 #[derive(Serialize)]
 struct Init {
-    user: Named,
+    user: UserSummary,
     /// Where the viewer is.
     viewer: Option<String>,
     weather: Option<Report>,
@@ -41,7 +41,7 @@ struct Init {
 }
 
 #[derive(Serialize)]
-struct Named {
+struct UserSummary {
     id: UserId,
     name: String,
 }
@@ -94,8 +94,8 @@ pub(super) async fn earlier(
         }
         Err(NoStatement::NotNow) => responses::reading(visitor.wants_json),
         Err(NoStatement::TooFar) => {
-            let told = "These entries are too old for this page. The viewer shows all of them.";
-            responses::plain(StatusCode::NOT_FOUND, "Too long ago", told)
+            let sentence = "These entries are too old for this page. The viewer shows all of them.";
+            responses::plain(StatusCode::NOT_FOUND, "Too long ago", sentence)
         }
     }
 }
@@ -113,7 +113,7 @@ async fn show(
         // The same answer, whether the account belongs to somebody else or does not exist.
         return responses::plain(StatusCode::NOT_FOUND, "Not found", "You have no account of that name.");
     }
-    let (outcome, typed) = site.told(visitor).unzip();
+    let (outcome, typed) = site.take_outcome(visitor).unzip();
     let home = Home {
         user,
         view: &view,
@@ -129,11 +129,11 @@ async fn show(
 }
 
 pub(super) async fn init(State(site): State<Arc<Site>>, visitor: Visitor) -> Response {
-    let Ok(user) = visitor.user() else { return Refused::LogInFirst { wants_json: true }.into_response() };
+    let Ok(user) = visitor.user() else { return Refusal::LogInFirst { wants_json: true }.into_response() };
     let both = |ledger: &Ledger| Some((ledger.view(&user.id), ledger.mark(&user.id)));
     let Some((view, mark)) = site.ledger.until(LEDGER_WAIT_MAX, both).await else { return responses::reading(true) };
     let init = Init {
-        user: Named { id: user.id.clone(), name: user.name.clone() },
+        user: UserSummary { id: user.id.clone(), name: user.name.clone() },
         viewer: site.config.viewer.clone(),
         weather: site.config.weather.as_ref().map(crate::chaos::ChaosStatus::now),
         view,

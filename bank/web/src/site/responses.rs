@@ -28,7 +28,7 @@ pub(super) fn to(path: &str) -> Response {
 
 /// Why a visitor's request goes no further.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Refused {
+pub(super) enum Refusal {
     /// Only a user may ask.
     LogInFirst {
         /// Whether the script asks.
@@ -41,7 +41,7 @@ pub(super) enum Refused {
     },
 }
 
-impl IntoResponse for Refused {
+impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         match self {
             Self::LogInFirst { wants_json: false } => to("/"),
@@ -49,11 +49,11 @@ impl IntoResponse for Refused {
                 error(StatusCode::UNAUTHORIZED, "Your session has ended. Log in again.")
             }
             Self::StaleForm { wants_json } => {
-                let told = "This form belongs to an earlier session. Reload the page.";
+                let sentence = "This form belongs to an earlier session. Reload the page.";
                 if wants_json {
-                    return error(StatusCode::FORBIDDEN, told);
+                    return error(StatusCode::FORBIDDEN, sentence);
                 }
-                plain(StatusCode::FORBIDDEN, "Reload the page", told)
+                plain(StatusCode::FORBIDDEN, "Reload the page", sentence)
             }
         }
     }
@@ -81,11 +81,11 @@ pub(super) fn vault(error: &VaultError) -> Response {
 
 /// The ledger is being rebuilt.
 pub(super) fn reading(wants_json: bool) -> Response {
-    let told = "The bank is loading its accounts from the event log. Try again in a moment.";
+    let sentence = "The bank is loading its accounts from the event log. Try again in a moment.";
     let mut response = if wants_json {
-        error(StatusCode::SERVICE_UNAVAILABLE, told)
+        error(StatusCode::SERVICE_UNAVAILABLE, sentence)
     } else {
-        plain(StatusCode::SERVICE_UNAVAILABLE, "One moment", told)
+        plain(StatusCode::SERVICE_UNAVAILABLE, "One moment", sentence)
     };
     response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     response

@@ -13,7 +13,7 @@ use axum::{
 };
 use dacapo_bank::ids::UserId;
 
-use super::{Site, responses::Refused};
+use super::{Site, responses::Refusal};
 use crate::{actions::Fields, secrets::Secret};
 
 /// The cookie's name.
@@ -61,14 +61,14 @@ impl FromRequestParts<Arc<Site>> for Visitor {
 
 impl Visitor {
     /// The user, where only one may ask.
-    pub(super) fn user(&self) -> Result<&User, Refused> {
-        self.user.as_ref().ok_or(Refused::LogInFirst { wants_json: self.wants_json })
+    pub(super) fn user(&self) -> Result<&User, Refusal> {
+        self.user.as_ref().ok_or(Refusal::LogInFirst { wants_json: self.wants_json })
     }
 
     /// Whether the form was made for this visitor.
-    pub(super) fn vouch(&self, fields: &Fields) -> Result<(), Refused> {
+    pub(super) fn vouch(&self, fields: &Fields) -> Result<(), Refusal> {
         let token = fields.get("token").map_or("", String::as_str);
-        if self.secret.vouches_for(token) { Ok(()) } else { Err(Refused::StaleForm { wants_json: self.wants_json }) }
+        if self.secret.vouches_for(token) { Ok(()) } else { Err(Refusal::StaleForm { wants_json: self.wants_json }) }
     }
 }
 

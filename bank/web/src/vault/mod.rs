@@ -15,7 +15,7 @@ use dacapo_bank::ids::UserId;
 use dacapo_core::hooks::Clock;
 use rusqlite::{Connection, OptionalExtension as _, params, types::FromSqlError};
 
-use crate::secrets::{Kept, Secret};
+use crate::secrets::{Secret, SecretHash};
 use database::DatabaseThread;
 use passwords::Hasher;
 
@@ -215,7 +215,7 @@ impl Vault {
     }
 
     /// Whose session this is, with the name for people; none if it has ended.
-    pub(crate) async fn who(&self, kept: Kept) -> Result<Option<(UserId, String)>, VaultError> {
+    pub(crate) async fn who(&self, kept: SecretHash) -> Result<Option<(UserId, String)>, VaultError> {
         let now = self.now_us();
         let find = move |connection: &Connection| {
             let sql = "SELECT user, name FROM sessions JOIN users ON id = user WHERE kept = ?1 AND until > ?2";
@@ -227,7 +227,7 @@ impl Vault {
     }
 
     /// Ends a session.
-    pub(crate) async fn end(&self, kept: Kept) -> Result<(), VaultError> {
+    pub(crate) async fn end(&self, kept: SecretHash) -> Result<(), VaultError> {
         let delete =
             move |connection: &Connection| connection.execute("DELETE FROM sessions WHERE kept = ?1", params![kept]);
         self.database.ask(delete).await.map(drop)

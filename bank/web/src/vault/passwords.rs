@@ -73,7 +73,7 @@ impl Hasher {
 }
 
 fn hash(argon2: &Argon2<'_>, password: &[u8]) -> Result<String, VaultError> {
-    let told = |error: argon2::password_hash::Error| VaultError::Hash(error.to_string());
-    let salt = SaltString::encode_b64(&random::<16>()).map_err(told)?;
-    Ok(argon2.hash_password(password, &salt).map_err(told)?.to_string())
+    let hash_error = |error: argon2::password_hash::Error| VaultError::Hash(error.to_string());
+    let salt = SaltString::encode_b64(&random::<16>()).map_err(hash_error)?;
+    Ok(argon2.hash_password(password, &salt).map_err(hash_error)?.to_string())
 }

@@ -97,7 +97,7 @@ fn neither_a_password_nor_a_session_can_be_read_out_of_the_file() {
         let secret = vault.begin(&ada()).await.unwrap();
         let read = |connection: &Connection| {
             let password: String = connection.query_row("SELECT password FROM users", [], |row| row.get(0))?;
-            let kept: Kept = connection.query_row("SELECT kept FROM sessions", [], |row| row.get(0))?;
+            let kept: SecretHash = connection.query_row("SELECT kept FROM sessions", [], |row| row.get(0))?;
             Ok((password, kept))
         };
         let (password, kept) = vault.database.ask(read).await.unwrap();
