@@ -53,12 +53,15 @@ pub(crate) fn among(log: &mut Log, declared: &Declared, events: &[Arc<Event>]) -
         return Ok(Vec::new());
     }
     let mut forged = BTreeMap::new();
+    let own: BTreeMap<&EventId, &Arc<Event>> = events.iter().map(|event| (&event.id, event)).collect();
     // All chains grow together, so that the store is asked once for each generation.
     for _ in 0..CAUSES_MAX {
         chains.retain(|chain| chain.last().is_some_and(|event| !names_request(event)));
-        let causes = log.events(chains.iter().filter_map(|chain| chain.last()?.causation.clone()))?;
+        let wanted = chains.iter().filter_map(|chain| chain.last()?.causation.clone());
+        let outside = log.events(wanted.filter(|id| !own.contains_key(id)))?;
+        let find = |id: &EventId| own.get(id).copied().or_else(|| outside.get(id));
         for mut chain in std::mem::take(&mut chains) {
-            match chain.last().and_then(|event| event.causation.as_ref()).map(|id| causes.get(id)) {
+            match chain.last().and_then(|event| event.causation.as_ref()).map(find) {
                 None => forged.extend(judged(log, declared, &chain)?.map(|one| (one.position, one))),
                 Some(Some(cause)) => {
                     chain.push(Arc::clone(cause));
