@@ -162,7 +162,7 @@ impl LogProgress {
 
     fn follow_system_event(&mut self, event: &Event) {
         #[derive(Deserialize)]
-        struct Parked {
+        struct Parking {
             service: ServiceName,
             key: Key,
             #[serde(default)]
@@ -171,7 +171,7 @@ impl LogProgress {
         if let Some((service, is_paused)) = pause_is_obeyed::change_by(event) {
             self.services.entry(service).or_default().is_paused = is_paused;
         } else if event.event_type.as_str() == "$Parked"
-            && let Ok(Parked { service, key, probed }) = event.data.to()
+            && let Ok(Parking { service, key, probed }) = event.data.to()
         {
             let keys = &mut self.services.entry(service).or_default().probed;
             _ = if probed { keys.insert(key) } else { keys.remove(&key) };

@@ -287,7 +287,7 @@ fn older_schema(seed: u64, is_needed: bool) -> Option<i32> {
 
 /// What customers do and what goes wrong.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(from = "details::Written", into = "details::Written")]
+#[serde(from = "details::PlanFile", into = "details::PlanFile")]
 pub struct Plan {
     /// [`VERSION`], or a former one.
     pub version: u32,

@@ -23,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use self::{
-    clients::Clients, conflicts::Losers, keys::ChangedKeys, parked::Parked, seen_in_log::SeenInLog, traffic::Traffic,
-    warned::Warned,
+    clients::Clients, conflicts::Losers, keys::ChangedKeys, parked::ParkedKeys, seen_in_log::SeenInLog,
+    traffic::Traffic, warned::WarningCounts,
 };
 pub use self::{
     exposure::Exposure,
@@ -75,16 +75,16 @@ pub struct Tested {
     /// The programs that are instances of services: whether they report their folds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     reports_folds: BTreeMap<String, bool>,
-    #[serde(default, skip_serializing_if = "Parked::is_empty")]
-    parked: Parked,
+    #[serde(default, skip_serializing_if = "ParkedKeys::is_empty")]
+    parked: ParkedKeys,
     #[serde(default, skip_serializing_if = "Losers::is_empty")]
     losers: Losers,
     #[serde(default, skip_serializing_if = "ChangedKeys::is_empty")]
     pub(crate) changed_keys: ChangedKeys,
     #[serde(default, skip_serializing_if = "new_faults::Warnings::is_empty")]
     pub(crate) new_faults: new_faults::Warnings,
-    #[serde(default, skip_serializing_if = "Warned::is_empty")]
-    warned: Warned,
+    #[serde(default, skip_serializing_if = "WarningCounts::is_empty")]
+    warned: WarningCounts,
     #[serde(default, rename = "failed_ticks", skip_serializing_if = "SeenInLog::is_empty")]
     seen_in_log: SeenInLog,
     /// What trials have done and found.

@@ -295,7 +295,7 @@ impl Plan {
 /// A plan in a file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Written {
+pub(super) struct PlanFile {
     version: u32,
     seed: u64,
     scenario: String,
@@ -310,7 +310,7 @@ pub(super) struct Written {
     bug: Option<Bug>,
 }
 
-impl From<Plan> for Written {
+impl From<Plan> for PlanFile {
     fn from(mut plan: Plan) -> Self {
         let details = Some(plan.details()).filter(|details| *details != PlanDetails::default());
         plan.set_details(&PlanDetails::default());
@@ -319,9 +319,9 @@ impl From<Plan> for Written {
     }
 }
 
-impl From<Written> for Plan {
-    fn from(written: Written) -> Self {
-        let Written { version, seed, scenario, profile, settings, details, mask, operations, faults, bug } = written;
+impl From<PlanFile> for Plan {
+    fn from(file: PlanFile) -> Self {
+        let PlanFile { version, seed, scenario, profile, settings, details, mask, operations, faults, bug } = file;
         let mut plan = Self { version, seed, scenario, profile, settings, mask, operations, faults, bug };
         plan.set_details(&details.unwrap_or_default());
         plan

@@ -142,7 +142,7 @@ fn family_of(what: &Harm) -> Family {
 /// A fault as a workload in Lua writes it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct LuaFault {
     at: f64,
     lasting: Option<f64>,
     crash: Option<NodeName>,
@@ -162,7 +162,7 @@ pub fn read(value: &Value) -> Result<Planned, String> {
     if let Some(time) = value["time_passes"].as_f64().filter(|_| value["at"] == "after_faults") {
         return passing(time).map(Planned::time_passes_after_faults);
     }
-    let written = Written::deserialize(value).map_err(|error| error.to_string())?;
+    let written = LuaFault::deserialize(value).map_err(|error| error.to_string())?;
     let seconds = |name: &str, seconds: f64| {
         let duration = (0.0..=SECONDS_MAX).contains(&seconds).then(|| Duration::from_secs_f64(seconds));
         duration.ok_or_else(|| format!("{name} = {seconds} is no number of seconds from 0 to {SECONDS_MAX}"))

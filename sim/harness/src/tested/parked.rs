@@ -16,7 +16,7 @@ const REASON_CHARS_MAX: usize = 200;
 
 /// The parked keys of one run or many. A key counts once in a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Parked(BTreeMap<ServiceName, OfService>);
+pub(super) struct ParkedKeys(BTreeMap<ServiceName, OfService>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct OfService {
@@ -33,7 +33,7 @@ struct Parking {
     reason: String,
 }
 
-impl Parked {
+impl ParkedKeys {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -78,7 +78,7 @@ impl Parked {
 pub(super) struct Finder {
     log: BTreeMap<Position, Arc<Event>>,
     lanes: BTreeSet<(ServiceName, Key)>,
-    pub(super) found: Parked,
+    pub(super) found: ParkedKeys,
 }
 
 impl Finder {
@@ -114,9 +114,9 @@ mod tests {
 
     #[test]
     fn the_keys_of_the_lowest_seeds_are_named_and_the_others_counted() {
-        let mut sum = Parked::default();
+        let mut sum = ParkedKeys::default();
         for seed in (1..=25).rev() {
-            let mut run = Parked::default();
+            let mut run = ParkedKeys::default();
             let parking = Parking { seed: None, key: Key::of("k"), event: "Paid".into(), reason: "no".into() };
             run.note(&ServiceName::of("mails"), 1, [parking]);
             run.set_seed(seed);

@@ -22,7 +22,7 @@ const EXCUSES: [(&str, &str, &str); 2] = [
 
 /// By the names of their properties.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Warned(BTreeMap<String, Instances>);
+pub(super) struct WarningCounts(BTreeMap<String, Instances>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Instances {
@@ -31,7 +31,7 @@ struct Instances {
     first: Vec<(Option<u64>, u64, String)>,
 }
 
-impl Warned {
+impl WarningCounts {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
