@@ -46,11 +46,13 @@ pub(crate) fn runner(_: &super::Programs) -> anyhow::Result<Box<dyn Runner>> {
     refused()
 }
 
+pub(crate) use NoAttendance as Attended;
+
 /// No run can hold.
-pub(crate) struct Attended<'a>(&'a dyn Runner);
+pub(crate) struct NoAttendance<'a>(&'a dyn Runner);
 
 #[expect(clippy::unused_self, clippy::unnecessary_wraps, reason = "as on Linux")]
-impl<'a> Attended<'a> {
+impl<'a> NoAttendance<'a> {
     pub(crate) fn new(runner: &'a dyn Runner, _: Option<&str>, _: &[String]) -> Result<Self, String> {
         Ok(Self(runner))
     }
@@ -64,7 +66,7 @@ impl<'a> Attended<'a> {
     }
 }
 
-impl Runner for Attended<'_> {
+impl Runner for NoAttendance<'_> {
     fn scenario(&self) -> &dyn Scenario {
         self.0.scenario()
     }
