@@ -44,7 +44,7 @@ use crate::terminal::Terminal;
 
 pub(crate) use crate::report::some_of;
 pub(crate) use commands::{engine_flag, program, replay_of_seed, word};
-pub(crate) use conclusion::{Found, SavedFailure};
+pub(crate) use conclusion::{FailedRun, SavedFailure};
 pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted, run_seed};
 pub(crate) use info::CampaignInfo;
 pub(crate) use pool::Pool;

@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::support::{Running, Scratch, dacapo, traffic::Accepted};
+use crate::support::{Running, Scratch, dacapo, traffic::Receipts};
 
 const KEYS: u64 = 8;
 
