@@ -35,6 +35,6 @@ fn a_program_on_the_bus_meets_forgettings_on_request() {
     let personal = "service.personal(\"Asked\", [\"name\"])\nasyncio.run";
     subject.trial.write("counts.py", &counts::PYTHON.replace("asyncio.run", personal));
     let workload = counts::WORKLOAD.replace("source = \"test\"", "source = \"test\", data = { name = \"Ada\" }");
-    subject.trial.write("w.lua", &workload.replace("n // 2 / 2", "n * 0.6"));
+    subject.trial.write("w.lua", &workload.replace("n // 2 / 2", "n // 2 * 1.4"));
     assert_prints(&subject.simulated(&["--faults", "person-forgotten", "--stats"]), 0, &["person-forgotten"]);
 }

@@ -15,7 +15,7 @@ const PROGRAMS: Layers = &[
     &["engine", "elsewhere"],
     &["supervisor", "customers"],
     // What the engine and the supervisor share, and what they tell each other.
-    &["assertions", "bus", "disk", "fork_server", "hold", "hosted", "prepared", "script::trunk"],
+    &["assertions", "bus", "disk", "fork_server", "hold", "host_message", "prepared", "script::trunk"],
     &["run_request"],
     &["sources", "tables"],
     &["observe"],

@@ -4,6 +4,7 @@ mod book;
 mod first_pages;
 mod layers;
 mod manifests;
+mod names;
 mod safety;
 mod tree;
 mod upgrades;
