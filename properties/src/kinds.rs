@@ -85,7 +85,7 @@ kinds! {
     /// A bus has received a `bye`.
     BYE,
     /// A bus has received a `ready`, `read` or `ping`.
-    RECEIVED_OTHER,
+    HEARD_OTHER,
     /// A bus has sent a `welcome`.
     WELCOME,
     /// A bus has sent a `receipts`.
@@ -146,7 +146,7 @@ impl Kinds {
         .and(Self::REBUILD)
         .and(Self::CREDIT)
         .and(Self::BYE)
-        .and(Self::RECEIVED_OTHER);
+        .and(Self::HEARD_OTHER);
     /// Any frame that a bus has sent.
     pub const SAID: Self = Self::WELCOME
         .and(Self::RECEIPTS)
@@ -222,7 +222,7 @@ impl Kinds {
             ToBus::Rebuild(_) => Self::REBUILD,
             ToBus::Credit(_) => Self::CREDIT,
             ToBus::Bye(_) => Self::BYE,
-            ToBus::Ready(_) | ToBus::Read(_) | ToBus::Ping(_) => Self::RECEIVED_OTHER,
+            ToBus::Ready(_) | ToBus::Read(_) | ToBus::Ping(_) => Self::HEARD_OTHER,
         }
     }
 

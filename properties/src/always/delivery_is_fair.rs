@@ -80,7 +80,7 @@ impl Observer for DeliveryIsFair {
             .and(Kinds::DELIVER)
             .and(Kinds::HELLO)
             .and(Kinds::WELCOME)
-            .and(Kinds::RECEIVED_OTHER)
+            .and(Kinds::HEARD_OTHER)
             .and(Kinds::BYE)
             .and(Kinds::DISCONNECTED)
     }

@@ -108,7 +108,7 @@ impl Observer for LanesAreIndependent {
             .and(Kinds::DELIVER)
             .and(Kinds::HELLO)
             .and(Kinds::WELCOME)
-            .and(Kinds::RECEIVED_OTHER)
+            .and(Kinds::HEARD_OTHER)
             .and(Kinds::CREDIT)
             .and(Kinds::BYE)
             .and(Kinds::DISCONNECTED)

@@ -6,7 +6,7 @@ use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     CorrelationId, Event, Key, Position, ServiceName, WallTime, bookkeeping::is_bookkeeping, hooks::Clock as _,
 };
-pub use dacapo_picture::frame::{figure, time};
+pub use dacapo_picture::frame::figure;
 use maud::{Markup, html};
 
 use super::{PageContext, event_table, summary::summary, workflows::elements::copyable};
@@ -25,6 +25,11 @@ pub(crate) fn time_heading() -> Markup {
 /// An event's type as a link, and what the event says.
 pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Markup {
     html! { a.event href=(context.event(event)) { (event.event_type) } (super::personal::chip(event)) (super::forged::chip(context, event)) " " bdi.data { (summary(context.declared, event)) } }
+}
+
+/// A time, with its day apart.
+pub fn time(time: WallTime) -> Markup {
+    dacapo_picture::frame::time(time)
 }
 
 /// A time, with its age unless the log is a recorded run's.
