@@ -1,6 +1,6 @@
 //! The guessed workflows of a log, counted by their variants. [`dacapo_core::workflow`] defines both, as for campaigns.
 //!
-//! [`WorkflowCounts`] has the workflows that *began* in one part of the log, as they stand now. Its cost does not grow with
+//! The counts are of the workflows that *began* in one part of the log, as they stand now. Their cost does not grow with
 //! the log. Only a fact makes one stuck, such as a parked key. Declared workflows are counted by [`dacapo_check`].
 //!
 //! | module | its job |

@@ -190,8 +190,9 @@ impl<'a, State: Default> Context<'a, State> {
     /// The state of a key, as of a version that becomes an expectation (if the handler emits to the key) or a guard.
     /// What this run emitted is not in it. A key without events has the default state.
     ///
-    /// Only events of the service's [types](Service::types) make the decision void. To count every event of the key, call
-    /// [`guard`](Self::guard) or [`version`](Self::version). A run that reads events or a view counts them on all its keys.
+    /// Only events of the service's [types](crate::Service::types) make the decision void. To count every event of the
+    /// key, call [`guard`](Self::guard) or [`version`](Self::version). A run that reads events or a view counts them on
+    /// all its keys.
     #[track_caller]
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         if let Some(entry) = self.states.get(key) {

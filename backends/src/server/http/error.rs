@@ -42,7 +42,7 @@ impl Problem {
     }
 }
 
-/// An answer that is none.
+/// An error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::server) struct HttpError {
     status: StatusCode,

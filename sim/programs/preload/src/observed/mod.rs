@@ -63,7 +63,7 @@ verbs! {
     Wake: "Its event loop has woken, perhaps for a timer.",
 }
 
-/// The content of a [`Message::ObserverState`].
+/// The content of a [`Message::Observed`].
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Call<'a> {

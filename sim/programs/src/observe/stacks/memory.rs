@@ -1,8 +1,8 @@
-//! The memory of another process. Whatever cannot be read is none.
+//! The memory of another process. Whatever cannot be read is `None`.
 
 use std::{fs::File, ops::Range, os::unix::fs::FileExt as _};
 
-/// Longer reads come from a length that is none.
+/// A longer read is refused, since its length must be corrupt.
 const BYTES_MAX: u64 = 64 << 20;
 
 /// Of the name of a file or a function.
