@@ -137,7 +137,7 @@ pub(super) fn begin(
 }
 
 /// The versions of Dacapo whose journals this one can merge.
-const MERGEABLE: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", env!("CARGO_PKG_VERSION")];
+const MERGEABLE: [&str; 8] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", env!("CARGO_PKG_VERSION")];
 
 /// Ends the campaign as one run of it would have. It is strict if that is asked for here, or was of any partition.
 pub(crate) fn conclude(
