@@ -1,7 +1,7 @@
 //! What one run of a handler, route or fold has read and emitted, and at which lines.
 //!
 //! Invocations stand beside the trace, so they change no step and no fingerprint. Services in Rust and Lua note them only within
-//! [`collecting`]. Programs report them as `docs/FORMATS.md` describes.
+//! [`collecting`]. Programs report them as `service/REPORTS.md` describes.
 
 use std::cell::{Cell, RefCell};
 

@@ -56,7 +56,7 @@ pub(crate) struct PlantedArguments {
     pub(crate) shrink: Duration,
     #[command(flatten)]
     pub(crate) jobs: Jobs,
-    /// Write the table as Markdown, as in docs/internals/planted-bugs.md
+    /// Write the table as Markdown, as in benches/planted/README.md
     #[arg(long)]
     pub(crate) markdown: bool,
 }

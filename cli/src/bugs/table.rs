@@ -1,4 +1,4 @@
-//! The table of planted bugs, for a terminal and for docs/internals/planted-bugs.md.
+//! The table of planted bugs, for a terminal and for benches/planted/README.md.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use crate::{
     terminal::{Terminal, bad, good, span},
 };
 
-/// Before the table in docs/internals/planted-bugs.md.
+/// Before the table in benches/planted/README.md.
 pub(crate) const BEGIN: &str = "<!-- planted bugs: begin -->";
 /// After it.
 pub(crate) const END: &str = "<!-- planted bugs: end -->";

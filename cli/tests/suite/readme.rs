@@ -55,7 +55,7 @@ const VIOLATED: &str = "VIOLATED ";
 
 #[test]
 fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
-    let text = Page::of("docs/internals/planted-bugs.md").text();
+    let text = Page::of("benches/planted/README.md").text();
     let (_, rest) = text.split_once("<!-- planted bugs: begin -->").expect("the table begins");
     let (table, _) = rest.split_once("<!-- planted bugs: end -->").expect("the table ends");
     for bug in Bug::ALL {

@@ -1,4 +1,4 @@
-//! Promises 8 and 9 for programs that report what they fold. `docs/FORMATS.md` describes the reports.
+//! Promises 8 and 9 for programs that report what they fold. `service/REPORTS.md` describes the reports.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
