@@ -1,7 +1,7 @@
 //! Attributes of events in the sense of CloudEvents, such as `traceparent`.
 //!
-//! The bus stores them with the event and passes them on. They decide nothing, and two events of one id may differ in
-//! them: a retry may belong to another trace.
+//! The bus stores attributes with the event and passes them on. They affect no decision, and two events with the same id
+//! may differ in them, since a retry may belong to another trace.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,40 +12,39 @@ use crate::limits::{ATTRIBUTE_BYTES_MAX, NAME_BYTES_MAX};
 /// The attribute that says which trace an event belongs to, as W3C Trace Context writes it.
 pub const TRACEPARENT: &str = "traceparent";
 
-/// What makers of tracing systems say of a trace; it goes with its `traceparent`.
+/// The attribute with vendor-specific data about a trace. It accompanies the `traceparent`.
 pub const TRACESTATE: &str = "tracestate";
 
-/// What programs hand on along a trace, as W3C Baggage writes it.
+/// The attribute with data that programs pass along a trace, in the format of W3C Baggage.
 pub const BAGGAGE: &str = "baggage";
 
-/// Whether a text is a `traceparent` that says something: a version, a trace, a span and flags, in lower-case
-/// hexadecimal.
+/// Whether `text` is a valid `traceparent`: a version, a non-zero trace and span, and flags, in lower-case hexadecimal.
 pub fn is_traceparent(text: &str) -> bool {
-    let hex = |part: &str, digits: usize| {
+    let is_hex = |part: &str, digits: usize| {
         part.len() == digits && part.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte))
     };
-    let nothing = |part: &str| part.bytes().all(|byte| byte == b'0');
+    let is_zero = |part: &str| part.bytes().all(|byte| byte == b'0');
     let parts: Vec<&str> = text.split('-').collect();
     match parts[..] {
         [version, trace, span, flags, ..] => {
-            hex(version, 2)
+            is_hex(version, 2)
                 && version != "ff"
                 && (version != "00" || parts.len() == 4)
-                && hex(trace, 32)
-                && !nothing(trace)
-                && hex(span, 16)
-                && !nothing(span)
-                && hex(flags, 2)
+                && is_hex(trace, 32)
+                && !is_zero(trace)
+                && is_hex(span, 16)
+                && !is_zero(span)
+                && is_hex(flags, 2)
         }
         _ => false,
     }
 }
 
-/// The attributes that go on in what an event causes: its trace, and what belongs to that.
-const TRACE: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
+/// The attributes of tracing, which an event passes on to the events that it causes.
+const TRACING: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
 
-/// Names that an event has fields for, or that frame it.
-const TAKEN: [&str; 13] = [
+/// The names that no attribute may have, because they stand for an event's own fields or its envelope.
+const RESERVED: [&str; 13] = [
     "causationid",
     "correlationid",
     "data",
@@ -61,21 +60,21 @@ const TAKEN: [&str; 13] = [
     "type",
 ];
 
-/// Names that do not count: an event is shown as a CloudEvent with a time and a content type, and gets the trace of
-/// what caused it, however many attributes its publisher gave it.
+/// The attributes that do not count towards the size limit. However many attributes an event has, it is shown as a
+/// CloudEvent with a time and a content type, and gets the trace of its cause.
 const UNCOUNTED: [&str; 3] = ["datacontenttype", "time", TRACEPARENT];
 
-/// The longest value of those: each has a form of its own, and the longest are content types with parameters.
+/// The longest value of an uncounted attribute. Each has a fixed form, and the longest are content types with parameters.
 const UNCOUNTED_BYTES_MAX: usize = 1_024;
 
-/// Texts by name; mostly there are none, and then they cost nothing.
+/// The attributes of an event: strings by name. Most events have none, which needs no allocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Attributes(Option<Arc<BTreeMap<String, String>>>);
 
-/// Why attributes are not taken.
+/// Why attributes are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AttributeError {
-    /// The name is not one.
+    /// The name is not valid.
     #[error("the attribute name {0:?} is not 1 to {NAME_BYTES_MAX} lower-case letters and digits; rename it")]
     Name(String),
     /// The event has a field for it.
@@ -109,17 +108,17 @@ impl Attributes {
         self.0.iter().flat_map(|all| all.iter()).map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// Checks all of them.
+    /// Validates a map of attributes.
     ///
     /// # Errors
-    /// When a name or a value is not one, or they are too large.
+    /// When a name or a value is not valid, or the attributes are too large.
     pub fn of(all: BTreeMap<String, String>) -> Result<Self, AttributeError> {
         for (name, value) in &all {
-            let letters = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
-            if TAKEN.contains(&name.as_str()) {
+            let is_plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+            if RESERVED.contains(&name.as_str()) {
                 return Err(AttributeError::Taken(name.clone()));
             }
-            if !letters || name.is_empty() || name.len() > NAME_BYTES_MAX {
+            if !is_plain || name.is_empty() || name.len() > NAME_BYTES_MAX {
                 return Err(AttributeError::Name(name.clone()));
             }
             if value.chars().any(char::is_control) {
@@ -138,7 +137,7 @@ impl Attributes {
     /// Adds an attribute.
     ///
     /// # Errors
-    /// When the name or the value is not one, or they would be too large.
+    /// When the name or the value is not valid, or the attributes would be too large.
     pub fn with(self, name: &str, value: &str) -> Result<Self, AttributeError> {
         let mut all = self.0.map(Arc::unwrap_or_clone).unwrap_or_default();
         all.insert(name.to_owned(), value.to_owned());
@@ -151,13 +150,13 @@ impl Attributes {
         if cause.is_empty() || self.get(TRACEPARENT).is_some() {
             return self;
         }
-        TRACE.iter().fold(self, |own, name| match cause.get(name) {
+        TRACING.iter().fold(self, |own, name| match cause.get(name) {
             Some(value) if own.get(name).is_none() => own.clone().with(name, value).unwrap_or(own),
             _ => own,
         })
     }
 
-    /// These attributes with this value under a name, or without the name. Nothing is checked.
+    /// Returns a copy with `name` set to `value`, or removed if that is `None`. Nothing is validated.
     pub(crate) fn set(&self, name: &str, value: Option<&str>) -> Self {
         if self.get(name) == value {
             return self.clone();

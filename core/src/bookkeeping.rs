@@ -7,34 +7,34 @@ use crate::{
     names::{EventId, EventType},
 };
 
-/// The type of the event that keeps a request's answer.
+/// The type of the event that stores the response to a request.
 pub const REQUEST_ANSWERED: &str = "RequestAnswered";
 
-/// How the type of a requested call begins. The service and the outside follow: `CallRequested.orders.payments`.
+/// The prefix of the type of a requested call. The service and the external service follow: `CallRequested.orders.payments`.
 pub const CALL_REQUESTED: &str = "CallRequested.";
 
-/// How the id begins of the response that the bus writes for a call that is given up.
+/// The prefix of the id of the response that the bus writes for a call that is given up.
 #[doc(hidden)]
 pub const GIVEN_UP_ID_PREFIX: &str = "$given-up/";
 
-/// The type of the event that keeps a number which `redis:incr` gave.
+/// The type of the event that stores a number which `redis:incr` returned.
 pub const SCRIPT_COUNTED: &str = "ScriptCounted";
 
-/// The type of the event that keeps what a call of an old script wrote to its state.
+/// The type of the event that stores what a call of an old script wrote to its state.
 pub const SCRIPT_WROTE: &str = "ScriptWrote";
 
-/// The type of the event by which an administrator lets a service do without an event that it cannot read.
+/// The type of the event by which an administrator lets a service skip an event that it cannot read.
 pub const UNREADABLE_SKIPPED: &str = "$UnreadableSkipped";
 
-/// After an event of these types on a service's key, the event at its `position` stops nothing in that service.
+/// An event of these types on a service's key says that the event at its `position` no longer blocks that service.
 pub const SKIPS: [&str; 2] = ["$Skipped", UNREADABLE_SKIPPED];
 
-/// Whether the bus or an instance writes events of this type for itself. A call is a decision of its service.
+/// Whether the bus or an instance writes events of this type for itself. A call does not count: its service decides on it.
 pub fn is_bookkeeping(event_type: &EventType) -> bool {
     event_type.is_reserved() || [REQUEST_ANSWERED, SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event_type.as_str())
 }
 
-/// The id of the one event of a kind that the bus writes because of another. It is the same after a restore.
-pub(crate) fn id_following(prefix: &str, cause: &EventId) -> EventId {
+/// Derives the id of the one event of a kind that the bus writes because of `cause`. The id is the same after a restore.
+pub(crate) fn derived_id(prefix: &str, cause: &EventId) -> EventId {
     EventId::of(format!("{prefix}{}", hex(&Sha256::digest(cause.as_str())[..16])))
 }

@@ -1,4 +1,4 @@
-//! Calls to other systems, as those see them and as a run records them.
+//! Calls to external services: the attributes of their events, the request that is sent, and its record in a run.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -10,8 +10,8 @@ use crate::{
     time::WallTime,
 };
 
-/// The attribute of a call with a default key: how many earlier calls of its step agree with it in all that the key derives
-/// from. A call without it has a key of its own, or one that follows from its place in the whole step, as up to 0.3.0.
+/// The attribute of a call with a default idempotency key. It counts the earlier calls of the step whose keys derive from the
+/// same inputs. A call without it has an explicit key, or one that derives from its index in the whole step, as up to 0.3.0.
 #[doc(hidden)]
 pub const PLACE: &str = "dacapoplace";
 
@@ -32,40 +32,40 @@ pub const DELIVERED: &str = "dacapodelivered";
 #[doc(hidden)]
 pub const UNTRIED: &str = "dacapountried";
 
-/// The longest timeout, deadline and expiry of a call. No longer wait is of use, and sums of times stay far from overflowing.
+/// The longest timeout, deadline and expiry of a call. A longer wait is useless, and this keeps sums of times from overflowing.
 #[doc(hidden)]
 pub const WAIT_MS_MAX: u64 = 30 * 24 * 3_600_000;
 
-/// The attribute of an event that may repeat an earlier one, with the earliest time of that.
+/// The attribute of an event that may repeat an earlier one. Its value is the earliest time at which that may have happened.
 pub(crate) const REPEATS: &str = "dacaporepeats";
 
-/// The system event that notes a call of unknown effect, on the reserved key of its courier.
+/// The system event that records a call of unknown effect, on the reserved key of its courier.
 #[doc(hidden)]
 pub const UNKNOWN: &str = "$CallUnknown";
 
-/// A call of this age is warned of if it has no key lifetime. Many providers forget a key after a day.
+/// A call of this age causes a warning if it has no key lifetime, since many providers forget a key after a day.
 #[doc(hidden)]
 pub const AGE_TO_WARN: Duration = Duration::from_secs(20 * 3_600);
 
 /// Reads the attribute [`KEY_LIFETIME`].
 #[doc(hidden)]
 pub fn key_lifetime(call: &Event) -> Option<Duration> {
-    number(call, KEY_LIFETIME).map(Duration::from_millis)
+    numeric_attribute(call, KEY_LIFETIME).map(Duration::from_millis)
 }
 
 /// Reads the attribute [`DELIVERED`].
 #[doc(hidden)]
 pub fn delivered_at(call: &Event) -> Option<WallTime> {
-    number(call, DELIVERED).map(WallTime)
+    numeric_attribute(call, DELIVERED).map(WallTime)
 }
 
 /// The earliest time at which the same event may have happened before, as in a log that was lost.
 #[doc(hidden)]
 pub fn repeats_since(event: &Event) -> Option<WallTime> {
-    number(event, REPEATS).map(WallTime)
+    numeric_attribute(event, REPEATS).map(WallTime)
 }
 
-fn number(event: &Event, attribute: &str) -> Option<u64> {
+fn numeric_attribute(event: &Event, attribute: &str) -> Option<u64> {
     event.attributes.get(attribute)?.parse().ok()
 }
 
@@ -75,9 +75,9 @@ fn number(event: &Event, attribute: &str) -> Option<u64> {
 pub struct CallRequest {
     /// `GET`, `POST`, …
     pub method: String,
-    /// With its query; it follows the address of the system.
+    /// The path with its query, which is appended to the address of the external service.
     pub path: String,
-    /// By their names in lower case.
+    /// The headers, by their names in lower case.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
     /// The header `Idempotency-Key`: the same in every attempt.
@@ -106,7 +106,7 @@ pub struct Called {
     pub request: CallRequest,
     /// What the system did with it.
     pub served: Served,
-    /// What a fault made of that, in words.
+    /// A description of what a fault did to the request or its response, if anything.
     pub mishap: Option<String>,
 }
 
@@ -114,9 +114,9 @@ pub struct Called {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Served {
-    /// It carried it out: status and body of its answer.
+    /// The system executed the request, and responded with this status and body.
     Answered(u16, String),
-    /// A fault kept it from doing anything.
+    /// A fault kept the system from doing anything.
     Not,
     /// The request must not be made, for this reason.
     Objected(String),

@@ -8,11 +8,11 @@ impl CorrelationId {
         Self::of(number.to_string())
     }
 
-    /// This correlation as an integer. One that came of [`of_number`](Self::of_number) gives that number back. Any other
-    /// gives a hash, which is the same in every process and version; two ids may have the same.
+    /// Returns this correlation as an integer. One that was made by [`of_number`](Self::of_number) gives that number back.
+    /// Any other gives a hash, which is the same in every process and version. Two ids may have the same hash.
     pub fn number(&self) -> u32 {
         let text = self.as_str();
-        // `007` and `+7` are other ids than `7`.
+        // `007` and `+7` are different ids from `7`, so they are hashed.
         let is_plain = text == "0" || !text.starts_with(['0', '+']);
         text.parse().ok().filter(|_| is_plain).unwrap_or_else(|| (digest_of(0, text) >> 32) as u32)
     }

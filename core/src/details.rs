@@ -1,9 +1,8 @@
 //! Details: data that a released struct has no field for, and cannot get one.
 //!
-//! The details of an operation or a plan are a `#[non_exhaustive]` struct. They travel behind a separator in one text
-//! field of the released struct, so that every copy, every smaller plan and every saved bug keeps them. The field holds
-//! more than its text only if somebody has set details, as drawing a plan for programs does. In files, details are
-//! ordinary members.
+//! The details of an operation or a plan are a `#[non_exhaustive]` struct. They are appended, as JSON after a separator, to one
+//! text field of the released struct, so that every copy, every smaller plan and every saved bug keeps them. The field holds
+//! more than its text only if details were set, as drawing a plan for programs does. In files, details are ordinary members.
 
 mod awaited;
 
@@ -13,10 +12,10 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub use self::awaited::{AwaitedEvent, AwaitedTimers};
 
-/// Stands between the text of a field and the details. No path and no name can contain it.
+/// Separates the text of a field from the details. No path and no name can contain it.
 const SEPARATOR: char = '\u{1e}';
 
-/// What can travel in a field.
+/// Data that can be appended to a text field.
 pub trait Details: Default + PartialEq + Serialize + DeserializeOwned {
     /// Reads the details that a field carries; the default if it carries none. Damaged ones read as the default, too:
     /// the check of a plan refuses them before it runs.
@@ -49,18 +48,18 @@ pub fn text(field: &str) -> &str {
     field.split_once(SEPARATOR).map_or(field, |(text, _)| text)
 }
 
-/// Whether requests with this method of HTTP change nothing.
+/// Whether this HTTP method is safe, which means that its requests change nothing.
 #[doc(hidden)]
 pub fn is_safe(method: &str) -> bool {
     matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE")
 }
 
-/// The details of a request. They travel in its `path`.
+/// The details of a request, which are appended to its `path`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RequestDetails {
-    /// Its headers, by their names in small letters. They replace those that a customer sends by default.
+    /// Its headers, by their names in lower case. They replace those that a customer sends by default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
     /// How its body is sent.
@@ -81,7 +80,7 @@ pub struct RequestDetails {
 impl Details for RequestDetails {}
 
 impl RequestDetails {
-    /// Why the method or one of the headers cannot be sent, if that is so.
+    /// Checks that the method and the headers can be sent.
     pub fn check(&self) -> Result<(), String> {
         let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
         match self.method.as_deref() {

@@ -18,20 +18,20 @@ use crate::event::Event;
 
 const MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 const START: u64 = 0x243F_6A88_85A3_08D3;
-const OTHER: u64 = 0xA409_3822_299F_31D1;
+const MULTIPLIER_2: u64 = 0xA409_3822_299F_31D1;
 
-/// A deterministic [`Hasher`]: the standard one is seeded per process. It takes 16 bytes at a time, by one
-/// multiplication; a lone number waits for the next. Its outcome is part of the store's format.
+/// A deterministic [`Hasher`], unlike the standard one, which is seeded per process. It consumes 16 bytes per
+/// multiplication, so integers are mixed in pairs. Its output is part of the store's format.
 #[derive(Debug, Clone)]
 pub struct StableHasher {
     state: u64,
-    /// A number that waits for another.
-    lone: Option<u64>,
+    /// An integer that waits for a second one, with which it is mixed.
+    pending: Option<u64>,
 }
 
-/// Both halves of a product.
+/// Multiplies to 128 bits, and XORs the two halves of the product.
 #[inline]
-fn folded(a: u64, b: u64) -> u64 {
+fn folded_multiply(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
     (product as u64) ^ ((product >> 64) as u64)
 }
@@ -40,9 +40,9 @@ fn word(bytes: [u8; 8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
-/// The last word of a slice that is longer than eight bytes, which may overlap the one before; of a shorter one, all of
-/// it.
-fn ends(bytes: &[u8]) -> (u64, u64) {
+/// Returns the first and the last 8 bytes of a slice, which may overlap. Of a shorter slice it returns the first and the
+/// last 4 bytes, and of one with fewer than 4, all bytes and 0.
+fn end_words(bytes: &[u8]) -> (u64, u64) {
     if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
         return (word(*first), word(*last));
     }
@@ -57,7 +57,7 @@ impl StableHasher {
     /// A hasher that begins with `seed`.
     #[inline]
     pub fn new(seed: u64) -> Self {
-        Self { state: seed ^ START, lone: None }
+        Self { state: seed ^ START, pending: None }
     }
 
     /// Hashes one value, chained onto `seed`.
@@ -70,22 +70,22 @@ impl StableHasher {
     #[inline]
     fn mix(&mut self, a: u64, b: u64) {
         // The old state goes in twice, so that no input can make it vanish.
-        self.state = folded(a ^ MULTIPLIER, b ^ self.state).wrapping_add(self.state.rotate_left(29));
+        self.state = folded_multiply(a ^ MULTIPLIER, b ^ self.state).wrapping_add(self.state.rotate_left(29));
     }
 }
 
 impl Hasher for StableHasher {
     fn write(&mut self, bytes: &[u8]) {
-        if let Some(lone) = self.lone.take() {
-            self.state ^= lone.wrapping_mul(OTHER) ^ OTHER;
+        if let Some(lone) = self.pending.take() {
+            self.state ^= lone.wrapping_mul(MULTIPLIER_2) ^ MULTIPLIER_2;
         }
         // The last one to sixteen bytes are taken from the end, together with the length.
         for pair in bytes[..bytes.len().saturating_sub(1)].as_chunks::<16>().0 {
-            let (a, b) = ends(pair);
+            let (a, b) = end_words(pair);
             self.mix(a, b);
         }
-        let (a, b) = ends(bytes.last_chunk::<16>().map_or(bytes, |last| last));
-        self.mix(a, b ^ (bytes.len() as u64).wrapping_mul(OTHER));
+        let (a, b) = end_words(bytes.last_chunk::<16>().map_or(bytes, |last| last));
+        self.mix(a, b ^ (bytes.len() as u64).wrapping_mul(MULTIPLIER_2));
     }
     #[inline]
     fn write_u8(&mut self, n: u8) {
@@ -101,9 +101,9 @@ impl Hasher for StableHasher {
     }
     #[inline]
     fn write_u64(&mut self, n: u64) {
-        match self.lone.take() {
+        match self.pending.take() {
             Some(lone) => self.mix(lone, n),
-            None => self.lone = Some(n),
+            None => self.pending = Some(n),
         }
     }
     #[inline]
@@ -112,12 +112,12 @@ impl Hasher for StableHasher {
     }
     #[inline]
     fn finish(&self) -> u64 {
-        let lone = self.lone.map_or(0, |lone| lone.wrapping_mul(OTHER) ^ OTHER);
-        folded(self.state ^ lone ^ OTHER, MULTIPLIER) ^ self.state
+        let lone = self.pending.map_or(0, |lone| lone.wrapping_mul(MULTIPLIER_2) ^ MULTIPLIER_2);
+        folded_multiply(self.state ^ lone ^ MULTIPLIER_2, MULTIPLIER) ^ self.state
     }
 }
 
-/// The hasher of what lasts: its outcome stands in ids, plans and files.
+/// The hasher behind [`digest_of`] and [`checksum`]. Its output is stored in ids, plans and files, so it must never change.
 #[derive(Debug)]
 struct LastingHasher(u64);
 
@@ -135,7 +135,7 @@ impl LastingHasher {
 }
 
 impl Hasher for LastingHasher {
-    // In the build of the tests, an unoptimised crate must still digest large files with optimised code.
+    // In test builds this is not inlined, so that an unoptimised crate still digests large files with optimised code.
     #[cfg_attr(debug_assertions, inline(never))]
     #[cfg_attr(not(debug_assertions), inline)]
     fn write(&mut self, bytes: &[u8]) {
@@ -175,7 +175,7 @@ impl Hasher for LastingHasher {
     }
 }
 
-/// Hashes one value, chained onto `seed`, for what lasts: ids that are derived, and draws.
+/// Hashes one value, chained onto `seed`. This is for results that are stored or repeated: derived ids, and random draws.
 #[inline]
 pub fn digest_of<T: Hash + ?Sized>(seed: u64, value: &T) -> u64 {
     let mut hasher = LastingHasher::new(seed);
@@ -199,7 +199,7 @@ pub fn checksum(event: &Event) -> u64 {
         hasher.write_u64(text.len() as u64);
         hasher.write(text.as_bytes());
     }
-    // None of them leave no mark, since there were none in the files of former versions.
+    // An event without attributes adds nothing here, so that checksums from versions without attributes stay valid.
     for text in attributes.iter().flat_map(|(name, value)| [name, value]) {
         hasher.write_u64(text.len() as u64);
         hasher.write(text.as_bytes());

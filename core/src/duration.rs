@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Reads a number with its unit: `250ms`, `90s`, `1.5m`, `2h`. None if it is no such text, or more than 64 bits of
-/// microseconds hold.
+/// Parses a number with its unit: `250ms`, `90s`, `1.5m`, `2h`. Returns `None` for any other text, or if the microseconds
+/// do not fit into 64 bits.
 pub fn parse(text: &str) -> Option<Duration> {
     let unit_at = text.find(|letter: char| !letter.is_ascii_digit() && letter != '.')?;
     let (number, unit) = text.split_at(unit_at);
@@ -16,7 +16,7 @@ pub fn parse(text: &str) -> Option<Duration> {
     };
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let whole = if whole.is_empty() && !fraction.is_empty() { 0 } else { whole.parse::<u64>().ok()? };
-    // In whole numbers, so that no digit is rounded.
+    // Integer arithmetic is used, so that no digit is rounded.
     let fraction_us = match fraction {
         "" => 0,
         digits if digits.len() <= 9 => {
@@ -27,7 +27,7 @@ pub fn parse(text: &str) -> Option<Duration> {
     whole.checked_mul(unit_us)?.checked_add(fraction_us).map(Duration::from_micros)
 }
 
-/// `0.8 s`, `12 s`, `3 min 5 s`, `2 h 4 min`.
+/// Formats a duration for people: `0.8 s`, `12 s`, `3 min 5 s`, `2 h 4 min`.
 pub fn show(duration: Duration) -> String {
     let seconds = duration.as_secs_f64();
     let whole = seconds.round() as u64;

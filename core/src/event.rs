@@ -1,4 +1,4 @@
-//! Events, what publishers expect of keys, and the receipts.
+//! Events, the expectations that publishers have of keys, and the receipts with which the bus responds.
 
 use std::{
     borrow::Cow,
@@ -20,14 +20,14 @@ use crate::{
     time::WallTime,
 };
 
-/// An event's payload: any JSON value, kept as the text it came as, so that nothing of it is lost or reformatted.
+/// An event's payload: any JSON value. Its original text is kept, so that nothing is lost or reformatted.
 #[derive(Clone)]
 pub struct Data(Text);
 
 #[derive(Clone)]
 enum Text {
     Plain(Arc<RawValue>),
-    /// With [personal](crate::personal) fields.
+    /// A payload with [personal](crate::personal) fields.
     Separated(Arc<SplitData>),
 }
 
@@ -54,20 +54,20 @@ impl Data {
         RawValue::from_string(text.into()).map(Self::of_raw)
     }
 
-    /// Reads the payload as a `T`, by what it says: `100.0` is a whole number, too, and of fields of the same name the
-    /// last one counts. What an old log holds and no reader takes (half of a character, a number beyond all others) is
-    /// read as [`json::readable`] shows it, so that one such event ends no service.
+    /// Deserializes the payload as a `T`, leniently: `100.0` counts as an integer, and of duplicate fields the last one wins.
+    /// What an old log may hold and no parser accepts (a lone surrogate, a number out of range) is read as [`json::readable`]
+    /// shows it, so that one such event stops no service.
     pub fn to<'a, T: Deserialize<'a>>(&'a self) -> Result<T, serde_json::Error> {
         serde_json::from_str(self.as_str()).or_else(|error| {
             let readable = json::readable(self.as_str());
             let mut value: serde_json::Value = serde_json::from_str(&readable)?;
-            make_whole(&mut value);
-            // The first error names the place, if all that is wrong is the shape.
+            floats_to_integers(&mut value);
+            // If only the shape is wrong, the first error is returned, because it has the line and the column.
             T::deserialize(value).map_err(|shape| if matches!(readable, Cow::Borrowed(_)) { error } else { shape })
         })
     }
 
-    /// The first place that not everyone could read; none in what a bus accepts.
+    /// Returns the first part that some JSON parsers could not read. A payload that a bus accepts has none.
     pub fn flaw(&self) -> Option<json::Unreadable> {
         json::flaw(self.as_str())
     }
@@ -75,18 +75,18 @@ impl Data {
     /// Whether it is nested deeper than this.
     pub fn is_deeper_than(&self, depth_max: usize) -> bool {
         let bytes = self.as_str().as_bytes();
-        // Hardly any payload has so many brackets at all, and counting them is quick.
+        // A fast path: few payloads have that many brackets in total.
         if bytes.iter().filter(|byte| matches!(byte, b'[' | b'{')).count() <= depth_max {
             return false;
         }
-        let (mut depth, mut in_text, mut escaped) = (0_usize, false, false);
+        let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
         for byte in bytes {
             match byte {
                 _ if escaped => escaped = false,
-                b'\\' if in_text => escaped = true,
-                b'"' => in_text = !in_text,
-                b'[' | b'{' if !in_text => depth += 1,
-                b']' | b'}' if !in_text => depth = depth.saturating_sub(1),
+                b'\\' if in_string => escaped = true,
+                b'"' => in_string = !in_string,
+                b'[' | b'{' if !in_string => depth += 1,
+                b']' | b'}' if !in_string => depth = depth.saturating_sub(1),
                 _ => {}
             }
             if depth > depth_max {
@@ -112,7 +112,7 @@ impl Data {
         }
     }
 
-    /// The text alone, as it would come over the wire.
+    /// Returns only the JSON text, as it would come over the wire.
     pub(crate) fn plain(&self) -> Self {
         self.separated().map_or_else(|| self.clone(), |separated| Self::of_raw(separated.shown.clone()))
     }
@@ -129,9 +129,9 @@ impl Data {
     }
 }
 
-/// Writes whole numbers as such, which programs with floats may not have done.
-fn make_whole(value: &mut serde_json::Value) {
-    /// Up to here a float has every whole number.
+/// Turns whole floats such as `100.0` into integers, since programs that have only floats may write them that way.
+fn floats_to_integers(value: &mut serde_json::Value) {
+    /// Up to this value, a float can represent every integer.
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     match value {
         serde_json::Value::Number(number) if number.is_f64() => {
@@ -140,8 +140,8 @@ fn make_whole(value: &mut serde_json::Value) {
                 *number = (float as i64).into();
             }
         }
-        serde_json::Value::Array(items) => items.iter_mut().for_each(make_whole),
-        serde_json::Value::Object(fields) => fields.values_mut().for_each(make_whole),
+        serde_json::Value::Array(items) => items.iter_mut().for_each(floats_to_integers),
+        serde_json::Value::Object(fields) => fields.values_mut().for_each(floats_to_integers),
         _ => {}
     }
 }
@@ -152,7 +152,7 @@ impl std::fmt::Debug for Data {
     }
 }
 
-/// Equal texts are equal at once; other texts are equal when they say the same: see [`json::same`].
+/// Two payloads are equal if their texts are identical, or if they have the same JSON value: see [`json::same`].
 impl PartialEq for Data {
     fn eq(&self, other: &Self) -> bool {
         json::same(self.as_str(), other.as_str())
@@ -208,7 +208,7 @@ pub struct Event {
     pub key: Key,
     /// Its number within its key.
     pub version: Version,
-    /// Shared by all that came of one request.
+    /// The id shared by all events that one request has caused.
     pub correlation: CorrelationId,
     /// The event that caused it; none for the first of a correlation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -217,9 +217,9 @@ pub struct Event {
     pub time: WallTime,
     /// Who published it.
     pub source: Source,
-    /// What it says.
+    /// The payload.
     pub data: Data,
-    /// What else its publisher says of it, such as the trace that it belongs to.
+    /// Further metadata from its publisher, such as the trace that it belongs to.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
 }
@@ -290,8 +290,8 @@ pub struct NewEvent {
     /// What is demanded of the key's head.
     #[serde(default)]
     pub expectation: Expectation,
-    /// None takes that of the cause; without a cause it begins a new one, named after the id of the batch's first
-    /// event.
+    /// If this is `None`, the event gets the correlation of its cause. Without a cause it begins a new one, which is named
+    /// after the id of the batch's first event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation: Option<CorrelationId>,
     /// Must name an earlier event of the same correlation. A completion's events get theirs from the bus.
@@ -300,17 +300,17 @@ pub struct NewEvent {
     /// Who publishes; an instance may leave it out, and may not claim another's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
-    /// What it says.
+    /// The payload.
     #[serde(default)]
     pub data: Data,
-    /// What else the publisher says of it; no part of what makes it the same event.
+    /// Further metadata from the publisher. It is ignored in deciding whether two events are the same.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
 }
 
 impl NewEvent {
-    /// An event that takes the next version of its key, whatever that is. What else there is to say of it, the methods
-    /// below say, so that programs need not name every field.
+    /// Creates an event that takes the next version of its key, whatever that is. The methods below set the other fields, so
+    /// that programs need not name every one.
     ///
     /// ```
     /// use dacapo_core::{EventId, EventType, Expectation, Key, NewEvent, Source, Version};
@@ -374,8 +374,8 @@ impl NewEvent {
         Self { attributes, ..self }
     }
 
-    /// The event as a log has it that accepted it there: for tests of what reads events. Without a correlation it
-    /// begins one that bears its id; without a source, nobody knows who published it, and the source is `unknown`.
+    /// Returns the event as a log would hold it at this position, for tests of code that reads events. Without a correlation
+    /// it begins one with its own id. Without a source, the source is `unknown`.
     pub fn accepted(self, position: Position, version: Version, time: WallTime) -> Event {
         let Self { id, event_type, key, expectation: _, correlation, causation, source, data, attributes } = self;
         let correlation = correlation.unwrap_or_else(|| CorrelationId::of(id.clone()));
@@ -407,7 +407,7 @@ pub enum Receipt {
         /// When it was accepted, by the bus's wall clock.
         time: WallTime,
     },
-    /// An expectation or a guard did not hold: the ground is stale.
+    /// An expectation or a guard did not hold: the publisher's view of a key is stale.
     Inconsistent {
         /// The key whose head differs.
         key: Key,
@@ -430,8 +430,8 @@ pub enum Receipt {
 
 /// Why an event or a message can never be accepted as it is.
 ///
-/// Every peer that was ever released knows these words and no others, and cannot read an answer with another one. So
-/// what is refused for a new reason bears the word that comes nearest, and its message says the rest.
+/// Every released peer knows exactly these names, and cannot read a response with another one. So a new reason for refusing
+/// uses the nearest existing name, and its message says the rest.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -446,7 +446,7 @@ pub enum Refusal {
     /// Not everyone could read the payload: it is nested deeper than the limit, or has half of a character, or a number
     /// that is too large. A reason that this version does not know is read as this one.
     DataTooDeep,
-    /// One id stands twice in the batch.
+    /// One id occurs twice in the batch.
     IdTwiceInBatch,
     /// Some ids of the batch are in the log, and others are not.
     BatchPartlyKnown,
@@ -454,7 +454,7 @@ pub enum Refusal {
     IdHasOtherContent,
     /// Keys, types, sources and ids that begin with `$` belong to the bus.
     Reserved,
-    /// The source is missing, or is not the service that speaks.
+    /// The source is missing, or is not the sending service.
     Source,
     /// The causation names no event in the log.
     UnknownCause,
@@ -476,7 +476,7 @@ impl Serialize for Refusal {
     }
 }
 
-/// A word of a later version is no reason to give up the connection: the message beside it says what is wrong.
+/// An unknown name from a later version must not end the connection. The message beside it says what is wrong.
 impl<'de> Deserialize<'de> for Refusal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let word = String::deserialize(deserializer)?;

@@ -1,4 +1,4 @@
-//! Patterns of names: `*` stands for any characters, none included; all else for itself.
+//! Patterns of names: `*` matches any number of characters, even none, and every other character matches itself.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ impl Glob {
         crate::names::Key::new(text.as_str()).map(|_| Self(text))
     }
 
-    /// For a text that is known to be right, such as a literal.
+    /// Creates a pattern from a text that is known to be valid, such as a literal.
     ///
     /// # Panics
     /// When it is not.
@@ -30,58 +30,58 @@ impl Glob {
         }
     }
 
-    /// The pattern of everything.
+    /// The pattern that matches everything.
     pub fn all() -> Self {
         Self("*".to_owned())
     }
 
-    /// Whether the name is of this pattern.
+    /// Whether `name` matches this pattern.
     pub fn matches(&self, name: &str) -> bool {
         matches(&self.0, name)
     }
 }
 
-/// Whether the whole text is as the pattern says, in which `*` stands for any characters, or none. It takes at most as
-/// many steps as the product of both lengths.
+/// Whether the whole `text` matches `pattern`, in which `*` stands for any number of characters. It takes at most as many
+/// steps as the product of both lengths.
 pub fn matches(pattern: &str, text: &str) -> bool {
-    fits(pattern, text, false)
+    glob_match(pattern, text, false)
 }
 
-/// Matches like [`matches()`], with `?` for any single character, as in Redis's `KEYS`. Sets in brackets are not taken.
+/// Matches like [`matches()`], with `?` for any single character, as in Redis's `KEYS`. Sets in brackets are not supported.
 pub fn matches_redis(pattern: &str, text: &str) -> bool {
-    fits(pattern, text, true)
+    glob_match(pattern, text, true)
 }
 
-fn fits(pattern: &str, text: &str, takes_single: bool) -> bool {
+fn glob_match(pattern: &str, text: &str, allows_any_char: bool) -> bool {
     let (pattern, bytes) = (pattern.as_bytes(), text.as_bytes());
-    let (mut at, mut of) = (0, 0);
-    // Where to go on if what follows the last star does not fit: the star takes one byte more.
-    let mut again: Option<(usize, usize)> = None;
-    while at < bytes.len() {
-        match pattern.get(of) {
+    let (mut text_at, mut pattern_at) = (0, 0);
+    // Where to resume in the pattern and the text if what follows the last star does not match. The star then takes one more byte.
+    let mut backtrack: Option<(usize, usize)> = None;
+    while text_at < bytes.len() {
+        match pattern.get(pattern_at) {
             Some(b'*') => {
-                again = Some((of + 1, at));
-                of += 1;
+                backtrack = Some((pattern_at + 1, text_at));
+                pattern_at += 1;
             }
-            Some(b'?') if takes_single && text.is_char_boundary(at) => {
-                of += 1;
-                at += text[at..].chars().next().map_or(1, char::len_utf8);
+            Some(b'?') if allows_any_char && text.is_char_boundary(text_at) => {
+                pattern_at += 1;
+                text_at += text[text_at..].chars().next().map_or(1, char::len_utf8);
             }
-            Some(byte) if *byte == bytes[at] && !(takes_single && *byte == b'?') => {
-                of += 1;
-                at += 1;
+            Some(byte) if *byte == bytes[text_at] && !(allows_any_char && *byte == b'?') => {
+                pattern_at += 1;
+                text_at += 1;
             }
-            _ => match again {
+            _ => match backtrack {
                 Some((behind_star, taken)) => {
-                    again = Some((behind_star, taken + 1));
-                    of = behind_star;
-                    at = taken + 1;
+                    backtrack = Some((behind_star, taken + 1));
+                    pattern_at = behind_star;
+                    text_at = taken + 1;
                 }
                 None => return false,
             },
         }
     }
-    pattern[of..].iter().all(|byte| *byte == b'*')
+    pattern[pattern_at..].iter().all(|byte| *byte == b'*')
 }
 
 impl TryFrom<String> for Glob {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::digest::StableHasher;
 
-/// A shared value beside its digest. It is written, compared and printed as the value is.
+/// A shared value with its digest. It is serialized, compared and printed like the value itself.
 pub struct Hashed<T>(Arc<(u64, T)>);
 
 impl<T: Hash> Hashed<T> {

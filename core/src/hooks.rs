@@ -1,5 +1,6 @@
-//! What a driver takes from outside, so that production and the simulator run the same start-up code: a clock, entropy,
-//! and hooks where a simulator can observe and inject faults. In production the hooks are [`NoHooks`].
+//! What a driver (the code that connects a state machine to IO) takes from outside: a clock, entropy, and hooks where a
+//! simulator can observe and inject faults. So production and the simulator run the same start-up code. Production uses
+//! [`NoHooks`].
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -13,11 +14,11 @@ use crate::{
 
 /// Tells the time.
 pub trait Clock: Send + Sync + 'static {
-    /// Both clocks at once.
+    /// Reads the monotonic clock and the wall clock at once.
     fn now(&self) -> Now;
 }
 
-/// Draws what need not be foreseen: incarnations, jitter.
+/// A source of random numbers, such as for incarnations and jitter.
 pub trait Entropy: Send + Sync + 'static {
     /// The next number.
     fn next_u64(&self) -> u64;
@@ -28,7 +29,7 @@ pub trait Entropy: Send + Sync + 'static {
 pub struct Point {
     /// Which place: `commit`, `send receipts`, `send deliver`, `send complete`, `handle`, …
     pub name: &'static str,
-    /// What it is about, so that draws and triggers depend on it and never on a running count.
+    /// What the point is about. Draws and triggers depend on this, and never on a running count.
     pub identity: Identity,
 }
 
@@ -49,23 +50,23 @@ pub enum Identity {
 /// What happens at a [`Point`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Go on.
+    /// Continue normally.
     Go,
-    /// Go on after this time; what comes behind waits too.
+    /// Continue after this time. Everything that follows waits too.
     Delay(Duration),
-    /// Lose this one thing: it is not done, and there is no error.
+    /// Skip this one action, without an error.
     Lose,
-    /// Do this one thing twice, as a process that lost count would. Only where a driver can: an instance that sends.
+    /// Do this action twice, as a process that has lost count would. Only an instance that sends supports this.
     Twice,
     /// Fail here with this reason (only where the process could fail by itself, as in a handler).
     Fail(String),
-    /// Stop dead: the driver returns at once, and nothing further is done.
+    /// Crash: the driver returns at once, and does nothing further.
     Die,
 }
 
-/// Where a simulator interferes and listens. Every method has the meaning of "nothing" by default.
+/// The places where a simulator interferes and observes. By default, every method behaves as in production.
 pub trait Hooks: Send + Sync + 'static {
-    /// Asked before each thing that a process does to the outside.
+    /// Called before each action of a process that affects the outside.
     fn before(&self, point: Point) -> Verdict {
         let _ = point;
         Verdict::Go
@@ -76,7 +77,7 @@ pub trait Hooks: Send + Sync + 'static {
         None
     }
 
-    /// Whether [`record`](Self::record) wants anything; machines then produce records too.
+    /// Whether [`record`](Self::record) wants records. If so, machines produce them too.
     fn recording(&self) -> bool {
         false
     }
@@ -86,13 +87,13 @@ pub trait Hooks: Send + Sync + 'static {
         let _ = (node, now, what);
     }
 
-    /// Is told where a connection of a bus comes from, before its first record, if the server knows that.
+    /// Called with the peer of a connection to a bus, before the connection's first record, if the server knows the peer.
     #[doc(hidden)]
     fn connects(&self, connection: u64, peer: SocketAddr) {
         let _ = (connection, peer);
     }
 
-    /// Whether commits that may wait do so from syncs of 1 ms on. In the runs of older plans it is 2 ms.
+    /// Whether commits may wait as soon as syncs take 1 ms. In the runs of older plans, the threshold is 2 ms.
     #[doc(hidden)]
     fn allows_least_commit_wait(&self) -> bool {
         true
@@ -123,7 +124,7 @@ pub trait Hooks: Send + Sync + 'static {
     }
 }
 
-/// No interference: production.
+/// The hooks of production, which never interfere.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoHooks;
 

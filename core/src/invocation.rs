@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Position, Timestamp, Version, finding::Source, underway};
 
-/// Bounds the memory of a run. A story lacks the lines of later invocations.
+/// At most this many invocations are kept, to bound the memory of a run. A story lacks the source lines of later ones.
 pub const INVOCATIONS_MAX: usize = 100_000;
-/// So many frames of a stack are looked at.
+/// At most this many frames of a stack are inspected.
 pub const FRAMES_MAX: usize = 64;
-/// A state is noted up to this length.
+/// A recorded state is truncated to this length.
 const STATE_CHARS_MAX: usize = 400;
 
-/// The innermost line is first, and line 0 stands for calls that the language has forgotten. When the run has ended, one source is
-/// left, whose outermost caller is the line that decided.
+/// A call stack, innermost line first. Line 0 stands for calls that the language has no record of. When the run has ended,
+/// only one source is left, whose outermost caller is the line that made the decision.
 pub type Stack = Vec<Source>;
 
 /// One run of a function of a service.
@@ -25,7 +25,7 @@ pub type Stack = Vec<Source>;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Invocation {
-    /// The last record before it.
+    /// The step of the last record before the invocation.
     pub step: u64,
     pub at: Timestamp,
     pub host: String,
@@ -45,7 +45,7 @@ pub struct Invocation {
     /// The type that implements a service or an entity in Rust. Its functions are looked up by this name.
     #[serde(skip)]
     pub rust_type: &'static str,
-    /// It is a listener of a script, which can have no effects but its events.
+    /// Whether the function is a listener of a script, which can have no effects other than its events.
     #[serde(skip)]
     pub is_script: bool,
     pub reads: Vec<Read>,
@@ -75,7 +75,7 @@ pub enum Kind {
     #[serde(rename = "applied")]
     Fold,
     ReadModel,
-    /// A service says that it starts later than the log. Only its line is noted.
+    /// A service declares that it starts later than the log. Only its line is recorded.
     Registration,
 }
 
@@ -110,7 +110,7 @@ pub struct Failure {
 
 impl Read {
     pub fn set_state(&mut self, state: &str) {
-        self.state = Some(clipped(state));
+        self.state = Some(truncate_state(state));
     }
 }
 
@@ -121,10 +121,10 @@ impl Failure {
 }
 
 impl Invocation {
-    /// Only the first read of a key is kept.
+    /// Records a read. Only the first read of a key is kept.
     pub fn add_read(&mut self, key: &str, version: Option<Version>, state: Option<&str>, stack: Stack) {
         if self.reads.iter().all(|read| read.key != key) {
-            self.reads.push(Read { key: key.to_owned(), version, state: state.map(clipped), stack });
+            self.reads.push(Read { key: key.to_owned(), version, state: state.map(truncate_state), stack });
         }
     }
 
@@ -152,37 +152,37 @@ impl Invocation {
 
 thread_local! {
     static IS_COLLECTING: Cell<bool> = const { Cell::new(false) };
-    static OPEN: RefCell<Option<Invocation>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<Invocation>> = const { RefCell::new(None) };
     static ENDED: RefCell<Vec<Invocation>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns the invocations that `work` makes on this thread, until its first simulated run has ended.
 pub fn collecting<T>(work: impl FnOnce() -> T) -> (T, Vec<Invocation>) {
-    let (was_collecting, former) = (IS_COLLECTING.replace(true), ENDED.take());
+    let (was_collecting, outer) = (IS_COLLECTING.replace(true), ENDED.take());
     let returned = work();
     IS_COLLECTING.set(was_collecting);
-    OPEN.set(None);
-    (returned, ENDED.replace(former))
+    CURRENT.set(None);
+    (returned, ENDED.replace(outer))
 }
 
 pub(crate) fn stop_collecting() {
     IS_COLLECTING.set(false);
 }
 
-/// Begins an invocation. One that was begun and not [ended](end) is void.
+/// Begins an invocation. An earlier one that was not [ended](end) is discarded.
 pub fn begin(fill: impl FnOnce(&mut Invocation)) {
     if IS_COLLECTING.get() {
         let (step, at) = underway::here().map_or((0, Timestamp(0)), |run| run.step());
         let mut invocation = Invocation { step, at, has_ended: true, ..Invocation::default() };
         fill(&mut invocation);
-        OPEN.set(Some(invocation));
+        CURRENT.set(Some(invocation));
     }
 }
 
-/// Adds to the invocation that has begun.
+/// Lets `add` change the current invocation, if there is one.
 pub fn note(add: impl FnOnce(&mut Invocation)) {
     if IS_COLLECTING.get() {
-        OPEN.with_borrow_mut(|open| {
+        CURRENT.with_borrow_mut(|open| {
             if let Some(open) = open {
                 add(open);
             }
@@ -190,18 +190,18 @@ pub fn note(add: impl FnOnce(&mut Invocation)) {
     }
 }
 
-/// How many invocations are kept so far.
+/// Returns how many invocations have been kept so far.
 pub fn count() -> usize {
     ENDED.with_borrow(Vec::len)
 }
 
-/// Keeps the invocation that has begun.
+/// Ends the current invocation, and keeps it.
 pub fn end() {
     if IS_COLLECTING.get() && count() < INVOCATIONS_MAX {
-        ENDED.with_borrow_mut(|ended| ended.extend(OPEN.take()));
+        ENDED.with_borrow_mut(|ended| ended.extend(CURRENT.take()));
     }
 }
 
-fn clipped(state: &str) -> String {
+fn truncate_state(state: &str) -> String {
     state.chars().take(STATE_CHARS_MAX).collect()
 }

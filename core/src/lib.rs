@@ -13,7 +13,7 @@
 //! # Ok::<(), serde_json::Error>(())
 //! ```
 //!
-//! To write a service, or to ask a bus, begin with `dacapo-service`, which exports what it needs of this crate.
+//! To write a service, or a client of a bus, begin with `dacapo-service`, which re-exports what it needs of this crate.
 //!
 //! No machine in this crate performs IO, reads a clock or draws a random number: time is a parameter, and whatever
 //! needs the outside is an output with an id, answered by a later input. That is why the bus that is deployed and

@@ -1,7 +1,7 @@
 //! Every limit, in one place, with its reason.
 //!
-//! Beyond a limit the answer is a clear error or back-pressure, never a drop. The constants bound what a single
-//! message may be; [`Limits`] bounds what the bus keeps and how long it waits, and can be configured.
+//! Exceeding a limit causes a clear error or back-pressure, never a silent drop. The constants bound a single message.
+//! [`Limits`] bounds what the bus keeps and how long it waits, and can be configured.
 
 use std::time::Duration;
 
@@ -20,15 +20,15 @@ pub const FRAME_BYTES_MAX: usize = 4 << 20;
 /// One event's payload. Larger things belong in a blob store, with their address in the event.
 pub const DATA_BYTES_MAX: usize = 1 << 20;
 
-/// The names and values of one event's attributes together, besides its time, its content type and its trace. Headers
-/// of HTTP, where CloudEvents carry them, end at about as much; more belongs into the data.
+/// The total size of the names and values of one event's attributes, apart from its time, content type and trace. HTTP
+/// headers, in which CloudEvents carry them, have about the same limit. Anything larger belongs in the data.
 pub const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 
-/// Attributes of one event. Each has a name, so that the limit of their bytes is reached first.
+/// The number of attributes of one event. Each has a name, so the limit on their bytes is always reached first.
 pub const ATTRIBUTES_MAX: usize = ATTRIBUTE_BYTES_MAX;
 
-/// How deep one event's payload may be nested. Readers of JSON give up at 128 levels, of which a frame takes some
-/// itself: what is deeper would enter the log, and no reader could then read it.
+/// How deeply one event's payload may be nested. JSON parsers give up at 128 levels, of which a frame takes some itself.
+/// A deeper payload would enter the log, and no reader could then read it.
 pub const DATA_DEPTH_MAX: usize = 100;
 
 /// Events in one publish or completion: a batch is one atomic commit and must not starve the others.
@@ -43,7 +43,7 @@ pub const TYPES_PER_KEY_MAX: usize = 64;
 
 /// Types that one service takes.
 pub const TYPES_PER_SERVICE_MAX: usize = 256;
-/// Events in memory of a service without an instance: enough to show what it waits with. The rest stays in the log.
+/// Events kept in memory for a service without an instance: enough to show what is waiting. The rest stays in the log.
 pub const UNATTENDED_PENDING_MAX: usize = 16;
 
 /// The most events in one page of a read or query: a page is one frame, and a frame has a limit.
@@ -53,14 +53,13 @@ pub const PAGE_EVENTS_MAX: usize = 1_000;
 /// one more event of the largest size, and the JSON around them, it still fits into a frame.
 pub const PAGE_BYTES_MAX: usize = 2 << 20;
 
-/// Names of tokens that there ever were: all are in memory, the revoked ones too. A name that was revoked may be used
-/// again.
+/// Distinct token names over the life of a log. All are kept in memory, even revoked ones. A revoked name may be used again.
 pub const TOKENS_MAX: usize = 10_000;
 
 /// Declarations of personal fields in a log: all go to each instance in one frame.
 pub const PERSONAL_RULES_MAX: usize = 256;
 
-/// Bytes of one of them, for the same reason.
+/// Bytes of one such declaration, for the same reason.
 pub const PERSONAL_RULE_BYTES_MAX: usize = 8 << 10;
 
 /// Fields of one declaration.
@@ -85,7 +84,7 @@ pub const FORGOTTEN_PERSONS_MAX: usize = 1_000_000;
 /// Values that one search for personal values compares with every event.
 pub const VALUES_SEARCHED_MAX: usize = 10_000;
 
-/// Places that such a search names; further ones are counted.
+/// Locations that such a search lists; further ones are only counted.
 pub const PLACES_NAMED_MAX: usize = 1_000;
 
 /// Pairs of a reader and a type whose last read is remembered: with the longest names they fit into one event.
@@ -94,14 +93,14 @@ pub const READINGS_MAX: usize = 1_000;
 /// Patterns of types that are retired: each event that is read is compared with all of them.
 pub const RETIREMENTS_MAX: usize = 256;
 
-/// The latest time of a timer: the end of the year 9999. A later one was given in the wrong unit.
+/// The latest time of a timer: the end of the year 9999. A later time must have been given in the wrong unit.
 pub const TIMER_TIME_MAX: crate::WallTime = crate::WallTime(253_402_300_800_000_000);
 
-/// Timers that fire together. Publishes and completions wait behind no more than these.
+/// Timers that fire together. Publishes and completions never wait behind more than this many.
 pub(crate) const TIMERS_AT_ONCE_MAX: usize = 256;
 
-/// A sixteenth more than `publishes_waiting_max` and its bytes is kept for connections that have nothing waiting.
-pub(crate) const PUBLISHES_RESERVE_SHARE: usize = 16;
+/// An extra sixteenth of `publishes_waiting_max`, and of its bytes, is reserved for connections that have nothing waiting.
+pub(crate) const PUBLISHES_RESERVE_DIVISOR: usize = 16;
 
 /// The longest pause of a delivery. After it the event comes again, and its instance may pause it anew.
 pub const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -109,14 +108,14 @@ pub const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// Characters of a pause's reason that the bus keeps, for each paused lane.
 pub(crate) const PAUSE_REASON_CHARS_MAX: usize = 200;
 
-/// An event is a suspect once it was open at this share of [`disconnects_max`](Limits::disconnects_max) in a row:
-/// early, so that those beside it are soon out of danger, and late enough that a rolling restart slows nothing down.
-const SUSPECTS_SHARE: u32 = 8;
+/// An event becomes a suspect after [`disconnects_max`](Limits::disconnects_max) divided by this many disconnects in a row.
+/// That is early enough to protect the events beside it, and late enough that a rolling restart slows nothing down.
+const SUSPECT_DIVISOR: u32 = 8;
 
-/// The longest that anything may be told to wait, in milliseconds: a hundred years. Longer, and sums of time are wrong.
+/// The longest configurable wait, in milliseconds: a hundred years. With longer ones, sums of times would be wrong.
 const MILLIS_MAX: u64 = 36_500 * 24 * 60 * 60 * 1_000;
 
-/// The most of anything: as good as no limit, and far from where sums and products of limits end.
+/// The largest configurable count. It is as good as no limit, and sums and products of limits stay far from overflowing.
 const COUNT_MAX: u64 = 1 << 48;
 
 /// What a limit counts.
@@ -130,7 +129,7 @@ pub enum Unit {
     PerSecond,
 }
 
-/// What a limit may be set to. Below, a bus refuses or delivers nothing, although it runs; above, it cannot count.
+/// The allowed values of a limit. Below them, a bus runs but accepts or delivers nothing. Above them, its counters overflow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Range {
     /// The field of [`Limits`].
@@ -148,7 +147,7 @@ impl Range {
         Self { name, unit: Unit::Count, least, most: COUNT_MAX }
     }
 
-    /// Of what is counted in 32 bits.
+    /// The range of a limit that is counted in 32 bits.
     const fn small_count(name: &'static str, least: u64) -> Self {
         Self { most: u32::MAX as u64, ..Self::count(name, least) }
     }
@@ -177,7 +176,7 @@ pub struct Limits {
     pub services_max: usize,
     /// Instances of one service at once, connected or within their grace.
     pub instances_per_service_max: usize,
-    /// A connection that is silent for longer is dead; also how soon an idle one is asked.
+    /// A connection that is silent for longer counts as dead. This also decides how soon an idle one is pinged.
     #[serde(with = "millis")]
     pub heartbeat_deadline: Duration,
     /// How long a disconnected instance keeps its lanes: long enough for a reconnect, short against a redelivery.
@@ -188,8 +187,8 @@ pub struct Limits {
     pub delivery_deadline: Duration,
     /// Open deliveries that an instance may ask for.
     pub credit_max: u32,
-    /// Open deliveries of one lane at once, all to the same owner: with 1, a hot lane completes one event a commit;
-    /// with 16 it keeps up with a publisher of its key, and one failure takes back little.
+    /// Open deliveries of one lane at once, all to the same owner. With 1, a busy lane completes one event per commit.
+    /// With 16, it keeps up with a publisher of its key, and one failure undoes little.
     pub lane_open_max: usize,
     /// The first back-off after a failure; it doubles with each further one.
     #[serde(with = "millis")]
@@ -212,9 +211,9 @@ pub struct Limits {
     pub idle_lanes_max: usize,
     /// Idle lanes moved to an instance that joins.
     pub idle_lanes_moved_max: usize,
-    /// Key heads remembered; the others are asked of the store.
+    /// Key heads that are cached; the others are looked up in the store.
     pub heads_max: usize,
-    /// Recent events remembered by id; older ones are asked of the store.
+    /// Recent events that are cached by id; older ones are looked up in the store.
     pub recent_events_max: usize,
     /// Events in one commit: bounds the time that a commit takes, and so the latency of those behind it.
     pub commit_events_max: usize,
@@ -231,26 +230,24 @@ pub struct Limits {
     /// Bytes queued for a connection that does not read; beyond it the connection is closed, and its deliveries go on
     /// elsewhere.
     pub send_queue_bytes_max: usize,
-    /// Connections and requests that the holders of one token may have open: one that leaks them does not lock the
-    /// others out.
+    /// Connections and requests that the holders of one token may have open, so that a client that leaks them does not lock
+    /// the others out.
     pub connections_per_token_max: usize,
-    /// Frames that one connection may send in a second; beyond it the bus reads slower, and nothing is lost. 0: as many
-    /// as it takes.
+    /// Frames that one connection may send in a second; beyond it the bus reads slower, and nothing is lost. 0: no limit.
     pub frames_per_second_max: u64,
     /// Bytes that one connection may send in a second; beyond it the bus reads slower. 0: no limit.
     pub bytes_per_second_max: u64,
-    /// Frames and requests in a second of all who show the same token together; beyond it the bus reads slower. 0: as
-    /// many as it takes.
+    /// Frames and requests in a second from all holders of one token together; beyond it the bus reads slower. 0: no limit.
     pub token_frames_per_second_max: u64,
-    /// Bytes in a second of all who show one token; beyond it the bus reads slower. 0: no limit.
+    /// Bytes in a second from all holders of one token together; beyond it the bus reads slower. 0: no limit.
     pub token_bytes_per_second_max: u64,
 }
 
 impl Limits {
-    /// Disconnects in a row with one event open after which it may be what ends its instances. From then on it is
-    /// handed out apart from others of its kind, so that the next disconnect tells which one it was.
+    /// After this many disconnects in a row with one event open, the event is suspected of crashing its instances. From then on
+    /// it is delivered apart from other suspects, so that the next disconnect shows which one is the cause.
     pub fn suspect_after(&self) -> u32 {
-        (self.disconnects_max / SUSPECTS_SHARE).max(1)
+        (self.disconnects_max / SUSPECT_DIVISOR).max(1)
     }
 
     /// The shortest and the longest time between two probes of a service's parked lanes: 10 s and 5 minutes by default.
@@ -260,7 +257,7 @@ impl Limits {
         (shortest, shortest * 30)
     }
 
-    /// What each of them may be set to. Settings of users are checked against it.
+    /// The allowed range of each limit. The settings of users are checked against it.
     pub const RANGES: &'static [Range] = &[
         Range::count("connections_max", 1),
         Range::count("services_max", 1),
@@ -286,13 +283,13 @@ impl Limits {
         Range::count("publishes_waiting_max", 1),
         Range::count("publishes_waiting_bytes_max", 1),
         Range::count("reads_per_connection_max", 1),
-        // So many heads still fit into a frame.
+        // This many heads still fit into a frame.
         Range { most: 10_000, ..Range::count("read_page_events", 1) },
         Range::count("streams_per_connection_max", 1),
         Range::count("send_queue_bytes_max", 1),
         Range::count("connections_per_token_max", 1),
         Range::per_second("frames_per_second_max", 1),
-        // Less, and a hello takes longer than a connection may be silent.
+        // With less, a hello would take longer than a connection may be silent.
         Range::per_second("bytes_per_second_max", 1 << 10),
         Range::per_second("token_frames_per_second_max", 1),
         Range::per_second("token_bytes_per_second_max", 1 << 10),

@@ -1,10 +1,10 @@
-//! The *lineage* of an event is a name that it gets again if the steps before it run again, whatever else they emit then.
-//! Default idempotency keys derive from it. An id cannot serve for that, since it counts all events of its step.
+//! The *lineage* of an event is a name that it gets again if the steps that led to it run again, whatever else they emit then.
+//! Default idempotency keys derive from it. An id cannot serve for that, since it depends on all events of its step.
 //!
 //! * The instance that emits an event derives its lineage, and writes it into an attribute.
-//! * A timer's event and the response to a call have the lineage that follows that of their request.
-//! * The attribute ends like its event's id, and is void on any other event. Publishers copy attributes to pass a trace on,
-//!   and two events with one lineage would lose a call.
+//! * A timer's event and the response to a call get a lineage that is derived from that of their request.
+//! * The attribute includes the end of its event's id, and is ignored on any other event. This is because publishers copy
+//!   attributes to pass a trace on, and two events with one lineage would lose a call.
 //! * An event without a lineage is known by its id.
 
 use sha2::{Digest as _, Sha256};
@@ -14,10 +14,10 @@ use crate::{
     event::{Event, NewEvent},
 };
 
-/// The attribute: the lineage, `@`, and the end of the event's id.
+/// The attribute whose value is the lineage, `@`, and the end of the event's id.
 pub const ATTRIBUTE: &str = "dacapolineage";
 
-/// How much of the id is in the attribute. That is enough to tell a copy, and keeps events small.
+/// How many characters of the id are in the attribute. They suffice to detect a copy, and keep events small.
 const ID_CHARS: usize = 8;
 
 /// The lineage of an event, if it has one of its own.
@@ -26,7 +26,7 @@ pub fn of(event: &Event) -> Option<&str> {
     (!lineage.is_empty() && event.id.as_str().ends_with(end_of_id)).then_some(lineage)
 }
 
-/// The lineage that a description of an event stands for.
+/// Derives a lineage from a description of an event.
 pub fn derive(description: &str) -> String {
     hex(&Sha256::digest(description)[..16])
 }

@@ -33,7 +33,7 @@ macro_rules! marks {
 }
 
 marks! {
-    /// Of the bus.
+    /// The marks of the bus.
     bus {
         REDELIVERED = "redelivered": "an event that was delivered once might never be delivered again";
         DEADLINE_PASSED = "deadline_passed": "a hung owner might keep its delivery for ever";
@@ -79,7 +79,7 @@ marks! {
         SERVICE_CATCHES_UP = "service_catches_up": "a service that is behind might never see what is in the log";
         RECOVERED_WITH_LANES_BEHIND = "recovered_with_lanes_behind": "a lane behind might be forgotten by a restart";
     }
-    /// Of a service instance.
+    /// The marks of a service instance.
     instance {
         GAP_SHOWN = "a delivery showed a gap in a state": "an event might be handled on a state that misses an earlier one";
         COMPLETION_ASKED_AFTER_SESSION = "a completion of a former session was asked again": "a completion whose response was lost with its connection might take effect twice, or never";
@@ -95,7 +95,7 @@ marks! {
     }
 }
 
-/// All of them.
+/// Returns all marks.
 pub fn all() -> impl Iterator<Item = &'static Mark> {
     bus::ALL.iter().chain(instance::ALL)
 }

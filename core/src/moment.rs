@@ -8,7 +8,7 @@ use crate::{
     store::{Page, Query, Read, Reader, StoreError},
 };
 
-/// A place in a log. Everything up to it has happened, the event at it too.
+/// A point in a log. Everything up to and including the event at that point has happened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Moment {
@@ -36,7 +36,7 @@ pub enum MomentError {
 }
 
 impl Moment {
-    /// The position of the last event that had happened; 0 if none had. A version without a key is one of `about`.
+    /// Returns the position of the last event that had happened, or 0 if none had. A version without a key refers to `about`.
     pub fn position(&self, log: &mut dyn Reader, about: Option<&Key>) -> Result<Position, MomentError> {
         let unknown = |why: String| Err(MomentError::Unknown(format!("there is no moment {self}: {why}")));
         let end = log.query(&Query { limit: 1, ..Query::default() })?.read_at;
@@ -81,11 +81,11 @@ impl FromStr for Moment {
         let version = || {
             let (key, version) = text.rsplit_once('@').or_else(|| Some(("", text.strip_prefix('v')?)))?;
             let key = if key.is_empty() { None } else { Some(Key::new(key.to_owned()).ok()?) };
-            Some(Self::Version(key, Version(number(version)?)))
+            Some(Self::Version(key, Version(parse_number(version)?)))
         };
-        let position = || number(text).map(|position| Self::Position(Position(position)));
+        let position = || parse_number(text).map(|position| Self::Position(Position(position)));
         let read = (text == "now").then_some(Self::Now).or_else(position).or_else(version);
-        read.or_else(|| time(text).map(Self::Time)).ok_or_else(|| {
+        read.or_else(|| parse_time(text).map(Self::Time)).ok_or_else(|| {
             MomentError::Unknown(format!(
                 "{text:?} is not a moment; use a time with its zone (2026-03-01T12:00Z), a position (4711) or a \
                  version (acc-3@7)"
@@ -106,14 +106,14 @@ impl fmt::Display for Moment {
     }
 }
 
-/// Digits only, and no more than a store can count.
-fn number(text: &str) -> Option<u64> {
+/// Parses a number that consists only of digits, and is small enough for a store.
+fn parse_number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.len() <= 18 && text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// A fraction is rounded up, so that the time of an event, as it is shown to the millisecond, includes that event.
-fn time(text: &str) -> Option<WallTime> {
-    // A number is a position, also one that is too large.
+/// Parses a time. A fraction is rounded up, so that an event's time, as shown to the millisecond, includes that event.
+fn parse_time(text: &str) -> Option<WallTime> {
+    // A bare number is a position, even one that is too large, so it is not read as microseconds.
     calendar::parse(text).filter(|it| it.form != TimeForm::Microseconds).map(|it| it.rounded_up)
 }
 

@@ -47,7 +47,7 @@ fn check(what: &'static str, text: &str, bytes_max: usize) -> Result<(), NameErr
     if text.len() > bytes_max {
         return Err(NameError::TooLong { what, bytes: text.len(), bytes_max });
     }
-    // Nearly all names are plain ASCII, which is told many bytes at a time if nothing ends the pass early.
+    // A fast path for printable ASCII, which nearly all names are. `fold` has no early exit, so it can be vectorised.
     if text.bytes().fold(true, |plain, byte| plain & (b' '..0x7F).contains(&byte)) {
         return Ok(());
     }
@@ -73,7 +73,7 @@ macro_rules! names {
                 Ok(Self(Text::from(text.as_ref())))
             }
 
-            /// For a text that is known to be right, such as a literal.
+            /// Creates a name from a text that is known to be valid, such as a literal.
             ///
             /// # Panics
             /// When it is not.
@@ -166,28 +166,28 @@ macro_rules! names {
 }
 
 names! {
-    /// The identity of an event; entering the log at most once, for ever.
+    /// The identity of an event. Each id enters the log at most once, ever.
     EventId = "an event id", limits::NAME_BYTES_MAX;
     /// What kind of fact an event is, such as `ConfirmedDebit`.
     EventType = "an event type", limits::NAME_BYTES_MAX;
     /// The consistency key: events that change the same thing share it (`acc-3`).
     Key = "a key", limits::NAME_BYTES_MAX;
-    /// Shared by all that came of one request.
+    /// The id shared by all events that one request has caused.
     CorrelationId = "a correlation id", limits::NAME_BYTES_MAX;
-    /// Who published an event: a service, or a customer that is none.
+    /// Who published an event: a service, or another client.
     Source = "a source", limits::NAME_BYTES_MAX;
     /// A named consumer; its instances share its work.
     ServiceName = "a service name", limits::SERVICE_NAME_BYTES_MAX;
     /// One process of a service.
     InstanceName = "an instance name", limits::SERVICE_NAME_BYTES_MAX;
-    /// What a bearer token is called; its secret is another thing.
+    /// The name of a bearer token, as opposed to its secret.
     TokenName = "a token's name", limits::SERVICE_NAME_BYTES_MAX;
     /// A host in a run: the bus, an instance, a customer.
     NodeName = "a node name", limits::NAME_BYTES_MAX;
 }
 
 impl Key {
-    /// For the entry that carries [`Only`](crate::wire::Only), which must differ from every key.
+    /// Creates a key without validation, for the entry that carries [`Only`](crate::wire::Only), which must differ from every key.
     pub(crate) fn unchecked(text: &str) -> Self {
         Self(Text::from(text))
     }
@@ -199,7 +199,7 @@ impl From<ServiceName> for Source {
     }
 }
 
-/// A correlation that an event begins is named after its id.
+/// A correlation is named after the id of the event that begins it.
 impl From<&EventId> for CorrelationId {
     fn from(id: &EventId) -> Self {
         Self(id.0.clone())

@@ -1,4 +1,4 @@
-//! Records as sentences, one line each: for the story of a failure, in a test or on the command line.
+//! Describes trace records as sentences of one line each, for the story of a failure in a test or on the command line.
 
 use std::fmt::{self, Write as _};
 
@@ -18,11 +18,11 @@ pub const TEXT_CHARS_MAX: usize = 160;
 /// A record in words.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoryLine {
-    /// Its number.
+    /// The record's number in the trace.
     pub step: u64,
     /// When, in microseconds of the run.
     pub at_us: u64,
-    /// Whose doing.
+    /// The node that did it.
     pub node: String,
     /// What happened.
     pub text: String,
@@ -36,11 +36,11 @@ impl fmt::Display for StoryLine {
     }
 }
 
-/// A record in words.
+/// Describes a record in words.
 pub fn line(record: &Record) -> StoryLine {
     let text = match &record.what {
-        What::Said { text } if record.node.as_str() == "simulator" => of_simulator(text),
-        what => words(what),
+        What::Said { text } if record.node.as_str() == "simulator" => reword_simulator(text),
+        what => describe(what),
     };
     StoryLine {
         step: record.step,
@@ -50,8 +50,8 @@ pub fn line(record: &Record) -> StoryLine {
     }
 }
 
-/// What the simulator does in a trial, in the words of the manual. The recorded text is part of a fingerprint, so it stays.
-fn of_simulator(recorded: &str) -> String {
+/// Rewords what the simulator does in a trial. The recorded text is part of a fingerprint, so it cannot change.
+fn reword_simulator(recorded: &str) -> String {
     if let Some(what) = recorded.strip_prefix("holds ") {
         format!("pauses {what}")
     } else if let Some(refusal) = recorded.strip_suffix("the provider is unavailable") {
@@ -70,7 +70,7 @@ fn shortened(text: &str) -> String {
     }
 }
 
-fn words(what: &What) -> String {
+fn describe(what: &What) -> String {
     match what {
         What::Started { incarnation } => format!("starts, incarnation {incarnation}"),
         What::Stopped { reason } => format!("stops: {reason}"),
@@ -106,8 +106,8 @@ fn words(what: &What) -> String {
         What::OperationSkipped { operation, because } => {
             format!("skips operation {operation}, since {because} is gone")
         }
-        What::FrameSent { frame, .. } => format!("sends {}", frame_words(frame)),
-        What::FrameReceived { frame, .. } => format!("receives {}", frame_words(frame)),
+        What::FrameSent { frame, .. } => format!("sends {}", describe_frame(frame)),
+        What::FrameReceived { frame, .. } => format!("receives {}", describe_frame(frame)),
         What::Connected { connection } => format!("connection {connection} opens"),
         What::Showed { connection, token: Some(token), rights } => {
             format!("connection {connection} shows the token {token}, which allows: {rights}")
@@ -117,7 +117,7 @@ fn words(what: &What) -> String {
         What::CommitSubmitted { sequence, events, completions } => {
             format!("submits commit {sequence}: {events} events, {completions} completions")
         }
-        What::CommitDurable { commit } => format!("commit {} is durable: {}", commit.sequence, commit_words(commit)),
+        What::CommitDurable { commit } => format!("commit {} is durable: {}", commit.sequence, describe_commit(commit)),
         What::CommitFailed { sequence, error } => format!("commit {sequence} fails: {error}"),
         What::Recovered { recovered } => {
             format!("recovers with term {} at position {}", recovered.term, recovered.position)
@@ -163,7 +163,7 @@ fn words(what: &What) -> String {
     }
 }
 
-fn commit_words(commit: &Commit) -> String {
+fn describe_commit(commit: &Commit) -> String {
     let mut parts: Vec<String> = commit
         .events
         .iter()
@@ -182,14 +182,14 @@ fn commit_words(commit: &Commit) -> String {
     if parts.is_empty() { "frontiers and lanes".to_owned() } else { parts.join(", ") }
 }
 
-fn frame_words(frame: &Frame) -> String {
+fn describe_frame(frame: &Frame) -> String {
     match frame {
-        Frame::ToBus(frame) => to_bus_words(frame),
-        Frame::FromBus(frame) => from_bus_words(frame),
+        Frame::ToBus(frame) => describe_to_bus(frame),
+        Frame::FromBus(frame) => describe_from_bus(frame),
     }
 }
 
-fn to_bus_words(frame: &ToBus) -> String {
+fn describe_to_bus(frame: &ToBus) -> String {
     match frame {
         ToBus::Hello(hello) => {
             format!("hello of {}/{}, incarnation {}", hello.service, hello.instance, hello.incarnation)
@@ -224,10 +224,10 @@ fn to_bus_words(frame: &ToBus) -> String {
     }
 }
 
-fn from_bus_words(frame: &FromBus) -> String {
+fn describe_from_bus(frame: &FromBus) -> String {
     match frame {
         FromBus::Receipts(receipts) => {
-            let receipts: Vec<String> = receipts.receipts.iter().map(receipt_words).collect();
+            let receipts: Vec<String> = receipts.receipts.iter().map(describe_receipt).collect();
             format!("receipts: {}", receipts.join(", "))
         }
         FromBus::Deliver(deliver) => {
@@ -253,7 +253,7 @@ fn from_bus_words(frame: &FromBus) -> String {
     }
 }
 
-fn receipt_words(receipt: &Receipt) -> String {
+fn describe_receipt(receipt: &Receipt) -> String {
     match receipt {
         Receipt::Accepted { position, version, .. } => format!("accepted at position {position} as version {version}"),
         Receipt::Duplicate { position, .. } => format!("duplicate of position {position}"),

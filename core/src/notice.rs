@@ -1,4 +1,4 @@
-//! System events that a person should hear of, as lines for the logs of the bus and of services.
+//! Describes the system events that an operator should know of, as lines for the logs of the bus and of services.
 
 use serde_json::Value;
 
@@ -14,12 +14,12 @@ use crate::{
 pub struct Notice {
     /// What happened, and what to do.
     pub sentence: String,
-    /// Events wait until something is done about it.
+    /// Whether events wait until somebody acts.
     pub needs_action: bool,
 }
 
-/// What to do about a courier that is paused since its log may have been restored.
-pub(crate) fn how_to_decide(courier: &str) -> String {
+/// Returns advice for a courier that is paused because its log may have been restored.
+pub(crate) fn restore_advice(courier: &str) -> String {
     format!(
         "After a restore, a resume sends calls twice: follow \"Maintenance, or a restore of data\" in docs/reference/restores.md. \
          After maintenance such as pg_repack, run `dacapo pause --resume {}`",
@@ -28,7 +28,7 @@ pub(crate) fn how_to_decide(courier: &str) -> String {
 }
 
 impl Notice {
-    /// The types of the events that have one.
+    /// The types of the events that have a notice.
     pub const TYPES: &[&str] = &["$Parked", PAUSED, RESUMED, "$Retried", "$Skipped", "$TypeNotTaken", "$TypesChanged"];
 
     /// The notice of an event, if it has one.
@@ -38,7 +38,7 @@ impl Notice {
             return None;
         }
         let data: Value = event.data.to().ok()?;
-        let field = |name: &str| words(&data[name]);
+        let field = |name: &str| one_line(&data[name]);
         let (service, key) = (field("service"), field("key"));
         let lane = format!("{} {}", quoted(&service), quoted(&key));
         let id = event.causation.as_ref().map_or("", |id| id.as_str());
@@ -57,7 +57,7 @@ impl Notice {
             ),
             PAUSED if data["by"] == PAUSED_FOR_DOUBT => format!(
                 "the calls of {service} are paused, since the log's rows were inserted anew while no bus ran. {}",
-                how_to_decide(&service)
+                restore_advice(&service)
             ),
             PAUSED => format!(
                 "an operator has paused {service}, so it gets no events until `dacapo pause --resume {}`",
@@ -98,16 +98,16 @@ impl Notice {
     }
 }
 
-/// On one line: the reason of a failure is a client's text.
-fn words(value: &Value) -> String {
+/// Formats a value as one line. Control characters are replaced, since the reason of a failure comes from a client.
+fn one_line(value: &Value) -> String {
     match value {
         Value::String(text) => text.replace(char::is_control, " "),
-        Value::Array(items) => items.iter().map(words).collect::<Vec<_>>().join(", "),
+        Value::Array(items) => items.iter().map(one_line).collect::<Vec<_>>().join(", "),
         other => other.to_string(),
     }
 }
 
-/// As one word for a shell: people paste the commands, and publishers choose the keys.
+/// Quotes `name` as one word for a shell, because people paste the commands, and publishers choose the keys.
 fn quoted(name: &str) -> String {
     let is_plain = name.chars().all(|it| it.is_alphanumeric() || "-_./:@".contains(it));
     if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }

@@ -1,4 +1,4 @@
-//! Where a log came from, if a fork or a join has made it.
+//! Records where a log came from, if it was created by a fork or a join.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,13 +9,13 @@ use crate::{
 
 const KEY: &str = "$origin";
 
-/// Stands in a completion in the place of an instance: the event was open when the log was forked.
+/// The instance name in the completion of an event that was still open when the log was forked.
 pub const FORKED_BY: &str = "$fork";
 
-/// Stands in a completion for an instance: the event was before the service's beginning in the store that it came from.
+/// The instance name in the completion of an event that, in its original store, came before the service's beginning.
 pub const JOINED_BY: &str = "$join";
 
-/// How a bus refuses what a timer has decided, on a log that [holds them](Origin::holds_timers).
+/// The message with which a bus refuses what a timer has decided, on a log that [holds timers](Origin::holds_timers).
 pub const TIMERS_HELD: &str = "this log is a fork on which timers have no effect; fork with --timers to change that";
 
 /// The data of `$Forked` and `$Joined`.
@@ -24,11 +24,11 @@ pub const TIMERS_HELD: &str = "this log is a fork on which timers have no effect
 pub struct Origin {
     /// One for a fork, two for a join.
     pub from: Vec<Parent>,
-    /// The hashes of the events are not those of a parent.
+    /// Whether the hashes of the events differ from those in a parent.
     pub new_chain: bool,
-    /// Deliveries that were open, and were passed over.
+    /// How many deliveries were open, and were skipped.
     pub passed_over: u64,
-    /// Timers of services do not fire.
+    /// Whether the timers of services are kept from firing.
     pub holds_timers: bool,
 }
 
@@ -37,22 +37,22 @@ pub struct Origin {
 pub struct Parent {
     /// Its file or address.
     pub store: String,
-    /// Up to where it was taken, as `position:hash`.
+    /// The last event that was taken from it, as `position:hash`.
     pub head: String,
 }
 
 impl Origin {
-    /// Asks for the newest event that tells one.
+    /// Returns the query for the newest event that records an origin.
     pub fn query() -> Query {
         Query { key: Some(Key::of(KEY)), newest_first: true, limit: 1, ..Query::default() }
     }
 
-    /// What such an event says.
+    /// Reads the origin from such an event.
     pub fn of(event: &Event) -> Option<Self> {
         (event.key.as_str() == KEY).then(|| event.data.to().ok())?
     }
 
-    /// The event that says it.
+    /// Builds the event that records this origin.
     pub fn event(&self) -> SystemEvent {
         let event_type = EventType::of(if self.from.len() > 1 { "$Joined" } else { "$Forked" });
         SystemEvent { key: Key::of(KEY), event_type, expectation: Expectation::Any, data: Data::of(self) }

@@ -1,8 +1,8 @@
 //! Planted bugs, with which the simulator is tested.
 //!
 //! Their names are always known, so that a binary without them can say so. Their effects exist only with the cargo
-//! feature `planted-bugs`, which a release build never has by default. A run's configuration plants a bug
-//! ([`Planted`]), never a global.
+//! feature `planted-bugs`, which a release build never has by default. A bug is planted through a run's configuration
+//! ([`Planted`]), never through a global variable.
 
 use serde::{Deserialize, Serialize};
 
@@ -107,7 +107,7 @@ impl std::str::FromStr for Bug {
 /// Whether this build carries the effects of the planted bugs.
 pub const BUILT_IN: bool = cfg!(feature = "planted-bugs");
 
-/// The bug that a run's configuration plants, if any; asking costs nothing in a build without the feature.
+/// The bug that a run's configuration plants, if any. Checking for it costs nothing in a build without the feature.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Planted(Option<Bug>);
 
@@ -125,7 +125,7 @@ impl Planted {
         self.0
     }
 
-    /// Whether to misbehave this way.
+    /// Whether `bug` is planted, so that the code should misbehave in that way.
     #[inline]
     pub fn is(self, bug: Bug) -> bool {
         BUILT_IN && self.0 == Some(bug)

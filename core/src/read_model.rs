@@ -15,7 +15,7 @@ pub const REPORTED: &str = "$ReadModelReported";
 
 const KEY_PREFIX: &str = "$read-models/";
 
-/// How a read model fares in one instance. An error's text stays with the instance, since it may hold personal values.
+/// The state of a read model in one instance. An error's text stays with the instance, since it may hold personal values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Report {
@@ -25,26 +25,26 @@ pub struct Report {
     pub instance: InstanceName,
     /// The incarnation of that instance.
     pub incarnation: u64,
-    /// How it fares.
+    /// Whether it fails, lags or keeps up.
     pub condition: Condition,
-    /// The position at which it fails, or else up to which it has taken the log. It is 0 before the first event.
+    /// The position at which it fails, or else up to which it has processed the log. It is 0 before the first event.
     pub position: Position,
 }
 
-/// How a read model fares.
+/// The condition of a read model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Condition {
     /// Its code fails, and is tried again.
     Failing,
-    /// It takes longer than it may to reach the end of the log.
+    /// It takes longer than allowed to reach the end of the log.
     Behind,
     /// It keeps up again.
     Current,
 }
 
-/// The service that alone may publish this event, if it is such a report.
+/// If `event` is a valid report, returns the only service that may publish it.
 pub(crate) fn reporter(event: &NewEvent) -> Option<ServiceName> {
     if event.event_type.as_str() != REPORTED || event.id.is_reserved() {
         return None;

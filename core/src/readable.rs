@@ -1,11 +1,11 @@
-//! What programs wrote, as text that can be shown anywhere: without codes of terminals, and on one line.
+//! Makes the output of programs safe to show anywhere: on one line, and without terminal escape sequences.
 
 use std::borrow::Cow;
 
 const ESCAPE: char = '\u{1b}';
 
-/// The text without colours and other codes of terminals. Tabs become spaces. Other control characters, and those that
-/// would turn the reading direction, are written as in Rust: `\n`, `\u{7}`.
+/// Returns the text without colours and other escape sequences. Tabs become spaces. Other control characters, and those that
+/// would change the reading direction, are escaped as in Rust: `\n`, `\u{7}`.
 pub fn readable(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_special) {
         return Cow::Borrowed(text);
@@ -15,7 +15,7 @@ pub fn readable(text: &str) -> Cow<'_, str> {
     while let Some(letter) = rest.chars().next() {
         rest = &rest[letter.len_utf8()..];
         match letter {
-            ESCAPE => rest = after_code(rest),
+            ESCAPE => rest = skip_sequence(rest),
             '\t' => shown.push_str("    "),
             _ if is_special(letter) => shown.extend(letter.escape_default()),
             _ => shown.push(letter),
@@ -28,15 +28,15 @@ fn is_special(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// What follows the code whose escape was just read. One that never ends takes nothing but its first letter.
-fn after_code(rest: &str) -> &str {
+/// Skips the escape sequence whose `ESCAPE` was just read. Of an unterminated one, only the first character is skipped.
+fn skip_sequence(rest: &str) -> &str {
     match rest.as_bytes().first() {
-        // Colours, cursor: numbers, then a letter.
+        // CSI, for colours and the cursor: numbers, then a letter.
         Some(b'[') => match rest[1..].find(|letter| ('@'..='~').contains(&letter)) {
             Some(end) => &rest[end + 2..],
             None => &rest[1..],
         },
-        // Titles, links: a text, then a bell, or another escape with a backslash.
+        // OSC, for titles and links: a text that ends with a bell, or with an escape and a backslash.
         Some(b']') => match rest.find(['\x07', ESCAPE]) {
             Some(end) if rest[end..].starts_with("\x1b\\") => &rest[end + 2..],
             Some(end) => &rest[end + 1..],

@@ -1,4 +1,4 @@
-//! Requests on record: the data of a `RequestAnswered` event.
+//! Recorded requests: the data of a `RequestAnswered` event.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -7,19 +7,19 @@ use serde_json::Value;
 
 use crate::{Event, Key, Position, Version, WallTime, bookkeeping::REQUEST_ANSWERED, uri};
 
-/// The answer to a request, and what was asked.
+/// The response to a request, and the request itself.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Answered {
     /// The HTTP status.
     pub status: u16,
-    /// The answer's body.
+    /// The response's body.
     pub body: String,
-    /// None in answers that older versions have kept.
+    /// This is `None` in events that older versions have written.
     pub request: Option<Recorded>,
 }
 
-/// What a request asked, and what its decision read. Headers are not kept, but for the two that are named here.
+/// A request, and what its decision read. Headers are not recorded, except for the two that are named here.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -28,10 +28,10 @@ pub struct Recorded {
     pub method: String,
     /// Such as `/accounts/{id}/withdraw`, or `timer NAME`.
     pub route: String,
-    /// What stood in the `{…}` of the path, and the query's fields.
+    /// The values of the `{…}` in the path, and the query's fields.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub parameters: BTreeMap<String, String>,
-    /// Null if there was none, or if it is left out.
+    /// The body. It is null if there was none, or if it is left out.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub body: Value,
     /// The header `Caller`.
@@ -39,37 +39,37 @@ pub struct Recorded {
     pub caller: Option<String>,
     /// The header `Idempotency-Key`.
     pub key: String,
-    /// What is not kept: the names of secret fields, or [`Self::BODY`].
+    /// What was not recorded: the names of secret fields, or [`Self::BODY`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
     /// The states that were read.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub read: BTreeMap<Key, Version>,
-    /// How far the view had come, if it was read.
+    /// The position that the view had reached, if it was read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub viewed: Option<Position>,
-    /// How many events the request wrote. They stand just before its answer.
+    /// How many events the request wrote. They come directly before its `RequestAnswered` in the log.
     pub emitted: u64,
-    /// The route's events were refused as inconsistent, and the service wrote these in their place.
+    /// Whether the route's events were refused as inconsistent, and the service wrote these instead.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub replaced: bool,
-    /// What the clock showed to the route. Older releases did not record it, and clients do only if they are told.
+    /// The time that the route saw. Older releases did not record it, and clients do so only if they are configured to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<WallTime>,
 }
 
 impl Answered {
-    /// What an event says, if it is a kept answer.
+    /// Reads the data of `event`, if it is a `RequestAnswered`.
     pub fn of(event: &Event) -> Option<Self> {
         (event.event_type.as_str() == REQUEST_ANSWERED).then(|| event.data.to().ok()).flatten()
     }
 }
 
 impl Recorded {
-    /// Among what is left out: the whole body.
+    /// The entry in `left_out` that stands for the whole body.
     pub const BODY: &str = "the body";
 
-    /// Whether it is an interval of a timer, which an instance asks of itself.
+    /// Whether this is the tick of a timer, which an instance requests from itself.
     pub fn is_timer(&self) -> bool {
         self.route.starts_with("timer ")
     }
@@ -85,7 +85,7 @@ impl Recorded {
     }
 }
 
-/// `POST /accounts/1/withdraw 999900`: of a body with one field, the value says all.
+/// Formats like `POST /accounts/1/withdraw 999900`. Of a body with one field, only the value is shown.
 impl fmt::Display for Recorded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_timer() {
@@ -104,9 +104,9 @@ impl fmt::Display for Recorded {
 pub fn path_of(route: &str, parameters: &BTreeMap<String, String>) -> String {
     let (mut path, mut query) = (route.to_owned(), Vec::new());
     for (name, value) in parameters {
-        let places = [format!("{{{name}}}"), format!("{{*{name}}}")];
-        if let Some(place) = places.into_iter().find(|place| path.contains(place)) {
-            path = path.replace(&place, &uri::encoded(value));
+        let placeholders = [format!("{{{name}}}"), format!("{{*{name}}}")];
+        if let Some(placeholder) = placeholders.into_iter().find(|placeholder| path.contains(placeholder)) {
+            path = path.replace(&placeholder, &uri::encoded(value));
         } else {
             query.push(format!("{}={}", uri::encoded(name), uri::encoded(value)));
         }

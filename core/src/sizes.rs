@@ -1,7 +1,7 @@
-//! Which sizes a machine records in its trace: only those that changed enough, since recording each would cost more
-//! than the work.
+//! Decides which sizes a machine records in its trace: only those that have changed enough, since recording every one would
+//! cost more than the work itself.
 
-/// The sizes that were told last, each under a place of its own.
+/// The last recorded value of each of `N` sizes.
 #[derive(Debug, Clone)]
 pub struct SizesTold<const N: usize>([u64; N]);
 
@@ -12,9 +12,9 @@ impl<const N: usize> Default for SizesTold<N> {
 }
 
 impl<const N: usize> SizesTold<N> {
-    /// Whether this is news: it has doubled since it was told, or is beyond its limit, which is always told.
-    pub fn is_news(&mut self, place: usize, size: u64, limit: u64) -> bool {
-        let reported = &mut self.0[place];
+    /// Whether to record the size with this index: it has doubled since it was last recorded, or it exceeds its limit.
+    pub fn is_news(&mut self, index: usize, size: u64, limit: u64) -> bool {
+        let reported = &mut self.0[index];
         let news = size > limit || (size > 0 && size / 2 >= *reported);
         if news {
             *reported = size;

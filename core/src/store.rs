@@ -1,11 +1,14 @@
-//! What the bus asks of a store, and what it commits. The implementations are in `dacapo-backends`.
+//! The interface between the bus and its store: reads, look-ups and commits. The implementations are in `dacapo-backends`.
 //!
 //! A store does three things: it applies a [`Commit`] atomically and durably; it answers look-ups and reads, and names
 //! the position that they were read at; and it hands out terms, so that only one bus can ever write.
 //!
-//! A store must enforce these rules itself, as the last line of defence: an event id enters once; (key, version) enters
-//! once; (service, position) is completed once; positions are 1..m; a commit of an older term is refused. A violation
-//! is an error ([`StoreError::Violation`]) that stops the bus.
+//! A store must enforce these rules itself, as the last line of defence: each event id, each (key, version) and each completion
+//! of (service, position) occurs once; positions have no gaps; a commit of an older term is refused. A violation is an error
+//! ([`StoreError::Violation`]) that stops the bus.
+//!
+//! A service has *ended* an event if it has completed or skipped it. Up to its *frontier*, a service has ended all events,
+//! except in the *lanes behind*, which are listed separately so that a slow or parked key does not hold the frontier back.
 
 use std::{
     collections::BTreeMap,
@@ -28,15 +31,15 @@ use crate::{
 /// Everything that becomes durable together.
 #[derive(Debug, Clone, Default, PartialEq, Hash, Serialize, Deserialize)]
 pub struct Commit {
-    /// Counts this bus's commits from 1.
+    /// The number of this commit. Each bus counts from 1.
     pub sequence: u64,
     /// The term that the bus recovered with.
     pub term: Term,
-    /// In order of position, the first following the store's head.
+    /// The new events, in order of position. The first follows the end of the store's log.
     pub events: Vec<Arc<Event>>,
     /// What was completed or skipped.
     pub completions: Vec<Completion>,
-    /// Services registered or changed: the record replaces the former.
+    /// The services that were registered or changed. Each record replaces the previous one.
     pub services: Vec<ServiceRecord>,
     /// Frontiers that moved forward. Applied after `services`.
     pub frontiers: Vec<(ServiceName, Position)>,
@@ -61,7 +64,7 @@ impl Commit {
 pub enum Ended {
     /// An instance handled it.
     Completed,
-    /// An administrator passed it over for ever, or it was a system event that could not be handled.
+    /// An administrator skipped it for ever, or it was a system event that could not be handled.
     Skipped,
 }
 
@@ -78,13 +81,13 @@ pub struct Completion {
     pub version: Version,
     /// How it ended.
     pub ended: Ended,
-    /// Who handled it. If it was skipped: none, or `$move`, `$fork` or `$join` for what has passed it over.
+    /// The instance that handled the event. For a skipped one: `None`, or `$move`, `$fork` or `$join` for what skipped it.
     pub instance: Option<InstanceName>,
-    /// The lane's epoch then.
+    /// The lane's epoch at that time.
     pub epoch: u64,
-    /// Which delivery it was.
+    /// The number of the delivery attempt.
     pub attempt: u32,
-    /// When.
+    /// When the event ended.
     pub time: WallTime,
     /// The positions of the events that the handling produced, all in the same commit.
     pub produced: Vec<Position>,
@@ -111,15 +114,14 @@ impl Taken {
     }
 }
 
-/// A registered service. Its frontier is F: every event at or before F that it takes is done, or is in a lane on the
-/// list of lanes behind.
+/// A registered service.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ServiceRecord {
     /// Its name.
     pub name: ServiceName,
-    /// Sorted by type.
+    /// The types that it takes, sorted by type.
     pub types: Vec<Taken>,
-    /// F.
+    /// Every event up to this position that the service takes is done, or is in a lane on the list of lanes behind.
     pub frontier: Position,
 }
 
@@ -153,10 +155,10 @@ pub enum LaneChange {
     },
 }
 
-/// What a bus begins with.
+/// The state with which a bus starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Recovered {
-    /// Newer than every term handed out before; durable before this is returned.
+    /// The bus's term, which is newer than every earlier one. It is durable before this is returned.
     pub term: Term,
     /// The end of the log.
     pub position: Position,
@@ -169,25 +171,25 @@ pub struct Recovered {
     pub lanes: Vec<LaneRecord>,
 }
 
-/// An event of the bus's own, about something that was done outside of the machine: a token made, a backup taken.
+/// An event of the bus's own, about something that was done outside the machine, such as creating a token or a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SystemEvent {
-    /// A reserved one.
+    /// A reserved key.
     pub key: Key,
-    /// A reserved one.
+    /// A reserved type.
     pub event_type: EventType,
     /// What is demanded of the key's head.
     pub expectation: Expectation,
-    /// What it says.
+    /// The payload.
     pub data: Data,
 }
 
-/// The reserved key on which a service's system events stand.
+/// Returns the reserved key that holds a service's system events.
 pub fn service_key(service: &ServiceName) -> Key {
     Key::of(format!("$service/{service}"))
 }
 
-/// A key's head, as look-ups tell it.
+/// A key's head, as a look-up returns it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyHead {
     /// The latest version; 0: no event.
@@ -225,7 +227,7 @@ impl KeyHead {
     }
 }
 
-/// What the bus needs to know to judge messages.
+/// The facts that the bus needs from the store to validate messages.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LookUp {
     /// Are these in the log?
@@ -241,18 +243,18 @@ pub struct LookUp {
 pub struct Found {
     /// The end of the log when it was read: at or after every commit that was durable when the look-up was asked.
     pub read_at: Position,
-    /// Those that are in the log.
+    /// The requested events that are in the log.
     pub ids: BTreeMap<EventId, Arc<Event>>,
     /// One for each key that was asked for; version 0 for those without events.
     pub heads: BTreeMap<Key, KeyHead>,
-    /// Those that ended, with what they produced.
+    /// The requested completions that exist, with the events that each produced.
     pub completions: BTreeMap<(ServiceName, Position), Vec<Produced>>,
 }
 
 /// What the bus reads: for a service that catches up, a lane that is drained from the log, an instance.
 ///
-/// A page holds at most `limit` events or heads, never more than [`crate::limits::PAGE_EVENTS_MAX`] (0 means that),
-/// and ends early, as if its limit were reached, with the event that brings it to [`crate::limits::PAGE_BYTES_MAX`].
+/// A page holds at most `limit` events or heads, and never more than [`crate::limits::PAGE_EVENTS_MAX`], which 0 stands for.
+/// It ends early, as if its limit were reached, with the event that brings it to [`crate::limits::PAGE_BYTES_MAX`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Read {
@@ -264,7 +266,7 @@ pub enum Read {
         after: Position,
         /// Sorted by type.
         types: Vec<Taken>,
-        /// At most so many.
+        /// The most events to return.
         limit: usize,
     },
     /// Events of one key that the service takes and has not ended, up to a position. Answered by [`Page::Undone`].
@@ -279,7 +281,7 @@ pub enum Read {
         through: Position,
         /// Sorted by type.
         types: Vec<Taken>,
-        /// At most so many.
+        /// The most events to return.
         limit: usize,
     },
     /// One key's events. Answered by [`Page::Key`].
@@ -290,7 +292,7 @@ pub enum Read {
         after: Version,
         /// Empty for all.
         types: Vec<EventType>,
-        /// At most so many.
+        /// The most events to return.
         limit: usize,
     },
     /// The log. Answered by [`Page::Log`].
@@ -299,14 +301,14 @@ pub enum Read {
         after: Position,
         /// Empty for all.
         types: Vec<EventType>,
-        /// At most so many.
+        /// The most events to return.
         limit: usize,
     },
     /// The heads of the keys, in order. Answered by [`Page::Keys`].
     Keys {
         /// Exclusive; none for the first.
         after: Option<Key>,
-        /// At most so many.
+        /// The most heads to return.
         limit: usize,
     },
 }
@@ -332,8 +334,8 @@ pub enum Page {
     Undone {
         /// In order.
         events: Vec<UnhandledEvent>,
-        /// Everything up to here was looked at: the last event's position if the limit was reached, else where the
-        /// log ended (for a lane: `through` or the log's end, whichever is less).
+        /// Everything up to this position was examined. It is that of the last event if the limit was reached, or else the end
+        /// of the log (for a lane: `through` or the log's end, whichever is less).
         through: Position,
         /// The limit was reached: there may be more.
         more: bool,
@@ -369,11 +371,11 @@ pub enum Page {
     },
 }
 
-/// A question from outside (HTTP, terminal, viewer): every given condition must hold.
+/// A query from outside the bus (HTTP, terminal, viewer). Every given condition must hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Query {
-    /// Only events after this position (before it, if `newest_first`): the cursor. None: from the end that comes first.
+    /// Only events after this position, or before it with `newest_first`. `None` starts at the oldest or the newest event.
     pub cursor: Option<Position>,
     /// Only this key.
     pub key: Option<Key>,
@@ -394,7 +396,7 @@ pub struct Query {
     pub until: Option<WallTime>,
     /// From the end of the log backwards.
     pub newest_first: bool,
-    /// At most so many, and never more than [`crate::limits::PAGE_EVENTS_MAX`]; 0 means that.
+    /// The most events to return. It is capped at [`crate::limits::PAGE_EVENTS_MAX`], which 0 stands for.
     pub limit: usize,
 }
 
@@ -435,9 +437,9 @@ pub struct BackedUp {
 /// How far [`Store::clean`] has come.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cleaning {
-    /// It is done. These places, in words, are out of the store's reach and may still hold values.
+    /// Cleaning is done. The strings describe places that are out of the store's reach, and may still hold values.
     Done(Vec<String>),
-    /// A reader holds an older state of the store; ask again.
+    /// A reader holds an older state of the store; try again later.
     Waits,
 }
 
@@ -448,7 +450,7 @@ impl Cleaning {
     }
 }
 
-/// Why a store could not do it.
+/// Why an operation of a store has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// The medium failed; whether a commit happened is unknown.
@@ -463,9 +465,9 @@ pub enum StoreError {
         "this bus has term {mine}, the store has handed out term {current}: a newer bus has taken over; stop this one"
     )]
     Fenced {
-        /// The commit's.
+        /// The term of the commit.
         mine: Term,
-        /// The store's.
+        /// The newest term of the store.
         current: Term,
     },
     /// A commit would break what must always hold.
@@ -474,7 +476,7 @@ pub enum StoreError {
     /// What is stored is not what was written.
     #[error("the store is damaged: {0}; restore it from a backup")]
     Damaged(String),
-    /// It is no store, or one of a newer version.
+    /// The file or database is not a store, or is one of a newer version.
     #[error("{0}")]
     NotAStore(String),
 }
@@ -487,7 +489,7 @@ impl StoreError {
     }
 }
 
-/// Whether what may take long is still wanted. It is asked often, by the thread that does it.
+/// Returns whether a long operation should continue. The thread that runs the operation calls it often.
 pub type GoOn = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// Answers questions about what is durable.
@@ -496,26 +498,25 @@ pub trait Reader: Send {
     fn look_up(&mut self, look_up: &LookUp) -> Result<Found, StoreError>;
     /// Reads a page.
     fn read(&mut self, read: &Read) -> Result<Page, StoreError>;
-    /// Answers a question from outside.
+    /// Runs a query.
     fn query(&mut self, query: &Query) -> Result<QueryPage, StoreError>;
-    /// How a service ended an event and the others of its page: the completions of these positions, by service.
+    /// Returns the completions of the events at these positions, by service.
     fn completions(&mut self, positions: &[Position]) -> Result<Vec<Completion>, StoreError>;
-    /// The newest term that was handed out; a bus asks at every heartbeat.
+    /// Returns the newest term that was handed out. A bus calls this at every heartbeat.
     fn current_term(&mut self) -> Result<Term, StoreError>;
-    /// Reads what makes later answers cheaper, which may take long, for as long as `go_on` says so. Nothing depends on
-    /// it.
+    /// Warms the store's caches, which may take long, until `go_on` returns false. This is only an optimisation.
     fn warm_up(&mut self, go_on: &dyn Fn() -> bool) -> Result<(), StoreError> {
         let _ = go_on;
         Ok(())
     }
-    /// Makes a copy of one moment while the store is in use, checks it, and only then gives it its name: `to`, or one
-    /// beside the store. It overwrites nothing. At most so many bytes a second are written, if a rate is given.
+    /// Makes a consistent copy while the store is in use, checks it, and only then gives it its name: `to`, or one beside the
+    /// store. It overwrites nothing. `bytes_per_second` limits how fast it is written.
     fn back_up(&mut self, to: Option<&Path>, bytes_per_second: Option<u64>) -> Result<BackedUp, StoreError> {
         let _ = (to, bytes_per_second);
         Err(StoreError::NotAStore("this kind of store cannot be backed up while it is in use".to_owned()))
     }
-    /// Makes a backup while `go_on` says so. A backup that is stopped leaves no file, and is an error that says so.
-    /// A store that cannot stop in the midst of it makes it to its end.
+    /// Makes a backup, and stops if `go_on` returns false. A stopped backup leaves no file, and returns an error that says so.
+    /// A store that cannot stop midway finishes the backup.
     fn back_up_while(
         &mut self,
         to: Option<&Path>,
@@ -525,7 +526,7 @@ pub trait Reader: Send {
         let _ = go_on;
         self.back_up(to, bytes_per_second)
     }
-    /// The keys whose events have values of these persons; none if the store cannot tell.
+    /// Returns the keys whose events have values of these persons, or `None` if the store cannot know.
     #[doc(hidden)]
     fn keys_about(&mut self, persons: &[Key]) -> Result<Option<AffectedKeys>, StoreError> {
         let _ = persons;
@@ -541,7 +542,7 @@ pub trait Reader: Send {
 
 /// A store: what a bus writes to.
 pub trait Store: Reader {
-    /// Hands out a new term, durably, and tells what a bus begins with. Everything read is durable before it returns.
+    /// Hands out a new term, durably, and returns the state with which a bus starts. All that was read is durable by then.
     fn recover(&mut self) -> Result<Recovered, StoreError>;
     /// Applies a commit, durably and whole; on an error other than [`StoreError::Io`] nothing of it was applied.
     fn commit(&mut self, commit: &Commit) -> Result<(), StoreError>;
@@ -553,13 +554,13 @@ pub trait Store: Reader {
         Err(Cleaning::unsupported())
     }
 
-    /// Notes from now on what each commit changes, which [`Reader::changes`] needs.
+    /// Starts recording what each commit changes, which [`Reader::changes`] needs.
     #[doc(hidden)]
     fn note_changes(&mut self) -> Result<(), StoreError> {
         Err(StoreError::cannot_be_followed())
     }
 
-    /// Answers look-ups without reading the disk; none if the store cannot.
+    /// Returns an object that answers look-ups without reading the disk, or `None` if the store has none.
     fn glance(&self) -> Option<Arc<dyn QuickLookUp>> {
         None
     }
@@ -567,7 +568,7 @@ pub trait Store: Reader {
 
 /// Look-ups that a store answers from memory.
 pub trait QuickLookUp: fmt::Debug + Send + Sync {
-    /// The answer to a look-up, the same as [`Reader::look_up`] would give; none if it takes reading.
+    /// Returns the same answer as [`Reader::look_up`] would, or `None` if that requires reading the disk.
     fn look_up(&self, look_up: &LookUp) -> Option<Found>;
 }
 

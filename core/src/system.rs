@@ -18,7 +18,7 @@ use crate::{
     time::{Now, Timestamp, WallTime},
 };
 
-/// The system's clocks; the monotonic one counts from the making of this value.
+/// The system's clocks. The monotonic one counts from the creation of this value.
 #[derive(Debug, Clone)]
 pub struct SystemClock {
     start: Instant,
@@ -41,7 +41,7 @@ impl Default for SystemClock {
 impl Clock for SystemClock {
     #[expect(clippy::disallowed_methods, reason = "this is the one adapter of the system's wall clock")]
     fn now(&self) -> Now {
-        // A clock that is set before 1970 is told as 1970: nothing is ever decided by the wall clock.
+        // A time before 1970 is reported as 1970. Time-outs are not affected, since they use the monotonic clock.
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Now {
             monotonic: Timestamp(u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)),
@@ -50,12 +50,11 @@ impl Clock for SystemClock {
     }
 }
 
-/// Numbers that nobody can foresee by accident: incarnations and jitter. No defence against an adversary, and no
-/// source of secrets.
+/// Random numbers for incarnations and jitter. They are not cryptographically secure, and must not be used for secrets.
 #[derive(Debug, Default)]
 pub struct SystemEntropy {
     state: RandomState,
-    drawn: AtomicU64,
+    counter: AtomicU64,
 }
 
 impl SystemEntropy {
@@ -68,12 +67,12 @@ impl SystemEntropy {
 impl Entropy for SystemEntropy {
     fn next_u64(&self) -> u64 {
         let mut hasher = self.state.build_hasher();
-        hasher.write_u64(self.drawn.fetch_add(1, Ordering::Relaxed));
+        hasher.write_u64(self.counter.fetch_add(1, Ordering::Relaxed));
         hasher.finish()
     }
 }
 
-/// The real world, seen by the process of this name: the system's clocks and entropy, and hooks that do nothing.
+/// Returns the production `World` of the process `node`: the system's clocks and entropy, and hooks that do nothing.
 pub fn world(node: NodeName) -> World {
     World {
         node,

@@ -1,7 +1,7 @@
-//! The text of a name. Names are copied into every frame and record, and maps are keyed by them everywhere.
+//! The string type behind all names. Names are copied into every frame and record, and are the keys of many maps.
 //!
-//! Most are short, and stand in place: copying them touches no counter, and comparing them follows no pointer. A long one
-//! is shared, and its beginning stands in place, which decides nearly every comparison.
+//! Most names are short, and are stored inline: copying them touches no reference count, and comparing them follows no pointer.
+//! A long name is shared, and its first bytes are also stored inline, which decides nearly every comparison.
 
 use std::{
     cmp::Ordering,
@@ -11,14 +11,14 @@ use std::{
 
 use arcstr::ArcStr;
 
-/// How many bytes stand in place.
-const SHORT_BYTES_MAX: usize = 23;
+/// How many bytes are stored inline.
+const INLINE_BYTES_MAX: usize = 23;
 
-/// Its order, equality and hash are those of the `str`.
+/// A string with an inline prefix. Its order, equality and hash are those of the `str`.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Text {
-    /// The first bytes, filled up with zeros, and then the length; all long texts count as one byte more than fits.
-    head: [u8; SHORT_BYTES_MAX + 1],
+    /// The first bytes, padded with zeros, and then the length. For a long text, the length is one more than fits.
+    head: [u8; INLINE_BYTES_MAX + 1],
     long: Option<ArcStr>,
 }
 
@@ -31,11 +31,11 @@ impl Text {
 
 impl From<&str> for Text {
     fn from(text: &str) -> Self {
-        let mut head = [0; SHORT_BYTES_MAX + 1];
-        let kept = text.len().min(SHORT_BYTES_MAX);
-        head[..kept].copy_from_slice(&text.as_bytes()[..kept]);
-        head[SHORT_BYTES_MAX] = text.len().min(SHORT_BYTES_MAX + 1) as u8;
-        Self { head, long: (kept < text.len()).then(|| text.into()) }
+        let mut head = [0; INLINE_BYTES_MAX + 1];
+        let inline = text.len().min(INLINE_BYTES_MAX);
+        head[..inline].copy_from_slice(&text.as_bytes()[..inline]);
+        head[INLINE_BYTES_MAX] = text.len().min(INLINE_BYTES_MAX + 1) as u8;
+        Self { head, long: (inline < text.len()).then(|| text.into()) }
     }
 }
 
@@ -48,7 +48,7 @@ impl Deref for Text {
         match &self.long {
             Some(long) => long,
             // SAFETY: without a long text, `from` has copied a whole `str` of this length, and nothing changes it.
-            None => unsafe { str::from_utf8_unchecked(&self.head[..usize::from(self.head[SHORT_BYTES_MAX])]) },
+            None => unsafe { str::from_utf8_unchecked(&self.head[..usize::from(self.head[INLINE_BYTES_MAX])]) },
         }
     }
 }
@@ -63,8 +63,8 @@ impl PartialOrd for Text {
 impl Ord for Text {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let words = |index| self.word(index).cmp(&other.word(index));
-        words(0).then_with(|| words(1)).then_with(|| words(2)).then_with(|| match (&self.long, &other.long) {
+        let cmp_word = |index| self.word(index).cmp(&other.word(index));
+        cmp_word(0).then_with(|| cmp_word(1)).then_with(|| cmp_word(2)).then_with(|| match (&self.long, &other.long) {
             (Some(one), Some(other)) if !ArcStr::ptr_eq(one, other) => one.cmp(other),
             _ => Ordering::Equal,
         })
@@ -87,7 +87,7 @@ mod tests {
     fn order_equality_and_hash_are_those_of_the_text() {
         let endings = ["", "\0", "a", "b", "ab", "é", "\u{10ffff}"];
         let texts: Vec<String> =
-            (0..=SHORT_BYTES_MAX + 2).flat_map(|length| endings.map(|ending| "a".repeat(length) + ending)).collect();
+            (0..=INLINE_BYTES_MAX + 2).flat_map(|length| endings.map(|ending| "a".repeat(length) + ending)).collect();
         for a in texts.iter().map(String::as_str) {
             let one = Text::from(a);
             for b in texts.iter().map(String::as_str) {

@@ -1,4 +1,4 @@
-//! Text files of users, in the encodings that editors on Windows write, too.
+//! Decodes the text files of users, including the encodings that editors on Windows write.
 //!
 //! An editor may put a byte-order mark before a text, write UTF-16, and end lines with two characters. [`decode`] gives
 //! the same text for all of them, and refuses the rest with the reason and what to do. Every file that a user wrote is
@@ -6,21 +6,21 @@
 
 use std::str;
 
-/// Why bytes are no text.
+/// Why bytes are not valid text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// A letter of some older encoding, most likely.
+    /// A byte that is not UTF-8, most likely a character in some older encoding.
     #[error("line {line} holds the byte 0x{byte:02X}, which is not UTF-8; save the file as UTF-8")]
     Encoding {
         /// Counted from 1.
         line: usize,
-        /// The first byte that does not fit.
+        /// The first invalid byte.
         byte: u8,
     },
-    /// UTF-16 that says it is, and is not.
+    /// The file has the byte-order mark of UTF-16, but is not valid UTF-16.
     #[error("it begins as UTF-16 and does not go on so; save the file as UTF-8")]
     Utf16,
-    /// A binary file, or UTF-16 that does not say so.
+    /// A binary file, or UTF-16 without a byte-order mark.
     #[error("line {line} holds a zero byte, as binary files and unmarked UTF-16 do; give a text, saved as UTF-8")]
     Binary {
         /// Counted from 1.
@@ -28,20 +28,20 @@ pub enum NotText {
     },
 }
 
-/// For code that reads a file and decodes it in one go.
+/// For code that reads and decodes a file in one step.
 impl From<NotText> for std::io::Error {
     fn from(error: NotText) -> Self {
         Self::new(std::io::ErrorKind::InvalidData, error)
     }
 }
 
-/// The text of a file: without a byte-order mark, its lines ended by `\n` alone.
+/// Decodes a file into text without a byte-order mark, and with `\n` as its line ending.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     let text = match bytes {
-        [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xFE, 0xFF, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        [0xEF, 0xBB, 0xBF, rest @ ..] => utf8(rest)?.to_owned(),
-        _ => utf8(bytes)?.to_owned(),
+        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes)?,
+        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes)?,
+        [0xEF, 0xBB, 0xBF, rest @ ..] => decode_utf8(rest)?.to_owned(),
+        _ => decode_utf8(bytes)?.to_owned(),
     };
     if let Some(at) = text.find('\0') {
         return Err(NotText::Binary { line: line_at(text.as_bytes(), at) });
@@ -49,35 +49,35 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     Ok(if text.contains('\r') { text.replace("\r\n", "\n") } else { text })
 }
 
-/// The text is in an encoding that is not taken.
+/// The text is in an encoding that is not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("is encoded as {0}, where only UTF-8 is read")]
 pub struct Foreign(&'static str);
 
-/// The text behind the mark of UTF-8, if it has one. Other marks are refused by name: without that, all that could be
-/// said is that the first character is wrong.
+/// Strips the byte-order mark of UTF-8, if there is one. Other marks are refused with the name of their encoding, since the
+/// error would otherwise only say that the first character is wrong.
 pub fn unmarked(text: &[u8]) -> Result<&[u8], Foreign> {
     match text {
-        // The mark of UTF-16 in the same order is the beginning of this one.
+        // UTF-32 is checked first, because its little-endian mark begins with that of UTF-16.
         [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => Err(Foreign("UTF-32")),
         [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => Err(Foreign("UTF-16")),
         [0xEF, 0xBB, 0xBF, text @ ..] | text => Ok(text),
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, NotText> {
+fn decode_utf8(bytes: &[u8]) -> Result<&str, NotText> {
     str::from_utf8(bytes).map_err(|error| {
         let at = error.valid_up_to();
         NotText::Encoding { line: line_at(bytes, at), byte: bytes[at] }
     })
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
+fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     if !rest.is_empty() {
         return Err(NotText::Utf16);
     }
-    char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect::<Result<_, _>>().map_err(|_| NotText::Utf16)
+    char::decode_utf16(pairs.iter().map(|pair| to_unit(*pair))).collect::<Result<_, _>>().map_err(|_| NotText::Utf16)
 }
 
 fn line_at(bytes: &[u8], at: usize) -> usize {

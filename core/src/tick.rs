@@ -1,4 +1,4 @@
-//! How an instance tells the bus that a timer at intervals does not get its work done.
+//! How an instance reports to the bus that a tick, which is one run of a periodic job, has failed.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ pub const FAILED: &str = "$TickFailed";
 
 const KEY_PREFIX: &str = "$ticks/";
 
-/// The key on which the failed ticks of a service stand.
+/// Returns the key that holds the failed ticks of a service.
 pub fn key(service: &ServiceName) -> Key {
     Key::of(format!("{KEY_PREFIX}{service}"))
 }
@@ -25,7 +25,7 @@ pub fn key(service: &ServiceName) -> Key {
 pub struct TickFailed {
     /// The timer's name.
     pub timer: String,
-    /// Why.
+    /// Why the tick has failed.
     pub cause: Cause,
 }
 
@@ -43,7 +43,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// In words that can follow "the tick".
+    /// Describes the cause in words that can follow "the tick".
     pub const fn words(self) -> &'static str {
         match self {
             Self::Error => "failed in its handler",
@@ -54,12 +54,12 @@ impl Cause {
 }
 
 impl TickFailed {
-    /// The event that an instance of this service publishes.
+    /// Builds the event that an instance of this service publishes.
     pub fn event(id: EventId, service: &ServiceName, timer: &str, cause: Cause) -> NewEvent {
         NewEvent::new(id, EventType::of(FAILED), key(service), Data::of(&Self { timer: timer.to_owned(), cause }))
     }
 
-    /// The service that alone may publish this event, if it is such a report.
+    /// If `event` is a valid report, returns the only service that may publish it.
     pub(crate) fn reporter(event: &NewEvent) -> Option<ServiceName> {
         let service = event.key.as_str().strip_prefix(KEY_PREFIX).filter(|_| event.event_type.as_str() == FAILED)?;
         let is_valid = event.data.to::<Self>().is_ok_and(|failed| failed.timer.len() <= NAME_BYTES_MAX);

@@ -1,7 +1,7 @@
 //! Two clocks, kept apart by type.
 //!
 //! [`Timestamp`] is monotonic, counts from an arbitrary start, decides deadlines and is never stored.
-//! [`WallTime`] is what people read; it is stored with events and may jump, so nothing is ever decided by it.
+//! [`WallTime`] is what people read, and what timers are due by. It is stored with events and may jump, so no time-out uses it.
 
 use std::{fmt, ops::Add, time::Duration};
 
@@ -43,18 +43,18 @@ impl fmt::Display for Timestamp {
 pub struct WallTime(pub u64);
 
 impl WallTime {
-    /// How long after `earlier` it is; zero if it is not.
+    /// The time since `earlier`, zero if that is later.
     #[doc(hidden)]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// What a driver tells a machine with every input.
+/// The current time, which a driver passes to a machine with every input.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Now {
     /// For deadlines.
     pub monotonic: Timestamp,
-    /// For the record.
+    /// The time that is stored with events.
     pub wall: WallTime,
 }

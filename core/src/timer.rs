@@ -1,8 +1,8 @@
 //! Timers for keys: everything about them that does not depend on a store.
 //!
-//! * A timer is known by its key, its name, and the source that set it. So services do not touch each other's timers.
-//! * An event of the type [`SET`] sets it, in place of a former one. One of the type [`CANCELLED`] ends it.
-//! * When the bus's wall clock has reached its time, the bus appends the event that it holds, which ends it too.
+//! * A timer is identified by its key, its name, and the source that set it. So services do not touch each other's timers.
+//! * An event of the type [`SET`] sets it, and replaces any previous one. An event of the type [`CANCELLED`] ends it.
+//! * When the bus's wall clock has reached its time, the bus appends the event that the timer holds, which also ends it.
 //!
 //! So the waiting timers are a fold over the log. A store keeps that fold as an index:
 //!
@@ -17,7 +17,7 @@ use std::{sync::Arc, time::Duration};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
-    bookkeeping::id_following,
+    bookkeeping::derived_id,
     event::{Data, Event, NewEvent},
     limits::{NAME_BYTES_MAX, PAGE_EVENTS_MAX, TIMER_TIME_MAX},
     lineage,
@@ -38,13 +38,13 @@ pub const FAILED: &str = "$TimerFailed";
 /// The attribute of a timer's event that has the timer's name.
 pub const NAME: &str = "timer";
 
-/// With this attribute, an event is the history of another log. A [`SET`] then ends a timer of its name, and sets none.
+/// This attribute marks an event as history from another log. Such a [`SET`] ends the timer of its name, and sets none.
 pub const IMPORTED: &str = "imported";
 
-/// How the id of a timer's event begins. A publisher can use such an id only for what is [`IMPORTED`].
+/// The prefix of the id of a timer's event. A publisher can use such an id only for what is [`IMPORTED`].
 pub const ID_PREFIX: &str = "$timer/";
 
-/// Names the index, as a key among recovered heads and as a service in a read.
+/// The name of the timer index. It is used as a key among the recovered heads, and as a service's name in a read.
 const INDEX: &str = "$timers";
 
 /// The data of a [`SET`] event.
@@ -72,13 +72,13 @@ impl SetTimer {
         Self { name: name.to_owned(), event_type, at: Some(time), after_ms: None, data }
     }
 
-    /// A timer that is due so long after its commit.
+    /// A timer that is due `delay` after its commit.
     pub fn after(delay: Duration, name: &str, event_type: EventType, data: Data) -> Self {
         let after_ms = u64::try_from(delay.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
         Self { name: name.to_owned(), event_type, at: None, after_ms: Some(after_ms), data }
     }
 
-    /// What an event of this type and data sets; none if it sets no timer.
+    /// Parses the timer that an event of this type and data sets. Returns `None` if it sets no timer.
     pub fn read(event_type: &EventType, data: &Data) -> Option<Self> {
         (event_type.as_str() == SET).then(|| data.to().ok()).flatten()
     }
@@ -89,7 +89,7 @@ impl SetTimer {
         self.at.unwrap_or(WallTime(committed.0.saturating_add(delay_us)))
     }
 
-    /// Refuses a time that is of these years only if it is read as seconds or milliseconds. It would be due at once.
+    /// Refuses a time that is plausible only if it is read as seconds or milliseconds. Such a timer would be due at once.
     pub(crate) fn check_unit(&self, now: WallTime) -> Result<(), String> {
         const YEAR_2001_SECONDS: u64 = 1_000_000_000;
         match self.at {
@@ -100,7 +100,7 @@ impl SetTimer {
         }
     }
 
-    /// Says why a bus would refuse it.
+    /// Validates the timer as a bus would.
     pub fn check(&self) -> Result<(), String> {
         check_name(&self.name)?;
         if self.event_type.is_reserved() {
@@ -116,7 +116,7 @@ impl SetTimer {
     }
 }
 
-/// A late publisher may compute a number below zero. It counts as 0, so the timer is due at once.
+/// Deserializes an integer, and clamps a negative one to 0. A late publisher may compute one, and the timer is then due at once.
 fn from_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
     let Some(number) = Option::<serde_json::Number>::deserialize(deserializer)? else { return Ok(None) };
     let whole = number.as_u64().or(number.is_i64().then_some(0));
@@ -142,7 +142,7 @@ impl CancelTimer {
         Self { name: name.to_owned() }
     }
 
-    /// Says why a bus would refuse it.
+    /// Validates the cancellation as a bus would.
     pub fn check(&self) -> Result<(), String> {
         check_name(&self.name)
     }
@@ -153,7 +153,7 @@ pub fn is_request(event_type: &EventType) -> bool {
     matches!(event_type.as_str(), SET | CANCELLED)
 }
 
-/// What tells one timer from all others.
+/// The identity of a timer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub struct TimerId {
@@ -171,21 +171,21 @@ pub struct TimerId {
 pub struct Change {
     /// The timer.
     pub timer: TimerId,
-    /// When it is due from now on; none if it has ended.
+    /// When the timer is due from now on, or `None` if it has ended.
     pub due: Option<WallTime>,
 }
 
 impl Change {
-    /// None for an event that has nothing to do with timers.
+    /// Returns what `event` does to a timer, or `None` if it has nothing to do with timers.
     pub fn of(event: &Event) -> Option<Self> {
-        let is_own = || event.attributes.get(IMPORTED).is_none();
-        let (name, due) = if event.id.as_str().starts_with(ID_PREFIX) && is_own() {
+        let is_local = || event.attributes.get(IMPORTED).is_none();
+        let (name, due) = if event.id.as_str().starts_with(ID_PREFIX) && is_local() {
             (event.attributes.get(NAME)?.to_owned(), None)
         } else if !is_request(&event.event_type) {
             return None;
         } else if let Some(set) = SetTimer::read(&event.event_type, &event.data) {
             let due = set.due(event.time);
-            (set.name, is_own().then_some(due))
+            (set.name, is_local().then_some(due))
         } else {
             (event.data.to::<CancelTimer>().ok()?.name, None)
         };
@@ -193,7 +193,7 @@ impl Change {
     }
 }
 
-/// Asks a store for the timers that are next. It travels as a [`Read`], which is released and cannot grow.
+/// A request to a store for the next timers. It is encoded as a [`Read`], because that type is released and cannot grow.
 ///
 /// The answer has the [`SET`] events of the waiting timers, ordered by their due times and then by position: all that are
 /// due by `until`, and one more. It has the limits of any page.
@@ -202,24 +202,24 @@ impl Change {
 pub struct NextTimers {
     /// Inclusive.
     pub until: WallTime,
-    /// At most so many; never 0.
+    /// The most timers to return; never 0.
     pub limit: usize,
 }
 
 impl NextTimers {
-    /// The read that asks this. A limit of 0 means the largest page.
+    /// Encodes the request as a read. A limit of 0 means the largest page.
     pub fn read(until: WallTime, limit: usize) -> Read {
         Read::Undone { service: ServiceName::of(INDEX), after: Position(until.0), types: Vec::new(), limit }
     }
 
-    /// What a read asks, if it is about timers.
+    /// Decodes the request from a read, if that is about timers.
     pub fn asked_in(read: &Read) -> Option<Self> {
         let Read::Undone { service, after, limit, .. } = read else { return None };
         let limit = if *limit == 0 { PAGE_EVENTS_MAX } else { PAGE_EVENTS_MAX.min(*limit) };
         (service.as_str() == INDEX).then_some(Self { until: WallTime(after.0), limit })
     }
 
-    /// Of the waiting timers in their order, the positions of those that the answer has.
+    /// Selects the positions for the answer. `waiting` has the due time and position of each waiting timer, in order.
     pub fn select(self, waiting: impl IntoIterator<Item = (WallTime, Position)>) -> Vec<Position> {
         let mut positions = Vec::new();
         for (due, position) in waiting.into_iter().take(self.limit) {
@@ -231,12 +231,12 @@ impl NextTimers {
         positions
     }
 
-    /// The page that answers it, from a log that ends at `end`.
+    /// Builds the page that answers the request, for a log that ends at `end`.
     pub fn page(events: Vec<Arc<Event>>, end: Position) -> Page {
         Page::Log { events, through: end, more: false }
     }
 
-    /// The events of an answer; none if it is from a store that keeps no timers.
+    /// Returns the events of an answer, or `None` if it is from a store that keeps no timers.
     pub fn answered_by(page: Page) -> Option<Vec<Arc<Event>>> {
         if let Page::Log { events, .. } = page { Some(events) } else { None }
     }
@@ -247,10 +247,10 @@ pub fn waiting_head() -> (Key, KeyHead) {
     (Key::of(INDEX), KeyHead::default())
 }
 
-/// The event of the timer that `request` has set. Its id follows from the request's, so it is the same after a restore.
+/// Builds the event of the timer that `request` has set. Its id derives from the request's, so it is the same after a restore.
 pub fn event_of(request: &Event) -> Option<NewEvent> {
     let set = SetTimer::read(&request.event_type, &request.data)?;
-    let id = id_following(ID_PREFIX, &request.id);
+    let id = derived_id(ID_PREFIX, &request.id);
     let mut event = NewEvent::new(id, set.event_type, request.key.clone(), set.data)
         .with_source(request.source.clone())
         .with_correlation(request.correlation.clone())

@@ -38,14 +38,14 @@ pub struct Record {
     pub step: u64,
     /// The run's time, not the node's own clock.
     pub at: Timestamp,
-    /// Whose doing it was.
+    /// The node that caused it.
     pub node: NodeName,
     /// What happened.
     pub what: What,
 }
 
-/// A frame of either direction. The sender records it and passes the same one on, so that the record of its
-/// receipt shares it and does not hash it again.
+/// A frame in either direction. The sender records it and passes the same value on, so that the receiver's record
+/// shares the frame and does not hash it again.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Frame {
@@ -81,15 +81,15 @@ pub enum How {
     Rebuilt,
 }
 
-/// What a handler is asked, of a service that asks for it.
+/// A check that the simulator makes of a handler, if its service has opted in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Check {
-    /// Whether its rebuild handler makes the same of the event.
+    /// Whether the rebuild handler computes the same state from the event.
     RebuildHandler,
-    /// Whether it does the same when it is called again on the same ground.
+    /// Whether the handler gives the same result when it is called again with the same input.
     SecondCall,
-    /// Whether it comes to its end without an error of its own.
+    /// Whether the handler finishes without an error of its own.
     Errors,
 }
 
@@ -99,20 +99,19 @@ pub enum Check {
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// A process began a life.
+    /// A process started. Each start begins a new *incarnation* of it.
     Started {
-        /// Which life.
+        /// Which incarnation.
         incarnation: u64,
     },
-    /// A process ended a life, willingly or not.
+    /// A process stopped, cleanly or not.
     Stopped {
         /// Why.
         reason: String,
     },
-    /// A bus is about to end: it delivers nothing more in this life, and goes on with everything else.
+    /// A bus is shutting down: this incarnation delivers nothing more, but continues all other work.
     Draining {},
-    /// There is no room for a bus to begin: until there is, publishes are throttled and questions answered, and no
-    /// more.
+    /// A starting bus has found its store full. Until there is room, it only throttles publishes and answers queries.
     Full {},
     /// A customer sent a request.
     OperationSent {
@@ -129,7 +128,7 @@ pub enum What {
         /// JSON, or empty.
         body: String,
     },
-    /// The customer got the answer.
+    /// The customer received the response.
     OperationAnswered {
         /// The operation's id.
         operation: u64,
@@ -140,7 +139,7 @@ pub enum What {
         /// The body.
         body: String,
     },
-    /// The attempt ended without an answer: what became of it is unknown.
+    /// The attempt ended without a response, so its outcome is unknown.
     OperationUnknown {
         /// The operation's id.
         operation: u64,
@@ -153,7 +152,7 @@ pub enum What {
     OperationSkipped {
         /// The operation's id.
         operation: u64,
-        /// The one that it depends on. It is the operation itself if that has waited for an event in vain.
+        /// The operation that it depends on, or the operation itself if it waited for an event that never came.
         because: u64,
     },
     /// A frame was handed to the network.
@@ -170,12 +169,12 @@ pub enum What {
         /// The frame.
         frame: Frame,
     },
-    /// A connection came to be.
+    /// A connection was opened.
     Connected {
-        /// The node's number of it.
+        /// The node's number for the connection.
         connection: u64,
     },
-    /// Whoever is at the other end of a connection showed this token, or none, to a bus that demands one.
+    /// The peer of a connection presented this token, or none, to a bus that demands one.
     Showed {
         /// The node's number of the connection.
         connection: u64,
@@ -186,37 +185,37 @@ pub enum What {
     },
     /// A connection ended.
     Disconnected {
-        /// The node's number of it.
+        /// The node's number for the connection.
         connection: u64,
     },
     /// The bus handed a commit to its store.
     CommitSubmitted {
-        /// Which.
+        /// The commit's sequence number.
         sequence: u64,
         /// How many events it holds.
         events: usize,
         /// How many completions.
         completions: usize,
     },
-    /// The store's wrapper saw this become durable; it does not take the bus's word for it.
+    /// The store's wrapper saw a commit become durable. This record does not rely on what the bus claims.
     CommitDurable {
         /// Its contents.
         commit: Arc<Commit>,
     },
-    /// This was in the store when the run began: a bus of an older build had put it there. Or, right after
-    /// [`LogReplaced`](Self::LogReplaced), an operator has brought it back.
+    /// Data that was in the store when the run began, written by a bus of an older build. Right after
+    /// [`LogReplaced`](Self::LogReplaced), it is data that an operator has brought back.
     Found {
         /// All of it, as one commit.
         commit: Arc<Commit>,
     },
     /// The store's wrapper saw a commit fail.
     CommitFailed {
-        /// Which.
+        /// The commit's sequence number.
         sequence: u64,
         /// Why.
         error: String,
     },
-    /// A bus began from what the store holds.
+    /// A bus recovered its state from the store.
     Recovered {
         /// What it read back.
         recovered: Box<Recovered>,
@@ -227,11 +226,11 @@ pub enum What {
         recovered: Box<Recovered>,
         /// Its log.
         events: Vec<Arc<Event>>,
-        /// How services ended them, by position and service.
+        /// The completions of those events, by position and service.
         completions: Vec<Completion>,
     },
-    /// A backup was put in the store's place. The log, and all that the store holds beside it, is what it was then; no
-    /// bus was at work meanwhile.
+    /// The store was replaced by a backup. The log and all other stored data are as they were when the backup was taken.
+    /// No bus was running meanwhile.
     LogReplaced {
         /// The last step that the backup knows of. What became durable later is gone.
         as_of: u64,
@@ -240,7 +239,7 @@ pub enum What {
     },
     /// A handler began.
     HandlerBegun {
-        /// Whose.
+        /// The handler's service.
         service: ServiceName,
         /// The event that it handles.
         position: Position,
@@ -249,7 +248,7 @@ pub enum What {
     },
     /// A handler ended.
     HandlerEnded {
-        /// Whose.
+        /// The handler's service.
         service: ServiceName,
         /// The event that it handled.
         position: Position,
@@ -258,13 +257,13 @@ pub enum What {
         /// `decided`, `failed: …`, or `waits` for states that it lacks.
         outcome: String,
     },
-    /// An event went into a key's state.
+    /// An event was applied to a key's state.
     Applied {
-        /// Whose state.
+        /// The service that owns the state.
         service: ServiceName,
-        /// Which instance's.
+        /// The instance that holds the state.
         instance: InstanceName,
-        /// Which life of it.
+        /// The incarnation of that instance.
         incarnation: u64,
         /// The version of the service's code.
         code: u32,
@@ -274,31 +273,31 @@ pub enum What {
         position: Position,
         /// Its version, which the state now has.
         version: Version,
-        /// The version of the event before it that went into this state; 0 for a fresh state.
+        /// The version of the previous event that was applied to this state; 0 for a fresh state.
         after: Version,
         /// The state's digest.
         digest: u64,
-        /// By which way.
+        /// How the event reached the state.
         how: How,
     },
     /// A state was dropped (evicted, or its store destroyed): it starts afresh.
     Forgotten {
-        /// Whose state.
+        /// The service that owns the state.
         service: ServiceName,
-        /// Which instance's.
+        /// The instance that holds the state.
         instance: InstanceName,
-        /// Which life of it.
+        /// The incarnation of that instance.
         incarnation: u64,
         /// The key; none for all.
         key: Option<Key>,
     },
-    /// An event went into a view.
+    /// An event was applied to a view.
     Viewed {
-        /// Whose view.
+        /// The service that owns the view.
         service: ServiceName,
-        /// Which instance's.
+        /// The instance that holds the view.
         instance: InstanceName,
-        /// Which life of it.
+        /// The incarnation of that instance.
         incarnation: u64,
         /// The event.
         position: Position,
@@ -314,7 +313,7 @@ pub enum What {
         /// After which position.
         after: Position,
     },
-    /// A rebuild met the present.
+    /// A rebuild caught up with the log.
     RebuildEnded {
         /// Which instance.
         instance: InstanceName,
@@ -323,8 +322,8 @@ pub enum What {
         /// Up to which position.
         position: Position,
     },
-    /// What a machine holds now, against its limits: sizes that have doubled since they were told, and all that are
-    /// beyond their limit.
+    /// The sizes of a state machine's collections, with their limits. It lists those that have doubled since they were
+    /// last reported, and all that exceed their limit.
     Sizes {
         /// Name, size, limit.
         sizes: Vec<(String, u64, u64)>,
@@ -361,21 +360,21 @@ pub enum What {
         /// Its first line.
         text: String,
     },
-    /// A place that a campaign should reach was reached.
+    /// The run reached a named point in the code that a campaign should cover.
     Mark {
         /// Its name.
         name: String,
     },
-    /// What a handler or route did was looked into; only of services that ask for it.
+    /// A handler or route was checked. This is recorded only for services that opt in.
     HandlerChecked {
-        /// The event that it handled; 0 of a route.
+        /// The event that it handled; 0 for a route.
         position: Position,
-        /// What was asked.
+        /// Which check was made.
         check: Check,
         /// What is wrong, in a sentence; none if all is well.
         flaw: Option<String>,
     },
-    /// A store was read whole when a bus opened it; only where its disk may lose something.
+    /// A store was read in full when a bus opened it. This is recorded only if its disk may lose data.
     Stored {
         /// The term that it gave the bus.
         term: Term,
@@ -391,35 +390,35 @@ pub enum What {
     },
     /// Something that only happens to several buses on a replicated database.
     Cluster(InCluster),
-    /// Something that only happens to finished programs.
+    /// Something that only happens to unmodified programs.
     Program(InProgram),
     /// The file of a following backup was restored elsewhere, alone, after a step or a crash of its follower.
     Followed {
-        /// What the follower has said last.
+        /// The state that the follower reported last.
         state: FollowerState,
         /// What a bus would begin with.
         recovered: Box<Recovered>,
         /// Its log.
         events: Vec<Arc<Event>>,
-        /// How services ended them.
+        /// The completions of those events.
         completions: Vec<Completion>,
     },
     /// A route has responded to a request of which the log has no record. Only runs with rules have this.
     RouteRan {
-        /// That of the request.
+        /// The request's idempotency key.
         idempotency_key: String,
         /// Such as `/orders/{id}`.
         route: String,
-        /// What the clock showed to it.
+        /// The time that the route's clock showed.
         time: WallTime,
     },
     /// An instance has dropped all that it had folded from the values of forgotten persons.
     ForgettingObeyed {
-        /// Whose instance.
+        /// The service of the instance.
         service: ServiceName,
         /// Which instance.
         instance: InstanceName,
-        /// Which life of it.
+        /// The incarnation of that instance.
         incarnation: u64,
         /// The latest forgetting.
         position: Position,

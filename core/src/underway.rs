@@ -1,7 +1,7 @@
-//! What a simulated run is doing, for whoever watches it: an endless loop tells nothing by itself, and a line that a
-//! handler logs does not know when and where it was written.
+//! Tracks what each simulated run is doing at the moment. A watchdog needs this to say where an endless loop is, and a
+//! logger needs it to say when and where a handler wrote a line.
 //!
-//! Outside of a simulation nothing is noted.
+//! Outside a simulation, nothing is recorded.
 
 use std::{
     cell::{Cell, RefCell},
@@ -19,7 +19,7 @@ use crate::{
     time::Timestamp,
 };
 
-/// A run on some thread.
+/// A simulated run in progress on some thread.
 #[derive(Debug)]
 pub struct Underway {
     /// The seed of its plan.
@@ -29,7 +29,7 @@ pub struct Underway {
     doing: Mutex<Option<Doing>>,
 }
 
-/// A function of a service that has been called.
+/// A call of a service's function that has not returned yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Doing {
     /// The instance.
@@ -50,7 +50,7 @@ pub enum About {
 }
 
 impl Doing {
-    /// With an event.
+    /// Describes a call whose argument is an event.
     pub fn of(host: &InstanceName, verb: &'static str, event: &Event) -> Self {
         Self { host: host.clone(), verb, about: About::Event(event.event_type.clone(), event.key.clone()) }
     }
@@ -68,51 +68,51 @@ impl fmt::Display for Doing {
 }
 
 thread_local! {
-    static HERE: RefCell<Option<Arc<Underway>>> = const { RefCell::new(None) };
+    static CURRENT_RUN: RefCell<Option<Arc<Underway>>> = const { RefCell::new(None) };
     static REPEATING: Cell<bool> = const { Cell::new(false) };
-    /// States by their digests, while somebody wants them.
-    static VALUES: RefCell<Option<BTreeMap<u64, String>>> = const { RefCell::new(None) };
+    /// The JSON of states, by their digests. It is `Some` only within `keeping_values`.
+    static VALUES_BY_DIGEST: RefCell<Option<BTreeMap<u64, String>>> = const { RefCell::new(None) };
 }
 
-static ALL: Mutex<Vec<Weak<Underway>>> = Mutex::new(Vec::new());
+static ALL_RUNS: Mutex<Vec<Weak<Underway>>> = Mutex::new(Vec::new());
 
 /// Ends the run of this thread when it is dropped.
 #[derive(Debug)]
 pub struct Begun {
-    former: Option<Arc<Underway>>,
+    previous: Option<Arc<Underway>>,
 }
 
 impl Drop for Begun {
     fn drop(&mut self) {
         crate::invocation::stop_collecting();
-        HERE.with(|here| *here.borrow_mut() = self.former.take());
+        CURRENT_RUN.with(|here| *here.borrow_mut() = self.previous.take());
     }
 }
 
-/// A run of this seed begins on this thread.
+/// Registers a run of this seed on this thread, until the result is dropped.
 pub fn begin(seed: u64) -> Begun {
     let (step, at_us, doing) = (AtomicU64::new(0), AtomicU64::new(0), Mutex::new(None));
     let run = Arc::new(Underway { seed, step, at_us, doing });
-    let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut all = ALL_RUNS.lock().unwrap_or_else(PoisonError::into_inner);
     all.retain(|run| run.strong_count() > 0);
     all.push(Arc::downgrade(&run));
     REPEATING.set(false);
-    Begun { former: HERE.with(|here| here.borrow_mut().replace(run)) }
+    Begun { previous: CURRENT_RUN.with(|here| here.borrow_mut().replace(run)) }
 }
 
 /// The runs of all threads.
 pub fn all() -> Vec<Arc<Underway>> {
-    ALL.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect()
+    ALL_RUNS.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect()
 }
 
 /// The run of this thread.
 pub fn here() -> Option<Arc<Underway>> {
-    HERE.with(|here| here.borrow().clone())
+    CURRENT_RUN.with(|here| here.borrow().clone())
 }
 
-/// The run of this thread has come to this step.
+/// Records that the run of this thread has reached this step, at this time.
 pub fn reach(step: u64, at: Timestamp) {
-    HERE.with(|here| {
+    CURRENT_RUN.with(|here| {
         if let Some(run) = &*here.borrow() {
             run.step.store(step, Ordering::Relaxed);
             run.at_us.store(at.0, Ordering::Relaxed);
@@ -120,21 +120,21 @@ pub fn reach(step: u64, at: Timestamp) {
     });
 }
 
-/// Calls a function of a service, and notes it meanwhile.
+/// Calls a function of a service. For the duration of the call, the run shows `doing` as its activity.
 pub fn calling<T>(doing: impl FnOnce() -> Doing, call: impl FnOnce() -> T) -> T {
     let Some(run) = here() else { return call() };
-    let note = |doing| *run.doing.lock().unwrap_or_else(PoisonError::into_inner) = doing;
-    note(Some(doing()));
+    let set_doing = |doing| *run.doing.lock().unwrap_or_else(PoisonError::into_inner) = doing;
+    set_doing(Some(doing()));
     let returned = call();
-    note(None);
+    set_doing(None);
     returned
 }
 
-/// Calls a function of a service once more, only to check it. What it logs has been said already.
+/// Calls a function of a service once more, only to check it. The first call has already written its log lines.
 pub fn repeating<T>(call: impl FnOnce() -> T) -> T {
-    let former = REPEATING.replace(true);
+    let was_repeating = REPEATING.replace(true);
     let returned = call();
-    REPEATING.set(former);
+    REPEATING.set(was_repeating);
     returned
 }
 
@@ -143,19 +143,19 @@ pub fn is_repeating() -> bool {
     REPEATING.get()
 }
 
-/// Makes a run in which the value behind each digest of a state is kept. That is slow, and only done for a report.
+/// Calls `run`, and meanwhile stores the value behind each digest of a state. That is slow, and only done for a report.
 #[doc(hidden)]
 pub fn keeping_values<T>(run: impl FnOnce() -> T) -> T {
-    VALUES.set(Some(BTreeMap::new()));
+    VALUES_BY_DIGEST.set(Some(BTreeMap::new()));
     let returned = run();
-    VALUES.set(None);
+    VALUES_BY_DIGEST.set(None);
     returned
 }
 
 /// Returns the digest. Within [`keeping_values`], its value is kept as JSON.
 #[doc(hidden)]
 pub fn digest_with_value(digest: u64, value: &impl serde::Serialize) -> u64 {
-    VALUES.with_borrow_mut(|values| {
+    VALUES_BY_DIGEST.with_borrow_mut(|values| {
         // JSON has no form for some values, such as a map with tuples as keys. They are shown as digests.
         if let Some(values) = values
             && let Ok(value) = serde_json::to_string(value)
@@ -169,7 +169,7 @@ pub fn digest_with_value(digest: u64, value: &impl serde::Serialize) -> u64 {
 /// The value behind a digest, if it was kept.
 #[doc(hidden)]
 pub fn value_of(digest: u64) -> Option<String> {
-    VALUES.with_borrow(|values| values.as_ref()?.get(&digest).cloned())
+    VALUES_BY_DIGEST.with_borrow(|values| values.as_ref()?.get(&digest).cloned())
 }
 
 impl Underway {
@@ -178,7 +178,7 @@ impl Underway {
         (self.step.load(Ordering::Relaxed), Timestamp(self.at_us.load(Ordering::Relaxed)))
     }
 
-    /// What has been called and has not returned.
+    /// The call that is in progress, if any.
     pub fn doing(&self) -> Option<Doing> {
         self.doing.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

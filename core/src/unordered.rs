@@ -1,7 +1,7 @@
 //! A hash map for deterministic code.
 //!
-//! Ids and keys often share a long beginning, which makes every step through a B-tree a comparison of texts. A hash map
-//! takes one step, but its order differs from run to run. This one never shows that order.
+//! Ids and keys often share a long prefix, so each step through a B-tree is a slow string comparison. A hash map takes
+//! one step, but its order differs from run to run. This one never exposes that order.
 #![expect(clippy::disallowed_types, reason = "no method shows its order")]
 
 use std::{
@@ -11,7 +11,7 @@ use std::{
     hash::{Hash, Hasher},
 };
 
-/// A map that is quick to ask, and slow to walk: walking sorts it first.
+/// A map with fast lookups and slow iteration: it is sorted before each iteration.
 #[derive(Clone)]
 pub struct Unordered<K, V>(HashMap<K, V, foldhash::fast::RandomState>);
 
@@ -50,7 +50,7 @@ impl<K: Hash + Ord, V> Unordered<K, V> {
         self.0.get_mut(key)
     }
 
-    /// The place of a key, with a value or without.
+    /// The entry of a key, occupied or vacant.
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
         self.0.entry(key)
     }
@@ -70,12 +70,12 @@ impl<K: Hash + Ord, V> Unordered<K, V> {
         self.0.clear();
     }
 
-    /// Changes each entry by itself.
+    /// Calls `change` on each entry. It is an `Fn`, so the order of the calls cannot matter.
     pub fn change_each(&mut self, change: impl Fn(&K, &mut V)) {
         self.0.iter_mut().for_each(|(key, value)| change(key, value));
     }
 
-    /// Keeps the entries of which this says so.
+    /// Keeps the entries for which `keep` returns true.
     pub fn retain(&mut self, keep: impl Fn(&K, &mut V) -> bool) {
         self.0.retain(keep);
     }

@@ -1,10 +1,10 @@
-//! The record of a courier's calls that no attempt can have carried out.
+//! A record in the log that says which of a courier's calls are *untried*: no attempt can have carried them out.
 //!
-//! * A bus writes it on the courier's reserved key while it delivers nothing to that courier: during a pause, and while it ends.
-//! * It names the calls that are in doubt, and covers all others, also those that are asked for later.
-//! * It counts only for the very next term. A bus in between may have delivered without writing anything, and every restore, copy
-//!   and accepted loss passes over a term.
-//! * A later `$Resumed` makes it void.
+//! * A bus writes it on the courier's reserved key while it delivers nothing to that courier: in a pause, or at shutdown.
+//! * It lists the calls that are in doubt. All others are untried, including those that are requested later.
+//! * It is valid only for the very next term. A bus in between may have delivered without writing anything, and every
+//!   restore, copy and accepted loss skips a term.
+//! * A later `$Resumed` invalidates it.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::{
 /// The type of its event.
 pub const CALLS_UNTRIED: &str = "$CallsUntried";
 
-/// Calls that a record names. Beyond that, the oldest calls all count as in doubt.
+/// A record lists at most this many calls. If more are in doubt, `after` is raised to cover the oldest.
 const EXCEPTIONS_MAX: usize = 10_000;
 
 /// Which calls of a courier are untried.
@@ -32,24 +32,24 @@ pub struct UntriedCalls {
     pub term: Term,
     /// Calls up to here are in doubt.
     pub after: Position,
-    /// So are these later ones.
+    /// These later calls are in doubt too.
     pub except: BTreeSet<Position>,
 }
 
 impl UntriedCalls {
     pub(crate) fn new(service: ServiceName, term: Term, after: Position, in_doubt: &BTreeSet<Position>) -> Self {
-        let after = in_doubt.iter().nth_back(EXCEPTIONS_MAX).map_or(after, |unnamed| after.max(*unnamed));
+        let after = in_doubt.iter().nth_back(EXCEPTIONS_MAX).map_or(after, |unlisted| after.max(*unlisted));
         Self { service, term, after, except: in_doubt.range(after.next()..).copied().collect() }
     }
 
-    /// The read of the last record on a courier's key; none if there is none, or the courier was resumed since.
+    /// The query for the last record on a courier's key. `None` if there is no record, or the courier was resumed since.
     pub fn read(key: &Key, head: &KeyHead) -> Option<Read> {
         let last = |name: &str| head.by_type.iter().find(|(it, _)| it.as_str() == name).map(|(_, version)| *version);
         let version = last(CALLS_UNTRIED).filter(|record| Some(*record) > last(RESUMED))?;
         Some(Read::Key { key: key.clone(), after: Version(version.0 - 1), types: Vec::new(), limit: 1 })
     }
 
-    /// The record in the answer to that read, if it counts in this term.
+    /// The record in the response to that query, if it is valid in this term.
     pub fn valid_in(page: &Page, term: Term) -> Option<Self> {
         Self::in_page(page).filter(|record| record.term.next() == term)
     }

@@ -1,26 +1,26 @@
-//! Texts as parts of an address, where most characters are percent-encoded.
+//! Percent-encoding and decoding of the parts of a URI.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 /// All but what RFC 3986 leaves unreserved.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// A text as one segment of a path, or as one value of a query.
+/// Encodes a text as one segment of a path, or as one value of a query.
 pub fn encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// The text behind a segment of a path. None if an escape is cut short, or if the text is not UTF-8.
+/// Decodes a segment of a path. `None` if an escape is cut short, or if the text is not UTF-8.
 pub fn decoded(text: &str) -> Option<String> {
     let is_digit = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_hexdigit);
     let mut escapes = text.split('%').skip(1).map(str::as_bytes);
-    if escapes.any(|behind| !is_digit(behind.first()) || !is_digit(behind.get(1))) {
+    if escapes.any(|escape| !is_digit(escape.first()) || !is_digit(escape.get(1))) {
         return None;
     }
     percent_decode_str(text).decode_utf8().ok().map(Into::into)
 }
 
-/// The text behind a name or a value of a query, where forms write a space as `+`.
+/// Decodes a name or a value of a query, where forms write a space as `+`.
 pub fn decoded_field(text: &str) -> Option<String> {
     decoded(&text.replace('+', " "))
 }

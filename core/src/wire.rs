@@ -1,7 +1,7 @@
 //! The frames between an instance (or a publisher) and the bus: `/v1/bus`, sub-protocol `dacapo.v1+json`.
 //!
 //! A frame is one JSON object with a `kind`; a text message carries one frame, or an array of them. The two enums
-//! also stand in the trace (there as `{"deliver": {…}}`), so that a run shows what was said, decoded.
+//! also appear in the trace (there as `{"deliver": {…}}`), so that a run shows the decoded frames.
 
 mod frequent;
 mod hello;
@@ -28,11 +28,10 @@ pub use refused::{Asked, Refused};
 pub const PATH: &str = "/v1/bus";
 /// The WebSocket sub-protocol.
 pub const SUBPROTOCOL: &str = "dacapo.v1+json";
-/// What whoever asks over HTTP is told while a bus recovers. Nothing has been done for them then, and they may ask
-/// again.
+/// The message that HTTP clients get while a bus recovers. Their request has had no effect, and they may retry.
 pub const RECOVERING: &str = "the bus is recovering from its store";
 
-/// Proof that a delivery is still its holder's: whatever changes the owner changes the token.
+/// Proof that the holder still owns a delivery. Every change of the owner changes the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(expecting = "the token of a delivery")]
 pub struct Token {
@@ -65,7 +64,7 @@ pub struct Ready {}
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(from = "only::WrittenPublish")]
 pub struct Publish {
-    /// Chosen by the sender, comes back with the answer.
+    /// An id that the sender chooses. The response repeats it.
     pub request: u64,
     /// In order; expectations see the earlier ones of the batch.
     pub events: Vec<NewEvent>,
@@ -125,14 +124,14 @@ pub enum ReadWhat {
 /// Reads one page. Answered by [`Events`] with the same `request`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Read {
-    /// Chosen by the sender, comes back with the answer.
+    /// An id that the sender chooses. The response repeats it.
     pub request: u64,
     /// What to read.
     pub what: ReadWhat,
 }
 
-/// Plays the log from a position in order, page by page as credit allows; [`Rebuilt`] says where the past ended.
-/// With `follow`, what is committed later goes on coming, without gap or overlap.
+/// Replays the log from a position, page by page as credit allows. [`Rebuilt`] marks the end of the existing events.
+/// With `follow`, events that are committed later keep coming, without gap or overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Rebuild {
     /// Names the stream.
@@ -142,28 +141,28 @@ pub struct Rebuild {
     /// Empty for all.
     #[serde(default)]
     pub types: Vec<EventType>,
-    /// Whether to go on with the live events.
+    /// Whether to continue with the live events.
     #[serde(default)]
     pub follow: bool,
     /// Pages ([`Events`] frames) that may be sent before more credit comes.
     pub credit: u32,
 }
 
-/// With `request`: that many more pages may be sent on this stream (0 ends it). Without: the number of deliveries
-/// that may be open at once is now this.
+/// Flow control. With `request`, `credit` more pages may be sent on that stream, and 0 ends the stream. Without
+/// `request`, `credit` is the new number of deliveries that may be open at once.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Credit {
-    /// The stream, if it is a stream's.
+    /// The stream, if the credit is for one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<u64>,
-    /// How much.
+    /// The number of pages or deliveries.
     pub credit: u32,
 }
 
-/// Asks for a [`Pong`]; any frame shows that its sender lives.
+/// Asks for a [`Pong`]. Any frame shows that its sender is alive.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ping {
-    /// Comes back.
+    /// The pong repeats this number.
     pub nonce: u64,
 }
 
@@ -180,7 +179,7 @@ pub struct Welcome {
     pub session: u64,
     /// The end of the log.
     pub position: Position,
-    /// Silence longer than this is death; ping at a third of it.
+    /// A peer that is silent for longer than this counts as dead. Ping after a third of this time.
     pub heartbeat_deadline_ms: u64,
     /// How long a delivery may stay open without `extend`.
     pub delivery_deadline_ms: u64,
@@ -191,7 +190,7 @@ pub struct Welcome {
 /// Answers [`Publish`]: one receipt for each event, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Receipts {
-    /// The publish's.
+    /// The `request` of the publish.
     pub request: u64,
     /// One for each event.
     pub receipts: Vec<Receipt>,
@@ -214,7 +213,7 @@ pub struct Deliver {
 pub struct Completed {
     /// The delivered event.
     pub position: Position,
-    /// It was completed before this message; what this one carried did not enter the log.
+    /// Whether the delivery was already completed. If so, the events of the repeated completion did not enter the log.
     pub already: bool,
     /// The events that the log holds for this completion, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -251,20 +250,20 @@ pub struct Head {
 pub struct Conflict {
     /// The delivered event.
     pub position: Position,
-    /// The delivery's.
+    /// The delivery's token.
     pub token: Token,
     /// The true heads of every key that the completion named.
     pub heads: Vec<Head>,
 }
 
-/// The delivery is no longer the receiver's; nothing that it sent with it entered the log.
+/// The receiver no longer owns the delivery. Nothing that it sent for the delivery entered the log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fenced {
     /// The delivered event.
     pub position: Position,
     /// The token that no longer counts.
     pub token: Token,
-    /// For people.
+    /// A human-readable explanation.
     pub reason: String,
 }
 
@@ -273,7 +272,7 @@ pub struct Fenced {
 pub struct Rejected {
     /// The delivered event.
     pub position: Position,
-    /// The delivery's.
+    /// The delivery's token.
     pub token: Token,
     /// Which rule it breaks.
     pub reason: crate::event::Refusal,
@@ -284,41 +283,41 @@ pub struct Rejected {
 /// A page of a read, or of a rebuild.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 pub struct Events {
-    /// The read's or stream's.
+    /// The `request` of the read or stream.
     pub request: u64,
     /// In order.
     pub events: Vec<Arc<Event>>,
     /// Of a key read: the key's head as of `position`. Of a keys read: the heads. Of a rebuild: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub heads: Vec<Head>,
-    /// Everything up to here has been looked at; of a read, where the log ended when it was read.
+    /// The log has been scanned up to here. For a read, this is where the log ended at that time.
     pub position: Position,
     /// A read did not fit into one page: ask again after its last event or key.
     #[serde(default)]
     pub more: bool,
 }
 
-/// The past is played; what follows on this stream, if anything, is live.
+/// A rebuild has replayed all existing events. Whatever follows on this stream is live.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Rebuilt {
-    /// The stream's.
+    /// The `request` of the stream.
     pub request: u64,
     /// The events up to here were played.
     pub position: Position,
 }
 
-/// Publishing may go on after `throttled`.
+/// Publishing may resume after `throttled`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Resume {}
 
 /// Answers [`Ping`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Pong {
-    /// The ping's.
+    /// The nonce of the ping.
     pub nonce: u64,
 }
 
-/// What kind of mistake an [`Error`] tells of.
+/// The kind of mistake that an [`Error`] reports.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -332,9 +331,9 @@ pub enum ErrorCode {
     TooLarge,
     /// This frame needs a `hello` first, or came twice.
     OutOfTurn,
-    /// The service has given up a type that the instance takes.
+    /// The instance subscribes to a type that its service has dropped.
     TypesDiffer,
-    /// An instance of this name lives under another incarnation.
+    /// An instance of this name is alive under another incarnation.
     InstanceAlive,
     /// A newer connection of the same incarnation took over.
     Superseded,
@@ -350,13 +349,13 @@ pub enum ErrorCode {
     Unauthorized,
     /// The bearer token does not allow this.
     Forbidden,
-    /// Nothing was heard for longer than the heartbeat deadline.
+    /// Nothing was received for longer than the heartbeat deadline.
     Silent,
     /// The receiver does not read.
     SlowReader,
 }
 
-/// The last frame could not be taken.
+/// The last frame was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Error {
     /// What kind of mistake.
@@ -377,18 +376,18 @@ pub struct Closing {
     pub reason: String,
 }
 
-/// Why a text is no frame.
+/// Why a text could not be decoded as a frame.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Not JSON, or not of the kind's shape.
     #[error("{0}")]
     Malformed(String),
-    /// The kind is none of this direction.
+    /// This direction has no frame of that kind.
     #[error("there is no frame of kind {kind:?} in this direction; known are: {known}")]
     UnknownKind {
         /// What was sent.
         kind: String,
-        /// What could have been.
+        /// The kinds that are valid.
         known: String,
     },
     /// Too many bytes.
@@ -414,6 +413,7 @@ impl DecodeError {
     }
 }
 
+/// Defines the enum of one direction's frames, with its codec. `by` names a hand-written encoder for a frequent frame.
 macro_rules! frames {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $kind:literal $(by $write:path)?,)* }) => {
         $(#[$doc])*
@@ -471,7 +471,7 @@ macro_rules! frames {
                         known: Self::KINDS.join(", "),
                     }),
                 };
-                // Nearly every frame begins with its kind, and is read once.
+                // Nearly every frame begins with its kind, and then needs to be parsed only once.
                 let leading = text.strip_prefix(r#"{"kind":""#).and_then(|rest| rest.split_once('"'));
                 if let Some(frame @ Ok(_)) = leading.map(|(kind, _)| read_as(kind)) {
                     return frame;

@@ -1,4 +1,4 @@
-//! The tokens that there are: the fold of the events on `$token/{name}`.
+//! The set of all access tokens, folded from the events on the keys `$token/{name}`.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,11 +13,10 @@ use crate::{
 };
 
 /// What the keys of tokens begin with.
-const KEY: &str = "$token/";
-/// A token was made, or made again after it was revoked.
-const MADE: &str = "$TokenMade";
-/// A token counts no more.
-const REVOKED: &str = "$TokenRevoked";
+const KEY_PREFIX: &str = "$token/";
+/// The event type for a token that was created, or created again after it was revoked.
+const TOKEN_MADE: &str = "$TokenMade";
+const TOKEN_REVOKED: &str = "$TokenRevoked";
 
 /// What the bus knows of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub struct AccessToken {
     pub hash: SecretHash,
     /// What it allows.
     pub rights: Rights,
-    /// From when on it counts no more; none: for ever.
+    /// When it stops being valid; `None` for never.
     pub expires: Option<WallTime>,
     /// When it was made.
     pub made: WallTime,
@@ -38,7 +37,7 @@ pub struct AccessToken {
     pub version: Version,
 }
 
-/// What `$TokenMade` says.
+/// The data of a `$TokenMade` event.
 #[derive(Debug, Serialize, Deserialize)]
 struct NewToken {
     hash: SecretHash,
@@ -49,7 +48,7 @@ struct NewToken {
     by: Option<String>,
 }
 
-/// What `$TokenRevoked` says.
+/// The data of a `$TokenRevoked` event.
 #[derive(Debug, Serialize, Deserialize)]
 struct Revocation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,10 +57,10 @@ struct Revocation {
 
 /// The reserved key of a token.
 pub fn token_key(name: &TokenName) -> Key {
-    Key::of(format!("{KEY}{name}"))
+    Key::of(format!("{KEY_PREFIX}{name}"))
 }
 
-/// The event by which a token is made. `head` is the version that its key has; 0 if there never was one of the name.
+/// The event that creates a token. `head` is the current version of its key, or 0 if the name was never used.
 pub fn made(
     name: &TokenName,
     hash: SecretHash,
@@ -84,7 +83,7 @@ pub fn granted(
 ) -> SystemEvent {
     SystemEvent {
         key: token_key(name),
-        event_type: EventType::of(MADE),
+        event_type: EventType::of(TOKEN_MADE),
         expectation: Expectation::Version(head),
         data: Data::of(&NewToken { hash, rights, expires, by }),
     }
@@ -94,7 +93,7 @@ pub fn granted(
 pub fn revoked(token: &AccessToken, by: Option<String>) -> SystemEvent {
     SystemEvent {
         key: token_key(&token.name),
-        event_type: EventType::of(REVOKED),
+        event_type: EventType::of(TOKEN_REVOKED),
         expectation: Expectation::Version(token.version),
         data: Data::of(&Revocation { by }),
     }
@@ -105,7 +104,8 @@ pub fn revoked(token: &AccessToken, by: Option<String>) -> SystemEvent {
 pub struct TokenBook {
     by_name: BTreeMap<TokenName, Arc<AccessToken>>,
     by_hash: BTreeMap<SecretHash, TokenName>,
-    limited: BTreeMap<TokenName, Arc<Grant>>,
+    /// The grants of those tokens that may read only some event types.
+    limited_grants: BTreeMap<TokenName, Arc<Grant>>,
 }
 
 impl FromIterator<AccessToken> for TokenBook {
@@ -122,23 +122,23 @@ impl FromIterator<AccessToken> for TokenBook {
 impl TokenBook {
     /// The types of the events that it is made of.
     pub fn types() -> Vec<EventType> {
-        vec![EventType::of(MADE), EventType::of(REVOKED)]
+        vec![EventType::of(TOKEN_MADE), EventType::of(TOKEN_REVOKED)]
     }
 
-    /// Takes an event of the log, in order; whose token it changed, if it is about one. An event that cannot be read
-    /// changes a token to one that allows nothing.
+    /// Applies the next event of the log, and returns the name of the token that it concerns, if any. An event that cannot
+    /// be decoded revokes its token.
     pub fn apply(&mut self, event: &Event) -> Option<TokenName> {
-        let name = TokenName::new(event.key.as_str().strip_prefix(KEY)?).ok()?;
-        if let Some(former) = self.by_name.get(&name) {
-            self.by_hash.remove(&former.hash);
+        let name = TokenName::new(event.key.as_str().strip_prefix(KEY_PREFIX)?).ok()?;
+        if let Some(previous) = self.by_name.get(&name) {
+            self.by_hash.remove(&previous.hash);
         }
         match (event.event_type.as_str(), event.data.to::<NewToken>()) {
-            (MADE, Ok(NewToken { hash, rights: grant, expires, .. })) => {
+            (TOKEN_MADE, Ok(NewToken { hash, rights: grant, expires, .. })) => {
                 let rights = grant.rights.clone();
                 if grant.read_types.is_empty() {
-                    self.limited.remove(&name);
+                    self.limited_grants.remove(&name);
                 } else {
-                    self.limited.insert(name.clone(), Arc::new(grant));
+                    self.limited_grants.insert(name.clone(), Arc::new(grant));
                 }
                 self.by_hash.insert(hash.clone(), name.clone());
                 let token = AccessToken {
@@ -162,7 +162,7 @@ impl TokenBook {
         Some(name)
     }
 
-    /// The token of this hash, unless it was revoked. Whether it has expired is the caller's to see.
+    /// The token with this hash, unless it was revoked. The caller must check whether it has expired.
     pub fn find(&self, hash: &SecretHash) -> Option<&Arc<AccessToken>> {
         self.by_name.get(self.by_hash.get(hash)?).filter(|token| !token.revoked)
     }
@@ -172,10 +172,10 @@ impl TokenBook {
         self.by_name.get(name)
     }
 
-    /// What the token of this name allows, if its reading is limited. [`Speaker`](super::Speaker) does not know that:
-    /// whoever shows events has to ask here.
+    /// What the token of this name allows, if it may read only some types. [`Speaker`](super::Speaker) does not know that
+    /// limit, so all code that exposes events must check it here.
     pub fn limited(&self, name: &TokenName) -> Option<&Arc<Grant>> {
-        self.limited.get(name)
+        self.limited_grants.get(name)
     }
 
     /// All that a token allows.
@@ -188,7 +188,7 @@ impl TokenBook {
         self.by_name.values()
     }
 
-    /// How many names there ever were.
+    /// The number of token names, including revoked ones.
     pub fn len(&self) -> usize {
         self.by_name.len()
     }

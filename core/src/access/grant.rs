@@ -1,4 +1,4 @@
-//! Rights whose reading may be limited to some types.
+//! A *grant*: the rights of a token, plus an optional limit on the event types that it may read.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ pub struct Grant {
     /// What it may do.
     #[serde(flatten)]
     pub rights: Rights,
-    /// The only types that it reads and takes; none: all.
+    /// The only types that it may read and subscribe to. Empty means all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_types: Vec<Glob>,
 }
@@ -38,25 +38,25 @@ impl Grant {
 
     /// Whether it may ask for all events of a type. The calls of its own services need no pattern.
     pub fn names(&self, event_type: &EventType) -> bool {
-        // A `*` at the beginning does not stand for the bus's own types, which tell of tokens.
+        // A leading `*` does not match the bus's own types, because their events describe tokens.
         let covers = |glob: &Glob| {
             glob.matches(event_type.as_str()) && (!event_type.is_reserved() || glob.to_string().starts_with('$'))
         };
         self.read_types.is_empty()
             || self.read_types.iter().any(covers)
-            || event_type.as_str().strip_prefix(CALL_REQUESTED).is_some_and(|courier| self.is(courier))
+            || event_type.as_str().strip_prefix(CALL_REQUESTED).is_some_and(|courier| self.covers_service(courier))
     }
 
-    /// Whether it may see an event. Its services also need what they have written, and what the bus says about them.
+    /// Whether it may see an event. Its services also need their own events, and the bus's events about them.
     pub fn shows(&self, event: &Event) -> bool {
         self.names(&event.event_type)
-            || (self.is(event.source.as_str())
+            || (self.covers_service(event.source.as_str())
                 && !event.key.is_reserved()
                 && self.rights.may_publish(&event.event_type, &event.key))
-            || event.key.as_str().strip_prefix("$service/").is_some_and(|service| self.is(service))
+            || event.key.as_str().strip_prefix("$service/").is_some_and(|service| self.covers_service(service))
     }
 
-    fn is(&self, service: &str) -> bool {
+    fn covers_service(&self, service: &str) -> bool {
         self.rights.services.iter().any(|glob| glob.matches(service))
     }
 }

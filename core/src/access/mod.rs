@@ -10,11 +10,11 @@
 //! | `rights` | what a token allows |
 //! | `grant` | the types that it may read |
 //! | `secret` | a token's text, and its hash |
-//! | `book` | the tokens that there are, from the log |
+//! | `book` | all tokens, folded from the log |
 //! | `speaker` | whose connection it is, and whether it may send a frame |
 //!
-//! This module draws no secrets (it has no randomness), shows none (`Debug` hides them), and decides nothing about
-//! events. The driver asks it before it hands a frame to the machine.
+//! This module generates no secrets (it has no randomness), prints none (`Debug` hides them), and decides nothing about
+//! events. The bus's driver consults it before it hands a frame to the state machine.
 
 mod book;
 mod grant;

@@ -1,4 +1,4 @@
-//! What a token allows. What it does not name, it does not allow.
+//! The rights of a token. Whatever they do not name is forbidden.
 
 use std::{fmt, str::FromStr};
 
@@ -7,17 +7,17 @@ use serde::{Deserialize, Serialize};
 use super::Glob;
 use crate::names::{EventType, Key, NameError, ServiceName};
 
-/// Publishing these types on these keys: `Deposited@acc-*`.
+/// The right to publish some event types on some keys, written as `Deposited@acc-*`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PublishRight {
-    /// Of types.
+    /// The pattern for event types.
     pub types: Glob,
-    /// Of keys.
+    /// The pattern for keys.
     pub keys: Glob,
 }
 
-/// Why a text is no right to publish.
+/// Why a text could not be parsed as a right to publish.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RightError {
     /// There is no `@` in it.
@@ -26,7 +26,7 @@ pub enum RightError {
         /// What was given.
         text: String,
     },
-    /// One of the patterns is none.
+    /// One of the patterns is invalid.
     #[error("{0}")]
     Pattern(#[from] NameError),
 }
@@ -50,7 +50,7 @@ impl fmt::Display for PublishRight {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Rights {
-    /// Publishing, also as what a handling produced. An event must be allowed by one of these.
+    /// Publishing, directly or as the result of a handler. Each event must be allowed by one of these rights.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub publish: Vec<PublishRight>,
     /// Being an instance of these services: taking their deliveries, completing them, and reading.

@@ -1,4 +1,4 @@
-//! A token's text, and the hash that the bus knows it by.
+//! A token's secret text, and the hash by which the bus recognises it.
 
 use std::{fmt, str::FromStr};
 
@@ -11,18 +11,18 @@ const PREFIX: &str = "dacapo_";
 /// Bytes of randomness in a token.
 const SECRET_BYTES: usize = 32;
 
-/// The text of a token: `dacapo_` and 64 hexadecimal digits. It is never shown but where it is made.
+/// The text of a token: `dacapo_` and 64 hexadecimal digits. It is shown only once, when it is created.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Secret(String);
 
-/// Why a text is no token. The text is not in the sentence: it may be a secret with a slip of the pen.
+/// A text is not a valid token. The message leaves the text out, because it may be a secret with a typo.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("this is not a token: a token is `dacapo_` and 64 hexadecimal digits; make one with `dacapo token new`")]
 pub struct SecretError;
 
 impl Secret {
-    /// Of so many random bytes, which must come from an unpredictable source.
+    /// Builds a secret from random bytes, which must come from an unpredictable source.
     pub fn of(random: [u8; SECRET_BYTES]) -> Self {
         Self(format!("{PREFIX}{}", hex(&random)))
     }
@@ -32,7 +32,7 @@ impl Secret {
         &self.0
     }
 
-    /// What the bus knows it by.
+    /// The hash by which the bus recognises the token.
     pub fn hash(&self) -> SecretHash {
         SecretHash(hex(&Sha256::digest(self.0.as_bytes())))
     }
@@ -66,7 +66,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The SHA-256 of a token, in hexadecimal digits. Nobody can find the token for it, which has 256 random bits.
+/// The SHA-256 of a token, in hexadecimal digits. The token has 256 random bits, so it cannot be found from its hash.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SecretHash(String);

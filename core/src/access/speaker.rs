@@ -1,4 +1,4 @@
-//! Whose connection it is, and whether it may send a frame.
+//! Authenticates the peer of a connection (its *speaker*), and decides whether the peer may send a frame.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::{
     wire::{Error, ErrorCode, FromBus, Hello, Receipts, Rejected, ToBus},
 };
 
-/// Who speaks on a connection.
+/// The identity of a connection's peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Speaker {
     /// Anyone: this bus demands no tokens.
@@ -29,10 +29,10 @@ pub enum Speaker {
 /// Why something is not allowed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
-    /// No token was shown.
+    /// No token was sent.
     #[error("this bus requires a token, and none was sent; send `Authorization: Bearer …` (commands: --token-file)")]
     NoToken,
-    /// The token that was shown is none of this bus, or was revoked.
+    /// The bus does not know the token that was sent, or the token was revoked.
     #[error("the token is unknown or was revoked; have an administrator make one with `dacapo token new`")]
     UnknownToken,
     /// It has expired.
@@ -54,12 +54,12 @@ pub enum Denied {
 }
 
 impl Denied {
-    /// Whether another token, or any, would have to be shown; else this one does not suffice.
+    /// Whether authentication failed. If not, the token is valid but lacks a right.
     pub fn is_about_identity(&self) -> bool {
         !matches!(self, Self::NotAllowed { .. })
     }
 
-    /// The error frame that says it.
+    /// The error frame that reports the denial.
     pub fn to_frame(&self, request: Option<u64>) -> Error {
         let (code, help) = if self.is_about_identity() {
             (ErrorCode::Unauthorized, "send a valid token, when connecting or in `hello`")
@@ -73,20 +73,20 @@ impl Denied {
 /// What becomes of a frame.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Judgement {
-    /// The machine may hear it.
+    /// The frame is passed to the bus's state machine.
     Pass,
-    /// The machine does not hear it; this is the answer.
+    /// The frame is dropped, and this response is sent.
     Answer(FromBus),
-    /// The machine does not hear it; the connection ends with this error.
+    /// The frame is dropped, and the connection ends with this error.
     End(Error),
 }
 
 impl Speaker {
-    /// Who it is that shows a token of this hash, or none, to a bus that demands one.
+    /// Identifies a peer by the hash of the token that it sent, if any. This is for a bus that demands tokens.
     pub fn of(book: &TokenBook, shown: Option<&SecretHash>, now: WallTime) -> Result<Self, Denied> {
         let Some(hash) = shown else { return Ok(Self::Nobody) };
         let speaker = Self::Bearer(Arc::clone(book.find(hash).ok_or(Denied::UnknownToken)?));
-        speaker.rights(now)?;
+        speaker.valid_rights(now)?;
         Ok(speaker)
     }
 
@@ -98,7 +98,7 @@ impl Speaker {
         }
     }
 
-    /// Whether its token still counts: it was neither revoked nor made anew since it was shown.
+    /// Whether its token is still valid: it has been neither revoked nor recreated since the peer sent it.
     pub fn is_current(&self, book: &TokenBook) -> bool {
         match self {
             Self::Bearer(shown) => {
@@ -108,9 +108,9 @@ impl Speaker {
         }
     }
 
-    /// What it may do; none: everything. The wall clock decides whether a token has expired, since that is when its
-    /// maker said so; a clock that jumps makes it count longer or shorter, as it would for a certificate.
-    fn rights(&self, now: WallTime) -> Result<Option<(&TokenName, &Rights)>, Denied> {
+    /// The token's name and rights, or `None` if everything is allowed. Expiry goes by the wall clock, because it was given
+    /// as a wall time. If the clock jumps, the token is valid for longer or shorter, as a certificate would be.
+    fn valid_rights(&self, now: WallTime) -> Result<Option<(&TokenName, &Rights)>, Denied> {
         match self {
             Self::Anyone => Ok(None),
             Self::Nobody => Err(Denied::NoToken),
@@ -121,8 +121,8 @@ impl Speaker {
         }
     }
 
-    fn demand(&self, now: WallTime, what: &str, allows: impl Fn(&Rights) -> bool) -> Result<(), Denied> {
-        match self.rights(now)? {
+    fn require(&self, now: WallTime, what: &str, allows: impl Fn(&Rights) -> bool) -> Result<(), Denied> {
+        match self.valid_rights(now)? {
             Some((name, rights)) if !allows(rights) => {
                 Err(Denied::NotAllowed { name: name.clone(), what: what.to_owned(), rights: rights.to_string() })
             }
@@ -130,33 +130,33 @@ impl Speaker {
         }
     }
 
-    /// Whether it may read the log and what the bus tells of itself.
+    /// Whether it may read the log and the bus's status.
     pub fn may_read(&self, now: WallTime) -> Result<(), Denied> {
-        self.demand(now, "reading", Rights::may_read)
+        self.require(now, "reading", Rights::may_read)
     }
 
     /// Whether it may administer.
     pub fn may_administer(&self, now: WallTime) -> Result<(), Denied> {
-        self.demand(now, "administering", |rights| rights.administer)
+        self.require(now, "administering", |rights| rights.administer)
     }
 
     /// Whether it may be an instance of this service.
     pub fn may_be(&self, now: WallTime, service: &ServiceName) -> Result<(), Denied> {
-        self.demand(now, &format!("being an instance of {service}"), |rights| rights.may_be(service))
+        self.require(now, &format!("being an instance of {service}"), |rights| rights.may_be(service))
     }
 
     /// Whether it may publish these events.
     pub fn may_publish(&self, now: WallTime, events: &[NewEvent]) -> Result<(), Denied> {
-        let Some((_, rights)) = self.rights(now)? else { return Ok(()) };
+        let Some((_, rights)) = self.valid_rights(now)? else { return Ok(()) };
         for event in events {
             if let Some(event_type) = forbidden_type(rights, event) {
-                return self.demand(now, &format!("publishing {event_type} on {}", event.key), |_| false);
+                return self.require(now, &format!("publishing {event_type} on {}", event.key), |_| false);
             }
         }
         Ok(())
     }
 
-    /// Judges a frame before the machine hears of it. Who shows a token in a hello speaks with it from here on.
+    /// Judges a frame before the state machine gets it. A token in a `hello` becomes the speaker's identity from then on.
     pub fn hear(&mut self, book: &TokenBook, frame: &ToBus, now: WallTime) -> Judgement {
         if let (ToBus::Hello(Hello { bearer: Some(shown), .. }), false) = (frame, *self == Self::Anyone) {
             match Self::of(book, Some(&shown.hash()), now) {
@@ -167,7 +167,7 @@ impl Speaker {
         self.judge(frame, now)
     }
 
-    /// What the trace says of it; nothing where no token is demanded.
+    /// The trace record for this speaker; `None` if the bus demands no token.
     pub fn recorded(&self, connection: u64) -> Option<What> {
         let (token, rights) = match self {
             Self::Anyone => return None,
@@ -179,7 +179,7 @@ impl Speaker {
 
     /// Judges a frame by what the speaker's token allows.
     pub fn judge(&self, frame: &ToBus, now: WallTime) -> Judgement {
-        if let Err(denied) = self.rights(now) {
+        if let Err(denied) = self.valid_rights(now) {
             return Judgement::End(denied.to_frame(None));
         }
         match frame {
@@ -209,7 +209,7 @@ impl Speaker {
             },
             ToBus::Read(read) => self.judge_read(read.request, now),
             ToBus::Rebuild(rebuild) => self.judge_read(rebuild.request, now),
-            // They are about the connection itself, or about deliveries, which only an instance has.
+            // These frames concern the connection itself, or deliveries, which only an instance has.
             ToBus::Ready(_) | ToBus::Nack(_) | ToBus::Extend(_) | ToBus::Credit(_) | ToBus::Ping(_) | ToBus::Bye(_) => {
                 Judgement::Pass
             }
@@ -224,10 +224,10 @@ impl Speaker {
     }
 }
 
-/// The type for which these rights do not allow an event: its own, or that of the timer which it sets.
+/// The type that these rights forbid for an event, if any: the event's own, or that of the timer which it sets.
 fn forbidden_type(rights: &Rights, event: &NewEvent) -> Option<EventType> {
     let is_allowed = if let Some(rule) = Rule::published(event) {
-        // Who may publish a type may say which of its fields are personal.
+        // A token that may publish a type may also declare which of its fields are personal.
         rights.publish.iter().any(|right| right.types.matches(rule.event_type.as_str()))
     } else if let Some(reporter) = TickFailed::reporter(event).or_else(|| read_model::reporter(event)) {
         rights.may_be(&reporter)

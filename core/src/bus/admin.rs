@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     Admin, AdminAnswer, Bus, ConnId, InstanceStatus, LaneStatus, Output, ServiceStatus,
-    audit::say_who,
+    audit::add_actor,
     calls::is_call_of,
     deliver::Ending,
     existing::Existing,
@@ -21,24 +21,24 @@ use crate::{
     wire::{Error, ErrorCode, Produced},
 };
 
-/// How a parked lane goes on.
+/// How a parked lane is unparked.
 #[derive(Clone, Copy)]
-pub(super) enum Release<'a> {
+pub(super) enum Unpark<'a> {
     Retry,
-    /// With the events that the bus has written in the service's place.
+    /// The event is skipped. This holds the events that the bus has written on the service's behalf.
     Skip(&'a [Produced]),
     /// A call is skipped, and cannot get its response for this reason.
     SkipWithoutResponse(&'a str),
 }
 
 impl Bus {
-    pub(super) fn admin(&mut self, conn: ConnId, admin: Admin, by: Option<TokenName>) {
+    pub(super) fn handle_admin(&mut self, conn: ConnId, admin: Admin, by: Option<TokenName>) {
         let answer = match admin {
             Admin::Services => AdminAnswer::Services(self.services.values().map(service_status).collect()),
             Admin::Waiting => AdminAnswer::Waiting(self.services.values().map(|it| self.service_facts(it)).collect()),
             Admin::Call { service, key } => AdminAnswer::Call(self.call_facts(&service, &key)),
             Admin::Lanes { service, parked, after, limit } => match self.services.get(&service) {
-                Some(service) => AdminAnswer::Lanes(lanes(service, parked, after.as_ref(), limit)),
+                Some(service) => AdminAnswer::Lanes(lane_statuses(service, parked, after.as_ref(), limit)),
                 None => no_such_service(&service),
             },
             Admin::Lane { service, key } => match self.lane_facts(&service, key) {
@@ -53,7 +53,7 @@ impl Bus {
                 return self.read_first_call(conn, service, key, None, by);
             }
             Admin::Skip { service, key } => {
-                self.stop_calling(&service, &key);
+                self.park_for_skip(&service, &key);
                 return self.read_parked(conn, service, key, true, by);
             }
             Admin::SkipCall { service, .. } | Admin::SkipUnreadable { service, .. }
@@ -66,30 +66,30 @@ impl Bus {
             }
             Admin::SkipUnreadable { service, key, position } => {
                 let mut data = serde_json::json!({ "service": service, "key": key, "position": position });
-                say_who(&mut data, by.as_ref());
-                AdminAnswer::Done(self.system_event(&service, UNREADABLE_SKIPPED, None, &data))
+                add_actor(&mut data, by.as_ref());
+                AdminAnswer::Done(self.append_system_event(&service, UNREADABLE_SKIPPED, None, &data))
             }
             Admin::ChangeTypes { service, types, start } => self.change_types(&service, types, start, by.as_ref()),
             Admin::Types { service } => self.types_status(&service),
             Admin::EditTypes { service, edit } => self.edit_types(&service, &edit, by.as_ref()),
-            Admin::Audit(event) => return self.audit(conn, event, None),
+            Admin::Audit(event) => return self.queue_audit_event(conn, event, None),
             Admin::Forget { persons, affected } => {
                 let event = Change::Forgotten(persons).event(by.as_ref().map(TokenName::as_str));
-                return self.audit(conn, event, affected);
+                return self.queue_audit_event(conn, event, affected);
             }
         };
-        self.answer(conn, answer);
+        self.respond(conn, answer);
     }
 
-    pub(super) fn answer(&mut self, conn: ConnId, answer: AdminAnswer) {
-        self.outbox.push(self.gather.barrier(), Output::Answer { conn, answer });
+    pub(super) fn respond(&mut self, conn: ConnId, answer: AdminAnswer) {
+        self.outbox.push(self.group_commit.barrier(), Output::Answer { conn, answer });
     }
 
-    /// Retry and skip are audited with their cause, so the parked event is read first.
+    /// Begins a retry or a skip. Its audit event names the parked event as its cause, so that event is read first.
     pub(super) fn read_parked(&mut self, conn: ConnId, name: ServiceName, key: Key, skip: bool, by: Option<TokenName>) {
-        let Some(service) = self.services.get(&name) else { return self.answer(conn, no_such_service(&name)) };
+        let Some(service) = self.services.get(&name) else { return self.respond(conn, no_such_service(&name)) };
         let Some(lane) = service.lanes.get(&key).filter(|lane| lane.parked.is_some()) else {
-            return self.answer(conn, not_parked(&name, &key));
+            return self.respond(conn, not_parked(&name, &key));
         };
         let after = Version(lane.next_version.0.saturating_sub(1));
         let (through, types) = (self.knowledge.durable, service.types.clone());
@@ -98,7 +98,8 @@ impl Bus {
         self.begin_read(read, Purpose::Parked { conn, service: name, key, types, skip, by });
     }
 
-    pub(super) fn parked_read(
+    /// Continues a retry or a skip once the parked event has been read.
+    pub(super) fn on_parked_read(
         &mut self,
         conn: ConnId,
         (name, key): (&ServiceName, &Key),
@@ -108,34 +109,34 @@ impl Bus {
     ) {
         let Page::Undone { events, .. } = page else { panic!("a lane read was answered with {page:?}") };
         let first = events.into_iter().next();
-        let how = match &first {
-            Some(call) if skip && self.give_up(conn, name, call, by) => return,
+        let action = match &first {
+            Some(call) if skip && self.begin_give_up(conn, name, call, by) => return,
             Some(call) if skip && is_call_of(&call.event.event_type, name) => {
-                Release::SkipWithoutResponse("its data is not that of a call")
+                Unpark::SkipWithoutResponse("its data is not that of a call")
             }
-            Some(_) if skip => Release::Skip(&[]),
+            Some(_) if skip => Unpark::Skip(&[]),
             // Since its types changed, nothing may be left to skip.
-            _ => Release::Retry,
+            _ => Unpark::Retry,
         };
-        self.release(conn, (name, key), first, how, by);
+        self.unpark(conn, (name, key), first, action, by);
     }
 
-    /// Lets a parked lane go on, and answers the administrator.
-    pub(super) fn release(
+    /// Unparks a lane by retrying or skipping its `first` event, and answers the administrator.
+    pub(super) fn unpark(
         &mut self,
         conn: ConnId,
         (name, key): (&ServiceName, &Key),
         first: Option<UnhandledEvent>,
-        how: Release<'_>,
+        action: Unpark<'_>,
         by: Option<&TokenName>,
     ) {
-        self.call_off_probe(name, key);
+        self.cancel_probe(name, key);
         let Some(service) = self.services.existing_mut(name) else { return };
         // Another administrator may have been faster.
         let Some(lane) = service.lanes.get_mut(key).filter(|lane| lane.parked.is_some()) else {
-            return self.answer(conn, not_parked(name, key));
+            return self.respond(conn, not_parked(name, key));
         };
-        let skip = !matches!(how, Release::Retry);
+        let skip = !matches!(action, Unpark::Retry);
         let failures = lane.failures;
         let reason = lane.parked.take();
         lane.failures = 0;
@@ -145,15 +146,15 @@ impl Bus {
         let mut data = serde_json::json!({
             "service": name, "key": key, "position": position, "failures": failures, "parked_because": reason,
         });
-        say_who(&mut data, by);
-        if let Release::SkipWithoutResponse(reason) = how {
+        add_actor(&mut data, by);
+        if let Unpark::SkipWithoutResponse(reason) = action {
             data["no_response_because"] = reason.into();
         }
         if !skip && let Some(first) = &first {
             self.match_retried(name, &first.event, reason.as_deref());
         }
         if skip && let Some(first) = first {
-            let produced = if let Release::Skip(produced) = how { produced } else { &[] };
+            let produced = if let Unpark::Skip(produced) = action { produced } else { &[] };
             let Some(service) = self.services.existing_mut(name) else { return };
             let Some(lane) = service.lanes.existing_mut(key) else { return };
             debug_assert!(lane.pending.is_empty(), "a parked lane holds nothing");
@@ -162,27 +163,27 @@ impl Bus {
                 event: first.event,
                 previous: first.previous,
                 attempts: 0,
-                verdict: super::moves::MoveVerdict::Due,
+                verdict: super::moves::MoveVerdict::Deliver,
             });
             service.pending += 1;
-            self.ended(name, key, position, Ending { produced, ..Ending::skipped() });
+            self.finish_event(name, key, position, Ending { produced, ..Ending::skipped() });
             self.mark(marks::SKIPPED);
         } else {
             let Some(lane) = self.lane_mut(name, key) else { return };
-            let record = lane.record(name, key);
-            self.gather.commit.lanes.push(LaneChange::Put(record));
+            let record = lane.to_record(name, key);
+            self.group_commit.commit.lanes.push(LaneChange::Put(record));
             self.enqueue(name, key);
             self.mark(marks::RETRIED);
         }
         let event_type = if skip { "$Skipped" } else { "$Retried" };
-        let audited = self.system_event(name, event_type, cause, &data);
-        let answer = match how {
-            Release::SkipWithoutResponse(reason) => {
-                AdminAnswer::SkippedWithoutResponse { position: audited, reason: reason.to_owned() }
+        let audit_position = self.append_system_event(name, event_type, cause, &data);
+        let answer = match action {
+            Unpark::SkipWithoutResponse(reason) => {
+                AdminAnswer::SkippedWithoutResponse { position: audit_position, reason: reason.to_owned() }
             }
-            Release::Retry | Release::Skip(_) => AdminAnswer::Done(audited),
+            Unpark::Retry | Unpark::Skip(_) => AdminAnswer::Done(audit_position),
         };
-        self.answer(conn, answer);
+        self.respond(conn, answer);
     }
 }
 
@@ -206,40 +207,40 @@ fn service_status(service: &Service) -> ServiceStatus {
     ServiceStatus {
         name: service.name.clone(),
         types: service.types.clone(),
-        frontier: service.frontier_now(),
+        frontier: service.current_frontier(),
         loaded: service.loaded,
         pending: service.pending,
         open: service.instances.values().map(|instance| instance.open as usize).sum(),
         lanes_behind: service.lanes_behind(),
         lanes_parked: service.count_lanes(|lane| lane.parked.is_some()),
         system_events_skipped: service.system_events_skipped,
-        instances: instances(service),
+        instances: instance_statuses(service),
     }
 }
 
 /// A service's instances, by name.
-pub(super) fn instances(service: &Service) -> Vec<InstanceStatus> {
+pub(super) fn instance_statuses(service: &Service) -> Vec<InstanceStatus> {
     // One walk over the lanes, however many instances there are.
-    let mut lanes: BTreeMap<&InstanceName, usize> = BTreeMap::new();
+    let mut lane_counts: BTreeMap<&InstanceName, usize> = BTreeMap::new();
     let owners = service.lanes.sorted().filter_map(|(_, lane)| lane.owner.as_ref()).chain(service.idle.owners());
     for owner in owners {
-        *lanes.entry(owner).or_default() += 1;
+        *lane_counts.entry(owner).or_default() += 1;
     }
     let instances = service.instances.iter().map(|(name, instance)| InstanceStatus {
         name: name.clone(),
         incarnation: instance.incarnation,
         connected: instance.conn.is_some(),
         ready: instance.ready,
-        lanes: lanes.get(name).copied().unwrap_or_default(),
+        lanes: lane_counts.get(name).copied().unwrap_or_default(),
         open: instance.open as usize,
         credit: instance.credit,
     });
     instances.collect()
 }
 
-fn lanes(service: &Service, parked: bool, after: Option<&Key>, limit: usize) -> Vec<LaneStatus> {
+fn lane_statuses(service: &Service, only_parked: bool, after: Option<&Key>, limit: usize) -> Vec<LaneStatus> {
     let limit = if limit == 0 { PAGE_EVENTS_MAX } else { limit.min(PAGE_EVENTS_MAX) };
-    let wanted = service.lanes.sorted_where(|key, lane| Some(key) > after && (!parked || lane.parked.is_some()));
+    let wanted = service.lanes.sorted_where(|key, lane| Some(key) > after && (!only_parked || lane.parked.is_some()));
     wanted.into_iter().take(limit).map(|(key, lane)| lane_status(service, key, lane)).collect()
 }
 
@@ -257,7 +258,7 @@ fn lane_status(service: &Service, key: &Key, lane: &Lane) -> LaneStatus {
         format!("{owner} is handling it")
     } else if service.is_paused {
         "waits until its service is resumed".to_owned()
-    } else if let Some(event_type) = &lane.wants {
+    } else if let Some(event_type) = &lane.awaited_type {
         format!("waits for a ready instance that takes {event_type}")
     } else if service.suspects.contains(key) {
         let count = lane.disconnects;

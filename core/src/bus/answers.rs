@@ -1,7 +1,7 @@
-//! Answers to deliveries: complete, nack, extend.
+//! Handles what instances reply to deliveries: `complete`, `nack` and `extend`.
 //!
-//! Only the newest token is valid. A completion waits in line with the publishes, since it carries events; nack and
-//! extend carry none and take effect at once.
+//! Only the newest token is valid. A completion carries events, so it is queued with the publishes to be judged.
+//! `nack` and `extend` carry none, and take effect at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,25 +21,25 @@ use crate::{
 };
 
 impl Bus {
-    pub(super) fn complete(&mut self, conn: ConnId, complete: Complete) {
-        let Some((service, instance)) = self.speaker(conn) else {
-            self.out_of_turn(conn, complete.position, "`complete` was sent before `hello`", "send `hello` first");
+    pub(super) fn handle_complete(&mut self, conn: ConnId, complete: Complete) {
+        let Some((service, instance)) = self.instance_on(conn) else {
+            self.send_out_of_turn(conn, complete.position, "`complete` was sent before `hello`", "send `hello` first");
             return;
         };
-        // It is being answered: from here on its deadline does not count.
+        // The delivery has been answered, so its deadline no longer applies.
         let was_open = self.open_delivery(&service, &instance, &complete).map(|open| open.judging = true).is_some();
         self.wait_for_judgement(conn, Message::Complete { service, instance, complete, was_open }, 0);
     }
 
-    /// The open delivery that this answers: under its token, and by its owner. A token that another instance came by
-    /// is worth nothing.
+    /// The open delivery that `complete` refers to, if the token matches and `instance` owns the lane. A token is not
+    /// valid in the hands of another instance.
     fn open_delivery(
         &mut self,
         service: &ServiceName,
         instance: &InstanceName,
         complete: &Complete,
-    ) -> Option<&mut super::service::Open> {
-        // The key is not in the message, but the events before the open ones of its lane are few.
+    ) -> Option<&mut super::service::OpenDelivery> {
+        // The message does not name the key. Once that is looked up, only the lane's few open deliveries are scanned.
         let lanes = &mut self.services.get_mut(service)?.lanes;
         let key = self.open_keys.get(&(service.clone(), complete.position))?;
         let lane = lanes.get_mut(key).filter(|lane| lane.owner.as_ref() == Some(instance))?;
@@ -47,6 +47,7 @@ impl Bus {
         lane.open.get_mut(index).filter(|open| open.token == complete.token)
     }
 
+    /// Accepts or refuses a completion whose turn has come. `was_open` says whether its delivery was open on arrival.
     pub(super) fn judge_complete(
         &mut self,
         conn: ConnId,
@@ -63,7 +64,7 @@ impl Bus {
             self.send(conn, Completed { position, already: true, produced });
             return;
         }
-        let Some(key) = self.completable(service, &instance, complete, was_open) else {
+        let Some(key) = self.completable_key(service, &instance, complete, was_open) else {
             self.mark(marks::COMPLETION_FENCED);
             let reason =
                 "the token is no longer valid: the lane has another owner, or the event was delivered again".to_owned();
@@ -75,7 +76,7 @@ impl Bus {
         if first.event.position != position {
             let help = "complete a lane's deliveries in order";
             let message = "an earlier delivery of this lane is still open";
-            self.out_of_turn(conn, position, message, help);
+            self.send_out_of_turn(conn, position, message, help);
             if let Some(open) = self.open_delivery(service, &instance, complete) {
                 open.judging = false;
             }
@@ -84,7 +85,7 @@ impl Bus {
         let (epoch, attempt) = (token.epoch, token.attempt);
         if complete.events.is_empty() && complete.guards.is_empty() {
             let ending = Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &[] };
-            self.ended(service, &key, position, ending);
+            self.finish_event(service, &key, position, ending);
             return self.send(conn, Completed { position, already: false, produced: Vec::new() });
         }
         let origin = Origin {
@@ -95,7 +96,7 @@ impl Bus {
         };
         if self.config.planted.is(Bug::CompletionApart) && !complete.events.is_empty() {
             let ending = Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &[] };
-            self.ended(service, &key, position, ending);
+            self.finish_event(service, &key, position, ending);
             self.send(conn, Completed { position, already: false, produced: Vec::new() });
             self.apart.push(Apart {
                 service: service.clone(),
@@ -107,25 +108,25 @@ impl Bus {
         match self.admit_batch(&complete.events, &complete.guards, facts, &origin) {
             Outcome::Accepted(produced) => {
                 if let Some(handled) = &origin.handled {
-                    self.note_unknown_effect(service, &instance, handled, &complete.events);
+                    self.record_unknown_effect(service, &instance, handled, &complete.events);
                 }
                 let ending =
                     Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &produced };
-                self.ended(service, &key, position, ending);
+                self.finish_event(service, &key, position, ending);
                 self.send(conn, Completed { position, already: false, produced });
             }
-            Outcome::Known(_) => {
+            Outcome::Duplicate(_) => {
                 let message = "the ids of its events are in the log without this completion; ids are derived from the \
                                handled event, so another publisher has sent the same events: read them, and nack this";
                 self.reject(conn, service, &instance, complete, Refusal::IdHasOtherContent, message.to_owned());
             }
-            Outcome::Stale { .. } => self.conflict(conn, service, &instance, &key, complete, facts),
+            Outcome::Stale { .. } => self.handle_conflict(conn, service, &instance, &key, complete, facts),
             Outcome::Refused(reason, message) => self.reject(conn, service, &instance, complete, reason, message),
         }
     }
 
-    /// The lane whose open delivery this completes, if the token is the newest.
-    fn completable(
+    /// The key of the lane whose open delivery this completes, if the token is the newest.
+    fn completable_key(
         &mut self,
         service: &ServiceName,
         instance: &InstanceName,
@@ -156,9 +157,9 @@ impl Bus {
         self.send(conn, Rejected { position: complete.position, token: complete.token, reason, message });
     }
 
-    /// The completion rested on stale ground: its instance handles the event again, unless nothing moved since the
-    /// last time, which counts as a failure.
-    fn conflict(
+    /// Handles a completion that was based on stale state: the instance must handle the event again. If no head has
+    /// advanced since the previous conflict, that counts as a failure instead.
+    fn handle_conflict(
         &mut self,
         conn: ConnId,
         service: &ServiceName,
@@ -175,11 +176,11 @@ impl Bus {
             .collect();
         let heads: Vec<Head> =
             keys.iter().map(|key| Head { key: (*key).clone(), version: self.head_of(key, facts).version }).collect();
-        // It was open when its judgement began; the planted bug `old-epoch-accepted` judges others as well.
+        // The delivery was open when judging began, except under the planted bug `old-epoch-accepted`.
         let Some(open) = self.open_delivery(service, instance, complete) else { return };
         open.judging = false;
-        let stuck = open.conflict.as_ref().is_some_and(|former| {
-            let before: BTreeMap<_, _> = former.iter().map(|head| (&head.key, head.version)).collect();
+        let stuck = open.conflict.as_ref().is_some_and(|previous| {
+            let before: BTreeMap<_, _> = previous.iter().map(|head| (&head.key, head.version)).collect();
             heads.iter().all(|head| before.get(&head.key).is_some_and(|version| *version >= head.version))
         });
         open.conflict = Some(heads.clone());
@@ -198,12 +199,12 @@ impl Bus {
         self.send(conn, Conflict { position: complete.position, token: complete.token, heads });
     }
 
-    pub(super) fn nack(&mut self, conn: ConnId, nack: &Nack) {
+    pub(super) fn handle_nack(&mut self, conn: ConnId, nack: &Nack) {
         let Nack { position, token, .. } = *nack;
-        let Some((service, key)) = self.answered(conn, position, token) else { return };
+        let Some((service, key)) = self.answered_lane(conn, position, token) else { return };
         if self.lane_mut(&service, &key).is_some_and(|lane| lane.pending[0].event.position != position) {
             let help = "nack the lane's first open delivery; the bus delivers the later ones again by itself";
-            self.out_of_turn(conn, position, "an earlier delivery of this lane is open", help);
+            self.send_out_of_turn(conn, position, "an earlier delivery of this lane is open", help);
             return;
         }
         if let Some(pause) = nack.pause() {
@@ -213,8 +214,8 @@ impl Bus {
         self.fail_lane(&service, &key, nack.text());
     }
 
-    pub(super) fn extend(&mut self, conn: ConnId, extend: &Extend) {
-        let Some((service, key)) = self.answered(conn, extend.position, extend.token) else { return };
+    pub(super) fn handle_extend(&mut self, conn: ConnId, extend: &Extend) {
+        let Some((service, key)) = self.answered_lane(conn, extend.position, extend.token) else { return };
         if self.lane_mut(&service, &key).is_none_or(|lane| lane.pending[0].event.position != extend.position) {
             return; // Behind the first its time has not begun; and the first must not gain any by it.
         }
@@ -223,20 +224,20 @@ impl Bus {
         self.arm_deadline(&service, &key, Some(deadline));
     }
 
-    /// The lane of the open delivery that a nack or extend speaks of; says `fenced` if it is not the speaker's.
-    fn answered(
+    /// The lane of the open delivery that a `nack` or `extend` refers to. Sends `fenced` if the sender does not own it.
+    fn answered_lane(
         &mut self,
         conn: ConnId,
         position: crate::names::Position,
         token: crate::wire::Token,
     ) -> Option<(ServiceName, Key)> {
-        let Some((service, instance)) = self.speaker(conn) else {
-            self.out_of_turn(conn, position, "this frame was sent before `hello`", "send `hello` first");
+        let Some((service, instance)) = self.instance_on(conn) else {
+            self.send_out_of_turn(conn, position, "this frame was sent before `hello`", "send `hello` first");
             return None;
         };
         let as_completion = Complete { position, token, events: Vec::new(), guards: Vec::new() };
         match self.open_delivery(&service, &instance, &as_completion) {
-            // What is being judged is answered by that judgement.
+            // A completion for it is being judged, and that judgement will send the response.
             Some(open) if open.judging => None,
             Some(_) => self.open_keys.get(&(service.clone(), position)).cloned().map(|key| (service, key)),
             None => {

@@ -1,7 +1,7 @@
 //! The audit trail: what administrators did, and who they were, as events of the bus itself.
 //!
-//! Changes that the machine makes (retry, skip, other types) write their event themselves. Others (a new token, a
-//! backup) arrive as a [`SystemEvent`], and are judged in line with the publishes.
+//! Changes that the state machine makes (retry, skip, a change of types) write their event themselves. Others (a new
+//! token, a backup) arrive as a [`SystemEvent`], and are judged in one queue with the publishes.
 
 use super::{
     AdminAnswer, Bus, ConnId,
@@ -19,12 +19,12 @@ use crate::{
 };
 
 impl Bus {
-    /// Tells of an act outside of the machine. It is judged in turn with what publishers send, since it demands a head.
-    pub(super) fn audit(&mut self, conn: ConnId, event: SystemEvent, affected: Option<AffectedKeys>) {
+    /// Queues the event for an action outside the state machine. It has an expectation, so it is judged like a publish.
+    pub(super) fn queue_audit_event(&mut self, conn: ConnId, event: SystemEvent, affected: Option<AffectedKeys>) {
         let SystemEvent { key, event_type, expectation, data } = event;
         debug_assert!(key.is_reserved() && event_type.is_reserved(), "{event_type} on {key} is the bus's own");
         let event = NewEvent {
-            id: self.system_event_id(),
+            id: self.next_system_event_id(),
             event_type,
             key,
             expectation,
@@ -47,11 +47,11 @@ impl Bus {
         facts: &Facts,
     ) {
         if let Some(affected) = affected {
-            self.name_keys(&mut publish.events[0], affected);
+            self.add_affected_keys(&mut publish.events[0], affected);
         }
         let origin = Origin { service: None, cause: None, handled: None, is_bus: true };
         let answer = match self.admit_batch(&publish.events, &publish.guards, facts, &origin) {
-            Outcome::Accepted(produced) | Outcome::Known(produced) => match produced.first() {
+            Outcome::Accepted(produced) | Outcome::Duplicate(produced) => match produced.first() {
                 Some(event) => AdminAnswer::Done(event.position),
                 None => unreachable!("a batch of one is accepted as one"),
             },
@@ -61,12 +61,12 @@ impl Bus {
             }
             Outcome::Refused(_, message) => error(ErrorCode::LimitReached, message, "use another name"),
         };
-        self.answer(conn, answer);
+        self.respond(conn, answer);
     }
 }
 
-/// Where tokens are demanded, whose it was.
-pub(super) fn say_who(data: &mut serde_json::Value, by: Option<&TokenName>) {
+/// Adds the name of the administrator's token to an event's data, if the bus demands tokens.
+pub(super) fn add_actor(data: &mut serde_json::Value, by: Option<&TokenName>) {
     if let Some(by) = by {
         data["by"] = by.as_str().into();
     }

@@ -1,14 +1,14 @@
-//! Whether a batch enters the log: whole, or not at all.
+//! Decides whether a batch of events enters the log: as a whole, or not at all.
 //!
-//! A batch is entirely known (a duplicate) or entirely new. What can never be accepted is refused; what expects an old
-//! version is answered with the current one. Accepted events go into the next commit.
+//! A batch must be entirely known (a duplicate) or entirely new. One that can never be accepted is refused. One that
+//! expects an old version is answered with the current version. Accepted events go into the next commit.
 
 use std::{cell::LazyCell, collections::BTreeMap, sync::Arc};
 
-use super::{Bus, paired_calls::Learnt};
+use super::{Bus, paired_calls::LookUpResults};
 use crate::{
     attributes::Attributes,
-    bookkeeping::{GIVEN_UP_ID_PREFIX, id_following},
+    bookkeeping::{GIVEN_UP_ID_PREFIX, derived_id},
     event::{Event, Expectation, Guard, NewEvent, Refusal},
     limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX},
     names::{CorrelationId, EventId, Key, ServiceName, Source, Version},
@@ -20,17 +20,17 @@ use crate::{
     wire::{Only, Produced},
 };
 
-/// What was known or found for one message. What was decided since is in [`super::knowledge::Knowledge`], and counts
-/// more.
+/// What the cache or the store said about one message's ids, keys and completion. Anything decided since then is in
+/// [`super::knowledge::Knowledge`], which takes precedence.
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Facts {
     pub(super) ids: BTreeMap<EventId, Arc<Event>>,
     pub(super) heads: BTreeMap<Key, KeyHead>,
     pub(super) completed: Option<Arc<[Produced]>>,
-    pub(super) of_pairs: Option<Box<Learnt>>,
+    pub(super) paired_calls: Option<Box<LookUpResults>>,
 }
 
-/// Of the planted bug `completion-apart`: what a completion produced, for a later commit.
+/// For the planted bug `completion-apart`: the events of a completion, held back for a later commit.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Apart {
     pub(super) service: ServiceName,
@@ -38,21 +38,21 @@ pub(super) struct Apart {
     pub(super) events: Vec<NewEvent>,
 }
 
-/// Who speaks for a batch.
+/// Who sends a batch, and because of which event.
 pub(super) struct Origin<'a> {
-    /// The service that speaks; none for a publisher that is none.
+    /// The sending service; `None` for a publisher that is not a service.
     pub(super) service: Option<&'a ServiceName>,
-    /// The event whose handling produced it.
+    /// The id and correlation of the event whose handling produced the batch.
     pub(super) cause: Option<(EventId, CorrelationId)>,
-    /// That event: its trace goes on, and its personal values may be in the batch.
+    /// The handled event itself. The batch continues its trace, and may contain its personal values.
     pub(super) handled: Option<Arc<Event>>,
-    /// The bus itself, to which reserved names belong.
+    /// Whether the sender is the bus itself, which may use reserved names.
     pub(super) is_bus: bool,
 }
 
 impl Origin<'_> {
-    /// The bus, which writes an event because of this one.
-    pub(super) fn following(event: &Arc<Event>) -> Self {
+    /// The origin of an event that the bus writes because of `event`.
+    pub(super) fn bus_caused_by(event: &Arc<Event>) -> Self {
         let cause = Some((event.id.clone(), event.correlation.clone()));
         Self { service: None, cause, handled: Some(Arc::clone(event)), is_bus: true }
     }
@@ -61,7 +61,7 @@ impl Origin<'_> {
 /// What becomes of a batch.
 pub(super) enum Outcome {
     Accepted(Vec<Produced>),
-    Known(Vec<Produced>),
+    Duplicate(Vec<Produced>),
     Stale { key: Key, head: KeyHead },
     Refused(Refusal, String),
 }
@@ -86,7 +86,7 @@ impl Bus {
         read < head.version && !head.by_type.iter().any(|(event_type, last)| *last > read && counts(event_type))
     }
 
-    /// Judges a batch and, if it is good, puts it into the commit that gathers: whole or not at all.
+    /// Judges a batch and, if it is valid, adds all of its events to the next commit.
     pub(super) fn admit_batch(
         &mut self,
         events: &[NewEvent],
@@ -107,16 +107,16 @@ impl Bus {
             );
             return Outcome::Refused(Refusal::BatchTooLarge, message);
         }
-        let settled = match self.settle(events, facts, origin) {
-            Ok(settled) => settled,
+        let origins = match self.resolve_origins(events, facts, origin) {
+            Ok(origins) => origins,
             Err((refusal, message)) => return Outcome::Refused(refusal, message),
         };
-        match self.known(events, &settled, facts) {
+        match self.find_duplicate(events, &origins, facts) {
             Ok(None) => {}
-            Ok(Some(produced)) => return Outcome::Known(produced),
+            Ok(Some(produced)) => return Outcome::Duplicate(produced),
             Err((refusal, message)) => return Outcome::Refused(refusal, message),
         }
-        // Behind the known ones: what is in the log and is sent again is a duplicate, whatever rule came since.
+        // These checks follow the one for duplicates: a resent event is a duplicate, whatever rule was added since.
         if let Some((event, flaw)) = events.iter().find_map(|event| Some((event, event.data.flaw()?))) {
             return Outcome::Refused(Refusal::DataTooDeep, format!("the data of {} {flaw}", event.id));
         }
@@ -131,11 +131,11 @@ impl Bus {
                 return Outcome::Stale { key: guard.key.clone(), head };
             }
         }
-        // The heads as the batch's own events move them.
+        // The heads of keys, as advanced by the batch's own events.
         let mut heads: BTreeMap<&Key, KeyHead> = BTreeMap::new();
         let mut accepted = Vec::with_capacity(events.len());
-        let (mut position, none) = (self.knowledge.position, Attributes::default());
-        for (event, (source, correlation, causation)) in events.iter().zip(settled) {
+        let (mut position, empty) = (self.knowledge.position, Attributes::default());
+        for (event, (source, correlation, causation)) in events.iter().zip(origins) {
             let head = heads.remove(&event.key).unwrap_or_else(|| self.head_of(&event.key, facts));
             if let Expectation::Version(expected) = event.expectation
                 && expected != head.version
@@ -147,7 +147,7 @@ impl Bus {
                     return Outcome::Stale { key: event.key.clone(), head: before };
                 }
             }
-            let known_type = head.by_type.binary_search_by(|(of, _)| of.cmp(&event.event_type)).is_ok();
+            let known_type = head.by_type.binary_search_by(|(it, _)| it.cmp(&event.event_type)).is_ok();
             let ends_a_timer = matches!(event.event_type.as_str(), timer::FAILED | timer::CANCELLED);
             if !known_type && head.by_type.len() >= TYPES_PER_KEY_MAX && !ends_a_timer {
                 let message = format!(
@@ -172,7 +172,7 @@ impl Bus {
                 time: self.now.wall,
                 source,
                 data: event.data.plain(),
-                attributes: attributes.caused_by(origin.handled.as_ref().map_or(&none, |it| &it.attributes)),
+                attributes: attributes.caused_by(origin.handled.as_ref().map_or(&empty, |it| &it.attributes)),
             });
             let before = Arc::clone(&head.by_type);
             let head = head.advanced(&event);
@@ -180,14 +180,14 @@ impl Bus {
             let key = &events[accepted.len() - 1].key;
             heads.insert(key, head);
         }
-        self.separate(accepted.iter_mut().map(|(event, ..)| event), origin.handled.as_ref(), facts);
+        self.separate_personal(accepted.iter_mut().map(|(event, ..)| event), origin.handled.as_ref(), facts);
         Outcome::Accepted(accepted.into_iter().map(|(event, before, head)| self.append(event, before, head)).collect())
     }
 
-    /// Decides an event: from here on it counts, and nothing that rests on it is said before it is durable.
+    /// Adds an event to the next commit. From here on it counts, but no output that depends on it leaves before it is durable.
     pub(super) fn append(&mut self, event: Arc<Event>, before: super::group_commit::ByType, head: KeyHead) -> Produced {
-        self.knowledge.decided(&event, head, self.gather.commit.sequence);
-        self.key_timers.decided(&event);
+        self.knowledge.record_event(&event, head, self.group_commit.commit.sequence);
+        self.key_timers.on_decided(&event);
         let produced = Produced {
             id: event.id.clone(),
             key: event.key.clone(),
@@ -195,22 +195,22 @@ impl Bus {
             position: event.position,
             time: event.time,
         };
-        self.gather.commit.events.push(event);
-        self.gather.before.push(before);
-        self.follow_book();
+        self.group_commit.commit.events.push(event);
+        self.group_commit.before.push(before);
+        self.update_book();
         produced
     }
 
-    /// Checks each event by itself, and settles whose it is and what it came of.
+    /// Validates each event by itself, and resolves its source, correlation and causation.
     #[expect(clippy::type_complexity, reason = "a triple and a pair, both taken apart where they are received")]
-    fn settle(
+    fn resolve_origins(
         &self,
         events: &[NewEvent],
         facts: &Facts,
         origin: &Origin<'_>,
     ) -> Result<Vec<(Source, CorrelationId, Option<EventId>)>, (Refusal, String)> {
-        let mut settled: Vec<(Source, CorrelationId, Option<EventId>)> = Vec::with_capacity(events.len());
-        let mut earlier: BTreeMap<&EventId, usize> = BTreeMap::new();
+        let mut origins: Vec<(Source, CorrelationId, Option<EventId>)> = Vec::with_capacity(events.len());
+        let mut index_by_id: BTreeMap<&EventId, usize> = BTreeMap::new();
         for (index, event) in events.iter().enumerate() {
             if (event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved())
                 && !self.is_imported(event, events, facts)?
@@ -263,11 +263,11 @@ impl Bus {
                     (correlation.clone(), Some(cause.clone()))
                 }
                 (None, Some(cause)) => {
-                    let of_cause = match earlier.get(cause) {
-                        Some(earlier) => Some(settled[*earlier].1.clone()),
+                    let inherited = match index_by_id.get(cause) {
+                        Some(index_by_id) => Some(origins[*index_by_id].1.clone()),
                         None => self.known_event(cause, facts).map(|event| event.correlation.clone()),
                     };
-                    let Some(correlation) = of_cause else {
+                    let Some(correlation) = inherited else {
                         let message =
                             format!("{cause}, the cause of {}, is not in the log; publish it first", event.id);
                         return Err((Refusal::UnknownCause, message));
@@ -281,16 +281,16 @@ impl Bus {
                     }
                     (correlation, Some(cause.clone()))
                 }
-                // Without one of its own it is that of the batch; an event of the log keeps the one that it has, since
-                // it may be sent again in another batch.
+                // An event without a correlation gets that of the batch. An event that is already in the log keeps the one
+                // that it has, since it may be sent again in another batch.
                 (None, None) => {
                     let known = || self.known_event(&event.id, facts).map(|known| known.correlation.clone());
                     let correlation = event.correlation.clone().or_else(known);
                     (correlation.unwrap_or_else(|| CorrelationId::from(&events[0].id)), None)
                 }
             };
-            if earlier.insert(&event.id, index).is_some() {
-                // Nobody is told to take another id: the event may be in the log under this one.
+            if index_by_id.insert(&event.id, index).is_some() {
+                // The message does not suggest another id, because the event may be in the log under this one.
                 let message = format!(
                     "the id {} appears twice in the batch; leave out the second if it is the same event, since two events \
                      cannot share an id",
@@ -298,9 +298,9 @@ impl Bus {
                 );
                 return Err((Refusal::IdTwiceInBatch, message));
             }
-            settled.push((source, correlation, causation));
+            origins.push((source, correlation, causation));
         }
-        Ok(settled)
+        Ok(origins)
     }
 
     /// Whether an event with a reserved name is one of the few that its sender may publish.
@@ -320,14 +320,14 @@ impl Bus {
         Ok(self.changes_book(batch, origin.is_bus, is_service)? || origin.is_bus)
     }
 
-    /// Whether it is the copy of an event that another bus has written for a service. That keeps its reserved id, so that it
-    /// cannot enter a log twice.
+    /// Whether the event is a copy of one that another bus has written for a service. The copy keeps its reserved id, so
+    /// that it cannot enter a log twice.
     fn is_imported(&self, event: &NewEvent, batch: &[NewEvent], facts: &Facts) -> Result<bool, (Refusal, String)> {
         let is_marked = |attributes: &Attributes| attributes.get(timer::IMPORTED).is_some();
         let is_copy = is_marked(&event.attributes) && !event.key.is_reserved() && !event.event_type.is_reserved();
         let Some(cause) = event.causation.as_ref().filter(|_| is_copy) else { return Ok(false) };
-        if event.id != id_following(timer::ID_PREFIX, cause) {
-            return Ok(event.id == id_following(GIVEN_UP_ID_PREFIX, cause));
+        if event.id != derived_id(timer::ID_PREFIX, cause) {
+            return Ok(event.id == derived_id(GIVEN_UP_ID_PREFIX, cause));
         }
         let in_batch = batch.iter().find(|it| it.id == *cause).map(|it| &it.attributes);
         let request = self.known_event(cause, facts).map(|it| &it.attributes).or(in_batch);
@@ -348,11 +348,11 @@ impl Bus {
         self.knowledge.event(id).or_else(|| facts.ids.get(id))
     }
 
-    /// Whether the batch is in the log already: wholly, not at all, or in a way that is refused.
-    fn known(
+    /// `Some` if the whole batch is in the log already, `None` if none of it is. A partial or differing match is an error.
+    fn find_duplicate(
         &self,
         events: &[NewEvent],
-        settled: &[(Source, CorrelationId, Option<EventId>)],
+        origins: &[(Source, CorrelationId, Option<EventId>)],
         facts: &Facts,
     ) -> Result<Option<Vec<Produced>>, (Refusal, String)> {
         let known: Vec<Option<&Arc<Event>>> = events.iter().map(|event| self.known_event(&event.id, facts)).collect();
@@ -360,7 +360,7 @@ impl Bus {
         if count == 0 {
             return Ok(None);
         }
-        for ((event, (source, correlation, causation)), known) in events.iter().zip(settled).zip(&known) {
+        for ((event, (source, correlation, causation)), known) in events.iter().zip(origins).zip(&known) {
             let Some(known) = known else { continue };
             let differing = [
                 ("another type", event.event_type != known.event_type),
@@ -368,7 +368,7 @@ impl Bus {
                 ("another source", *source != known.source),
                 ("another causation", *causation != known.causation),
                 ("another correlation", *correlation != known.correlation),
-                ("other data", !self.repeats(event, known)),
+                ("other data", !self.has_same_data(event, known)),
             ];
             if let Some((what, _)) = differing.into_iter().find(|(_, differs)| *differs) {
                 let message = format!(
@@ -400,7 +400,7 @@ impl Bus {
         Ok(Some(produced))
     }
 
-    /// The planted bug `completion-apart`: what completions produced goes into a later commit.
+    /// For the planted bug `completion-apart`: appends the events of completions in a later commit than the completions.
     pub(super) fn append_apart(&mut self) {
         for Apart { service, cause, events } in std::mem::take(&mut self.apart) {
             let mut facts = Facts::default();

@@ -1,12 +1,12 @@
-//! What a courier cannot know of a call's earlier deliveries, and the bus adds to the delivered copy.
+//! Adds a call's history to its delivered copy, since a courier cannot know about earlier deliveries.
 //!
-//! * **Time in which no attempt could be made is added to `deadline_ms`**: a stop, a pause of the service, a backlog. Only attempts
-//!   and the pauses after them use the deadline up. An attempt counts for at most its timeout, since a courier may hold a call
-//!   for its rate limit. The copy is changed, and no field added, so that couriers of 0.6.0 gain too.
-//! * **A courier may say that no attempt so far can have taken effect.** The next delivery says so too, whoever gets it. Any
-//!   delivery that ends without those words leaves the call in doubt.
+//! * **Time in which no attempt could be made is added to `deadline_ms`**: a stop, a pause of the service, a backlog. Only
+//!   attempts and the pauses after them use the deadline up. An attempt counts for at most its timeout, since a courier may
+//!   hold a call for its rate limit. The existing field is changed, so that couriers of 0.6.0 benefit too.
+//! * **A courier may report that a call is *untried*: no attempt so far can have taken effect.** The next delivery passes
+//!   that on, whoever gets it. A delivery that ends without this report leaves the call in doubt.
 //!
-//! To a bus that has just started, a call has waited since its commit. It is in doubt, unless the former bus has
+//! To a bus that has just started, a call has waited since its commit. It is in doubt, unless the previous bus has
 //! [recorded it as untried](super::untried_calls).
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -22,10 +22,10 @@ use crate::{
     wire::Deliver,
 };
 
-/// A shorter wait is part of every delivery, and not worth a copy of the data.
+/// A shorter wait is not added to the deadline. Every delivery has one, and it is not worth copying the data.
 const WAIT_MIN: Duration = Duration::from_secs(1);
 
-/// Of the first call of a lane.
+/// The history of the first call in a lane.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CallHistory {
     /// How long it has waited for an attempt, up to `counted_until`.
@@ -39,21 +39,21 @@ pub(super) struct CallHistory {
 type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 impl Bus {
-    /// Lets a call's copy say what this bus knows of it, and notes the delivery.
-    pub(super) fn add_history(
+    /// Adds what this bus knows of a call to the delivered copy, and records the delivery in the history.
+    pub(super) fn add_call_history(
         &mut self,
         name: &ServiceName,
         deliver: &mut Deliver,
         is_first_of_lane: bool,
         is_untried: bool,
     ) {
-        if !self.accounts_for_calls || !is_call_of(&deliver.event.event_type, name) {
+        if !self.has_call_history || !is_call_of(&deliver.event.event_type, name) {
             return;
         }
-        let (now, mut behind_first) = (self.now.wall, CallHistory::default());
-        let is_inherited = deliver.event.position <= self.inherited;
+        let (now, mut blank) = (self.now.wall, CallHistory::default());
+        let is_inherited = deliver.event.position <= self.position_at_start;
         let Some(lane) = self.lane_mut(name, &deliver.event.key) else { return };
-        let history = if is_first_of_lane { &mut lane.call } else { &mut behind_first };
+        let history = if is_first_of_lane { &mut lane.call } else { &mut blank };
         let since = history.counted_until.replace(now).unwrap_or(deliver.event.time);
         // The clock may have been set back.
         history.waited = (history.waited + now.since(since)).min(now.since(deliver.event.time));
@@ -75,8 +75,8 @@ impl Bus {
         }
     }
 
-    /// Notes that a courier is about to pause the open call of a lane after an attempt.
-    pub(super) fn note_attempt(&mut self, name: &ServiceName, key: &Key, pause: Duration) {
+    /// Records that a courier is about to pause the open call of a lane after an attempt.
+    pub(super) fn record_attempt(&mut self, name: &ServiceName, key: &Key, pause: Duration) {
         let now = self.now;
         let Some(lane) = self.lane_mut(name, key).filter(|lane| lane.call.counted_until.is_some()) else { return };
         let (Some(first), Some(open)) = (lane.pending.front(), lane.open.front()) else { return };
@@ -85,10 +85,10 @@ impl Bus {
         lane.call.counted_until = Some(WallTime(now.wall.0.saturating_add(pause.as_micros() as u64)));
     }
 
-    /// Notes that the pause of a call is over. If a courier is there, time that the wall clock has skipped belongs to that pause.
-    pub(super) fn note_end_of_pause(&mut self, name: &ServiceName, key: &Key) {
+    /// Records that a call's pause is over. If a courier is ready, time that the wall clock has skipped counts as pause.
+    pub(super) fn record_pause_end(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
-        let is_served = !service.is_paused && service.instances.values().any(super::service::Instance::takes_work);
+        let is_served = !service.is_paused && service.instances.values().any(super::service::Instance::is_available);
         if let Some(until) = service.lanes.existing_mut(key).and_then(|lane| lane.call.counted_until.as_mut())
             && is_served
         {
@@ -102,7 +102,7 @@ fn timeout_of(call: &Event) -> Option<Duration> {
     data["call"]["timeout_ms"].as_u64().map(Duration::from_millis)
 }
 
-/// All other values keep their text. None if it is no call, or its deadline cannot be later.
+/// Extends a call's deadline, and keeps the text of all other values. `None` if it is no call, or is at the maximum.
 fn with_later_deadline(data: &Data, by: Duration) -> Option<Data> {
     let mut requested: Fields<'_> = serde_json::from_str(data.as_str()).ok()?;
     let mut call: Fields<'_> = serde_json::from_str(requested.get("call")?.get()).ok()?;

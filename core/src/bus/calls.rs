@@ -1,14 +1,15 @@
 //! What the bus does for calls to other systems, beyond delivering them.
 //!
 //! * A courier *pauses* a call between its attempts. The lane then waits in the log, and takes neither credit nor room from
-//!   other keys. A pause is no failure, so it never parks. It is not durable: after a start, the call comes at once.
-//! * A pause of 0 ms without a reason only gives the call back. It is no trouble, and the lane stays in line.
-//! * A courier that says `bye` has not been crashed by its calls, so that counts against none of them.
-//! * To skip a call gives it up. The bus writes its one response with the skip. Only a call that is in trouble can be
-//!   skipped. Without a courier, or with a paused one, all are in trouble. A skip that names its call touches no other, however late it comes.
-//!   If the log refuses the response, the lane goes on all the same, and the administrator is told.
-//! * An instance that says that it is a courier gets the bus's time with each call, so that one clock judges all ages. Each of its
-//!   responses of unknown effect is noted in a system event, since the log has no other index of those.
+//!   other keys. A pause is not a failure, so it never parks. It is not durable: after a restart, the call comes at once.
+//! * A pause of 0 ms without a reason only gives the call back. It does not count as trouble, and the lane stays in line.
+//! * A courier that says `bye` has not crashed, so its leaving counts against none of its calls.
+//! * Skipping a call *gives it up*: the bus writes the call's one response together with the skip. If the log refuses that
+//!   response, the lane continues anyway, and the administrator is informed.
+//! * Only a call that is in trouble can be skipped. Without a courier, or with a paused one, all calls are in trouble. A skip
+//!   that names its call affects no other, however late it arrives.
+//! * An instance that declares itself a courier gets the bus's time with each call, so that one clock measures all ages. Each
+//!   of its responses of unknown effect is recorded in a system event, since the log has no other index of those.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Bus, ConnId, Output,
-    admin::{Release, error, not_parked},
+    admin::{Unpark, error, not_parked},
     batch::{Facts, Origin, Outcome},
     deliver::WithdrawalReason,
     existing::Existing,
@@ -25,7 +26,7 @@ use super::{
     service::{Lane, Service},
 };
 use crate::{
-    bookkeeping::{CALL_REQUESTED, GIVEN_UP_ID_PREFIX, id_following},
+    bookkeeping::{CALL_REQUESTED, GIVEN_UP_ID_PREFIX, derived_id},
     call,
     event::{Data, Event, NewEvent, Refusal},
     limits::{PAUSE_MAX, PAUSE_REASON_CHARS_MAX},
@@ -35,7 +36,7 @@ use crate::{
     wire::{ErrorCode, Events, FromBus, Nack, PAUSES_GRANTED},
 };
 
-const GIVEN_UP: &str = "an operator gave it up; an earlier attempt may have taken effect";
+const GIVEN_UP_REASON: &str = "an operator gave it up; an earlier attempt may have taken effect";
 
 /// A call that is given up once the head of its key is known.
 #[derive(Debug, Clone, Hash)]
@@ -56,8 +57,8 @@ pub(super) struct CallResponse {
 }
 
 impl Bus {
-    /// Adds the time to a call that leaves for its courier.
-    pub(super) fn add_time(&self, output: &mut Output) {
+    /// If the output delivers a call to a courier, adds the bus's current time to it.
+    pub(super) fn stamp_call_delivery(&self, output: &mut Output) {
         if let Output::Send { conn, frame: FromBus::Deliver(deliver) } = output
             && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
             && self.conns.get(conn).is_some_and(|state| state.is_courier)
@@ -67,8 +68,8 @@ impl Bus {
         }
     }
 
-    /// Takes what the completion of an event has produced, and notes a response of unknown effect.
-    pub(super) fn note_unknown_effect(
+    /// Appends a system event if `events`, which the completion of a call has produced, is a response of unknown effect.
+    pub(super) fn record_unknown_effect(
         &mut self,
         name: &ServiceName,
         instance: &InstanceName,
@@ -83,7 +84,7 @@ impl Bus {
             let why = status.map_or(error.unwrap_or_default(), |status| format!("status {status}"));
             let why: String = crate::personal::redacted(&why, call).chars().take(PAUSE_REASON_CHARS_MAX).collect();
             let data = serde_json::json!({ "key": call.key, "position": call.position, "why": why });
-            self.system_event(name, call::UNKNOWN, None, &data);
+            self.append_system_event(name, call::UNKNOWN, None, &data);
         }
     }
 
@@ -91,8 +92,9 @@ impl Bus {
         self.services.get(name).and_then(|service| service.instances.get(instance)).is_some_and(|it| it.is_courier)
     }
 
+    /// Tells an instance that this bus supports pauses, by an empty page with a reserved request number.
     pub(super) fn grant_pauses(&mut self, conn: ConnId) {
-        let position = self.inherited;
+        let position = self.position_at_start;
         self.send(
             conn,
             Events { request: PAUSES_GRANTED, events: Vec::new(), heads: Vec::new(), position, more: false },
@@ -100,15 +102,15 @@ impl Bus {
     }
 
     pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, nack: &Nack, pause: Duration) {
-        let (pause, gives_back) = (pause.min(PAUSE_MAX), nack.gives_back() && self.accounts_for_calls);
+        let (pause, gives_back) = (pause.min(PAUSE_MAX), nack.gives_back() && self.has_call_history);
         if !gives_back {
-            self.note_attempt(name, key, pause);
+            self.record_attempt(name, key, pause);
         }
         self.withdraw(name, key, WithdrawalReason::Returned);
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.call.untried_through = nack.is_untried().then_some(nack.token.attempt);
         if nack.is_untried() {
-            self.note_untried(name, nack.position);
+            self.mark_untried(name, nack.position);
         }
         if gives_back {
             return self.enqueue(name, key);
@@ -117,7 +119,7 @@ impl Bus {
         let reason = lane.pending.front().map(|first| crate::personal::redacted(nack.text(), &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
         lane.disconnects = 0;
-        self.hold_back(name, key, pause);
+        self.start_backoff(name, key, pause);
     }
 
     /// Delivers all paused calls again. They are not in memory, and any may have lost its values by a forgetting.
@@ -133,7 +135,7 @@ impl Bus {
         }
     }
 
-    /// Takes back what an instance that leaves in good order has open, if it is a courier.
+    /// Takes back the open deliveries of a courier's instance that leaves cleanly. Does nothing for other services.
     pub(super) fn return_calls(&mut self, name: &ServiceName, instance: &InstanceName) {
         if self.services.existing(name).is_some_and(makes_calls) {
             for key in self.lanes_of(name, instance) {
@@ -149,7 +151,8 @@ impl Bus {
         makes_calls(service) && is_unserved(service) && !is_parked
     }
 
-    /// Without a courier few calls are in memory, so the log says whether there is one to skip.
+    /// Begins to skip a call by reading it from the log: without a courier, few calls are in memory.
+    /// `named` is the position of the call that the administrator means, if given.
     pub(super) fn read_first_call(
         &mut self,
         conn: ConnId,
@@ -165,7 +168,7 @@ impl Bus {
         self.begin_read(read, Purpose::FirstCall { conn, service: name, key, named, by });
     }
 
-    pub(super) fn first_call_read(
+    pub(super) fn on_first_call_read(
         &mut self,
         conn: ConnId,
         name: ServiceName,
@@ -178,7 +181,7 @@ impl Bus {
         // Another administrator may have been faster.
         let Some(call) = events.first().filter(|call| self.knowledge.done(&name, call.event.position).is_none()) else {
             let message = format!("{name} has no call of {key} to give up");
-            return self.answer(conn, error(ErrorCode::NotFound, message, "`dacapo why` shows the calls that wait"));
+            return self.respond(conn, error(ErrorCode::NotFound, message, "`dacapo why` shows the calls that wait"));
         };
         if let Some(named) = named
             && named != call.event.position
@@ -188,7 +191,7 @@ impl Bus {
                 call.event.position
             );
             let help = "a call that has its response needs no skip; give up the others in their order";
-            return self.answer(conn, error(ErrorCode::NotFound, message, help));
+            return self.respond(conn, error(ErrorCode::NotFound, message, help));
         }
         let Some(service) = self.services.existing_mut(&name) else { return };
         if is_unserved(service) && makes_calls(service) && call.event.position > service.loaded {
@@ -196,21 +199,25 @@ impl Bus {
                 .lanes
                 .get_or_insert_with(&key, || Box::new(Lane { next_version: call.event.version, ..Lane::default() }));
         }
-        self.stop_calling(&name, &key);
+        self.park_for_skip(&name, &key);
         self.read_parked(conn, name, key, true, by);
     }
 
-    /// Parks a courier's lane, so that its first call can be skipped. One whose response has arrived is left alone.
-    pub(super) fn stop_calling(&mut self, name: &ServiceName, key: &Key) {
+    /// Parks a courier's lane, so that its first call can be skipped. A call whose response has arrived is left alone.
+    pub(super) fn park_for_skip(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.get(name).filter(|service| makes_calls(service)) else { return };
         let Some(lane) = service.lanes.get(key) else { return };
         // The courier of an older release keeps a failing call open.
-        let is_kept = lane
+        let is_overdue = lane
             .open
             .front()
             .is_some_and(|open| self.now.monotonic.since(open.since) > self.config.limits.delivery_deadline);
-        let is_held_up = lane.paused.is_some() || is_kept || is_unserved(service);
-        if !is_held_up || lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging) {
+        let is_held_up = lane.paused.is_some() || is_overdue || is_unserved(service);
+        if !is_held_up
+            || lane.parked.is_some()
+            || lane.awaited_type.is_some()
+            || lane.open.iter().any(|open| open.judging)
+        {
             return;
         }
         let sent = self.sent_deliveries(name, key);
@@ -221,11 +228,11 @@ impl Bus {
         self.cancel_backoff(name, key);
         self.spill(name, key);
         self.leave_line(name, key);
-        self.fence(sent, GIVEN_UP);
+        self.fence(sent, GIVEN_UP_REASON);
     }
 
-    /// Begins to give up the first event of a parked lane. False if that is no call, and so is merely skipped.
-    pub(super) fn give_up(
+    /// Begins to give up the first event of a parked lane. Returns false if that is no call, and so is merely skipped.
+    pub(super) fn begin_give_up(
         &mut self,
         conn: ConnId,
         name: &ServiceName,
@@ -244,25 +251,25 @@ impl Bus {
         let lane = self.services.existing(&courier).and_then(|service| service.lanes.get(&event.key));
         // Another administrator may have been faster.
         if !lane.is_some_and(|lane| lane.parked.is_some() && lane.next_version <= event.version) {
-            return self.answer(conn, not_parked(&courier, &event.key));
+            return self.respond(conn, not_parked(&courier, &event.key));
         }
-        // Somebody may have been forgotten meanwhile.
+        // The response is built again, because a person may have been forgotten meanwhile.
         let response = response_to(&event, &courier).unwrap_or(response);
-        let origin = Origin { service: Some(&courier), ..Origin::following(&event) };
+        let origin = Origin { service: Some(&courier), ..Origin::bus_caused_by(&event) };
         let mut outcome = self.admit_batch(std::slice::from_ref(&response), &[], facts, &origin);
         // An import may have taken its id.
         if matches!(outcome, Outcome::Refused(Refusal::IdHasOtherContent, _)) {
-            let renamed = NewEvent { id: self.system_event_id(), ..response };
+            let renamed = NewEvent { id: self.next_system_event_id(), ..response };
             outcome = self.admit_batch(&[renamed], &[], facts, &origin);
         }
-        let how = match &outcome {
-            Outcome::Accepted(produced) => Release::Skip(produced),
-            Outcome::Known(_) => Release::Skip(&[]),
-            // No courier could write it either, and the lane must go on.
-            Outcome::Refused(_, reason) => Release::SkipWithoutResponse(reason),
+        let action = match &outcome {
+            Outcome::Accepted(produced) => Unpark::Skip(produced),
+            Outcome::Duplicate(_) => Unpark::Skip(&[]),
+            // No courier could write the response either, and the lane must continue.
+            Outcome::Refused(_, reason) => Unpark::SkipWithoutResponse(reason),
             Outcome::Stale { .. } => unreachable!("a response expects no version"),
         };
-        self.release(conn, (&courier, &event.key), Some(call), how, by.as_ref());
+        self.unpark(conn, (&courier, &event.key), Some(call), action, by.as_ref());
     }
 }
 
@@ -298,8 +305,8 @@ fn response_to(event: &Event, courier: &ServiceName) -> Option<NewEvent> {
         about: Option<Data>,
     }
     let Requested { call, answer } = event.data.to().ok().filter(|_| is_call_of(&event.event_type, courier))?;
-    let response = Response { body: "", error: GIVEN_UP, in_doubt: true, about: call.about };
-    let id = id_following(GIVEN_UP_ID_PREFIX, &event.id);
+    let response = Response { body: "", error: GIVEN_UP_REASON, in_doubt: true, about: call.about };
+    let id = derived_id(GIVEN_UP_ID_PREFIX, &event.id);
     let mut response = NewEvent::new(id, answer, event.key.clone(), &response);
     lineage::follow(event, &mut response);
     (!response.event_type.is_reserved()).then_some(response)

@@ -7,8 +7,8 @@ use super::{
     call_history::CallHistory,
     existing::{Existing, existing},
     line::Ticket,
-    service::{Lane, Open, Service, Window},
-    suspects::Turn,
+    service::{Lane, OpenDelivery, Service, Window},
+    suspects::Phase,
     timers::Timer,
 };
 use crate::{
@@ -23,11 +23,11 @@ use crate::{
 /// Why an owner lost its open deliveries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WithdrawalReason {
-    /// The owner left or reconnected: not the event's fault, but counted, in case the event is what kills it.
+    /// The owner left or reconnected. That is not the event's fault, but it is counted in case the event crashes the owner.
     Disconnected,
     /// The lane failed; that is counted elsewhere.
     Failed,
-    /// The owner gave them back in good order, or an administrator took them. Nothing is counted.
+    /// The owner gave them back cleanly, or an administrator took them. Nothing is counted.
     Returned,
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Ending<'a> {
     pub(super) produced: &'a [Produced],
 }
 
-/// Open deliveries that have left for their owner, with its connection.
+/// The connection of a lane's owner, and the open deliveries that have been sent on it.
 pub(super) struct SentDeliveries(Option<ConnId>, Vec<(Position, Token)>);
 
 impl Ending<'_> {
@@ -52,56 +52,56 @@ impl Ending<'_> {
 }
 
 impl Bus {
-    /// A lane that must be there.
+    /// Returns a lane that is expected to exist.
     #[track_caller]
     pub(super) fn lane_mut(&mut self, name: &ServiceName, key: &Key) -> Option<&mut Lane> {
         self.services.existing_mut(name)?.lanes.existing_mut(key).map(Box::as_mut)
     }
 
-    /// Lets a lane that could deliver stand in line: with its owner, or among the unowned.
+    /// Queues a lane that is ready to deliver: in its owner's line, or in the line of unowned lanes.
     pub(super) fn enqueue(&mut self, name: &ServiceName, key: &Key) {
         self.enqueue_with(name, key, None);
     }
 
-    /// A lane that has just got its owner keeps the ticket with which it has waited for one.
-    fn enqueue_with(&mut self, name: &ServiceName, key: &Key, kept: Option<Ticket>) {
+    /// A lane that has just got its owner passes `old_ticket`, with which it waited for one, and so keeps its turn.
+    fn enqueue_with(&mut self, name: &ServiceName, key: &Key, old_ticket: Option<Ticket>) {
         let window = Window::from(&self.config.limits);
-        let Some(Service { lanes, instances, unowned, tickets, suspects, wanted, .. }) =
+        let Some(Service { lanes, instances, unowned, tickets, suspects, awaiting_type, .. }) =
             self.services.existing_mut(name)
         else {
             return;
         };
         // It is gone if its last event was just skipped.
         let Some(lane) = lanes.get_mut(key) else { return };
-        self.dirty.insert(name.clone());
+        self.dirty_services.insert(name.clone());
         if lane.awaits_match() {
-            return self.match_next(name, key);
+            return self.schedule_match(name, key);
         }
         if lane.queued || !(lane.wants_delivery(window) || (lane.spilled && lane.pending.is_empty())) {
             return;
         }
-        if lane.is_blocked() || lane.reading.is_some() || lane.wants.is_some() {
+        if lane.is_blocked() || lane.reading.is_some() || lane.awaited_type.is_some() {
             return;
         }
         let owner = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner));
         match &owner {
             None => lane.owner = None,
-            Some(owner) if owner.has_enough_of(lane) => return,
+            Some(owner) if owner.is_at_lane_limit(lane) => return,
             Some(_) => {}
         }
         if let (Some(owner), Some(next)) = (&owner, lane.pending.get(lane.open.len()))
             && !owner.takes(&next.event.event_type)
             && !self.config.planted.is(Bug::OldReleaseGetsNewType)
         {
-            // With deliveries open it stays, and comes here again when they end.
+            // A lane with open deliveries keeps its owner, and is queued again when they end.
             if lane.open.is_empty() {
-                wanted.entry(next.event.event_type.clone()).or_default().in_memory.push_back(key.clone());
-                (lane.wants, lane.owner) = (Some(next.event.event_type.clone()), None);
+                awaiting_type.entry(next.event.event_type.clone()).or_default().in_memory.push_back(key.clone());
+                (lane.awaited_type, lane.owner) = (Some(next.event.event_type.clone()), None);
             }
             return;
         }
         lane.queued = true;
-        let ticket = kept.unwrap_or_else(|| tickets.draw());
+        let ticket = old_ticket.unwrap_or_else(|| tickets.draw());
         match owner {
             // What is not in memory is read first.
             _ if lane.is_suspect(window) && !lane.pending.is_empty() => {
@@ -112,7 +112,7 @@ impl Bus {
         }
     }
 
-    /// Delivers what can be delivered.
+    /// Sends every delivery of a service that is ready and has credit.
     pub(super) fn deliver_ready(&mut self, name: &ServiceName) {
         if self.draining || self.services.existing(name).is_some_and(|it| it.is_paused || it.in_doubt.awaits_record) {
             return;
@@ -125,16 +125,16 @@ impl Bus {
         {
             return;
         }
-        if !self.services.existing(name).is_some_and(Service::has_lines) {
+        if !self.services.existing(name).is_some_and(Service::has_queued_lanes) {
             return;
         }
-        self.try_suspects(name, Turn::BeforeOthers);
+        self.deliver_suspects(name, Phase::BeforeOthers);
         self.find_takers(name);
         self.serve_owners(name);
-        while self.give_an_owner(name) {
+        while self.assign_owner(name) {
             self.serve_owners(name);
         }
-        self.try_suspects(name, Turn::BehindOthers);
+        self.deliver_suspects(name, Phase::BehindOthers);
     }
 
     fn serve_owners(&mut self, name: &ServiceName) {
@@ -147,19 +147,19 @@ impl Bus {
         }
     }
 
-    /// Gives the first lane without an owner to the next instance with credit. False if either is lacking.
-    fn give_an_owner(&mut self, name: &ServiceName) -> bool {
+    /// Gives the first lane without an owner to the next instance with credit. Returns false if either is missing.
+    fn assign_owner(&mut self, name: &ServiceName) -> bool {
         let Some(service) = self.services.existing_mut(name).filter(|it| !it.unowned.is_empty()) else { return false };
         let Some(instance) = service.next_instance(|_| true) else { return false };
         let Some((ticket, key)) = service.unowned.pop() else { return false };
-        // An administrator may have skipped its last event since it stood in line.
-        let Some(lane) = service.lanes.get_mut(&key).filter(|lane| lane.wants.is_none()) else { return true };
+        // An administrator may have skipped its last event since it was queued.
+        let Some(lane) = service.lanes.get_mut(&key).filter(|lane| lane.awaited_type.is_none()) else { return true };
         lane.queued = false;
         if lane.owner.is_none() {
             service.epoch += 1;
             lane.epoch = service.epoch;
             lane.owner = Some(instance.clone());
-            service.turn = Some(instance);
+            service.last_owner = Some(instance);
         }
         self.enqueue_with(name, &key, Some(ticket));
         true
@@ -171,14 +171,14 @@ impl Bus {
         loop {
             let Some(service) = self.services.existing_mut(name) else { return };
             let Some(state) = service.instances.existing_mut(instance) else { return };
-            if !state.takes_work() || state.open >= state.credit {
+            if !state.is_available() || state.open >= state.credit {
                 return;
             }
             if service.unowned.is_ahead_of(&state.queue) && !self.config.planted.is(Bug::OwnedLanesFirst) {
                 return;
             }
             let Some((_, key)) = state.queue.pop() else { return };
-            // The same as for lanes without an owner.
+            // An administrator may have skipped its last event since it was queued.
             let Some(lane) = service.lanes.get_mut(&key) else { continue };
             lane.queued = false;
             let became_suspect = lane.is_suspect(window) && !lane.pending.is_empty();
@@ -194,18 +194,18 @@ impl Bus {
         }
     }
 
-    /// Delivers from the front of a lane to its owner, as far as credit and the lane's window reach.
+    /// Delivers from the front of a lane to its owner, as far as credit and the lane's window allow.
     pub(super) fn deliver_lane(&mut self, name: &ServiceName, key: &Key) {
         let window = Window::from(&self.config.limits);
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
         let (term, since) = (self.term, self.now.monotonic);
-        let held_by = self.barrier_of(name, key);
+        let held_by = self.delivery_barrier(name, key);
         loop {
             let Some(Service { lanes, instances, widened_at, .. }) = self.services.existing_mut(name) else { return };
             let Some(lane) = lanes.existing_mut(key) else { return };
             let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.existing_mut(owner)) else { return };
             let Some(conn) = existing(owner.conn, "the connection of an owner") else { return };
-            if !lane.wants_delivery(window) || owner.has_enough_of(lane) {
+            if !lane.wants_delivery(window) || owner.is_at_lane_limit(lane) {
                 return;
             }
             let index = lane.open.len();
@@ -222,23 +222,23 @@ impl Bus {
             let is_exact = pending.event.position > *widened_at;
             let previous = if is_exact { pending.previous } else { Version(pending.event.version.0 - 1) };
             let frame = Deliver { token, previous, event: std::sync::Arc::clone(&pending.event) };
-            let again = pending.attempts > 1;
-            lane.open.push_back(Open { token, held_by, since, judging: false, conflict: None, conflicts: 0 });
+            let is_redelivery = pending.attempts > 1;
+            lane.open.push_back(OpenDelivery { token, held_by, since, judging: false, conflict: None, conflicts: 0 });
             self.open_keys.insert((name.clone(), frame.event.position), key.clone());
             owner.open += 1;
             if index == 0 && !self.config.planted.is(Bug::NoDeadline) {
                 self.arm_deadline(name, key, Some(deadline));
             }
-            if again {
+            if is_redelivery {
                 self.mark(marks::REDELIVERED);
             }
-            let is_untried = self.hand_out(name, &frame.event) && self.knows_routines;
-            let mut frame = self.presentable(frame.into());
+            let is_untried = self.mark_in_doubt(name, &frame.event) && self.has_routines;
+            let mut frame = self.without_forgotten(frame.into());
             // A courier up to 0.5.0 would take a changed copy for the sign of another log.
             if let FromBus::Deliver(deliver) = &mut frame
                 && self.conns.get(&conn).is_some_and(|state| state.is_courier)
             {
-                self.add_history(name, deliver, index == 0, is_untried);
+                self.add_call_history(name, deliver, index == 0, is_untried);
             }
             let output = Output::Send { conn, frame };
             if held_by.is_some() {
@@ -249,11 +249,11 @@ impl Bus {
         }
     }
 
-    /// Whether this is a delivery that was taken back while it was held behind a commit: it must not be sent.
-    pub(super) fn is_void_delivery(&self, output: &Output) -> bool {
+    /// Whether this is a delivery that was withdrawn while it was held behind a commit. It must not be sent.
+    pub(super) fn is_withdrawn_delivery(&self, output: &Output) -> bool {
         let Output::Send { conn, frame: FromBus::Deliver(deliver) } = output else { return false };
         let lane =
-            self.speaker(*conn).and_then(|(service, _)| self.services.get(&service)?.lanes.get(&deliver.event.key));
+            self.instance_on(*conn).and_then(|(service, _)| self.services.get(&service)?.lanes.get(&deliver.event.key));
         let is_open = lane.is_some_and(|lane| {
             let mut open = lane.pending.iter().zip(&lane.open);
             open.any(|(pending, open)| pending.event.position == deliver.event.position && open.token == deliver.token)
@@ -265,8 +265,8 @@ impl Bus {
     pub(super) fn arm_deadline(&mut self, name: &ServiceName, key: &Key, deadline: Option<Timestamp>) {
         let Some(lane) = self.lane_mut(name, key) else { return };
         let timer = Timer::Deadline(name.clone(), key.clone());
-        if let Some(former) = std::mem::replace(&mut lane.deadline, deadline) {
-            self.timers.cancel(former, &timer);
+        if let Some(previous) = std::mem::replace(&mut lane.deadline, deadline) {
+            self.timers.cancel(previous, &timer);
         }
         if let Some(deadline) = deadline {
             self.timers.arm(deadline, timer);
@@ -289,11 +289,11 @@ impl Bus {
             lane.pending.iter().zip(&lane.open).map(|(pending, open)| (pending.event.position, open.token)).collect();
         let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)).and_then(|owner| owner.conn);
         let reason = "the delivery's deadline passed without an answer";
-        let last = lane.pending.len() == 1 && !lane.spilled && !lane.listed;
+        let is_last = lane.pending.len() == 1 && !lane.spilled && !lane.listed;
         self.mark(marks::DEADLINE_PASSED);
-        if last && self.config.planted.is(Bug::LastEventLost) {
+        if is_last && self.config.planted.is(Bug::LastEventLost) {
             self.withdraw(name, key, WithdrawalReason::Failed);
-            self.forget_last(name, key);
+            self.drop_last_event(name, key);
             return;
         }
         self.fail_lane(name, key, reason);
@@ -306,13 +306,13 @@ impl Bus {
         }
     }
 
-    /// The planted bug `last-event-lost`: nothing comes behind it that would show that it is missing.
-    fn forget_last(&mut self, name: &ServiceName, key: &Key) {
+    /// For the planted bug `last-event-lost`: drops a lane's last event. No later event would reveal that it is missing.
+    fn drop_last_event(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(last) = service.lanes.existing_mut(key).and_then(|lane| lane.pending.pop_front()) else { return };
         service.pending -= 1;
         service.outstanding.remove(&last.event.position);
-        self.drained(name, key);
+        self.remove_drained(name, key);
     }
 
     /// Takes the open deliveries of a lane back. They will be delivered again from the first on, in order.
@@ -326,21 +326,21 @@ impl Bus {
         if open.is_empty() {
             return;
         }
-        // What was held back behind a commit was never sent, and is nobody's fault.
+        // A delivery that was held back behind a commit was never sent, so it does not count as an attempt.
         let durable = self.knowledge.durable_sequence;
-        let is_sent = |open: &Open| open.held_by.is_none_or(|sequence| sequence <= durable);
+        let is_sent = |open: &OpenDelivery| open.held_by.is_none_or(|sequence| sequence <= durable);
         for (pending, open) in lane.pending.iter_mut().zip(&open) {
             self.open_keys.remove(&(name.clone(), pending.event.position));
             if !is_sent(open) {
                 pending.attempts -= 1;
-                self.outbox.take_back(pending.event.position, open.token);
+                self.outbox.remove_held_delivery(pending.event.position, open.token);
             }
         }
         let first = lane.pending.front().filter(|_| !is_sent(&open[0]));
         let untried = first.filter(|it| lane.call.untried_through == Some(it.attempts)).map(|it| it.event.position);
-        let went_with_it = reason == WithdrawalReason::Disconnected && open.front().is_some_and(is_sent);
+        let lost_by_disconnect = reason == WithdrawalReason::Disconnected && open.front().is_some_and(is_sent);
         let was_suspect = lane.is_suspect(window);
-        if went_with_it {
+        if lost_by_disconnect {
             lane.disconnects += 1;
         }
         if let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner))
@@ -351,13 +351,13 @@ impl Bus {
         if unordered && lane.pending.len() > 1 {
             lane.pending.swap(0, 1);
         }
-        self.dirty.insert(name.clone()); // Credit came back: others may be delivered.
+        self.dirty_services.insert(name.clone()); // Credit came back: others may be delivered.
         let too_many = lane.disconnects >= self.config.limits.disconnects_max;
         self.arm_deadline(name, key, None);
         if let Some(call) = untried {
-            self.note_untried(name, call);
+            self.mark_untried(name, call);
         }
-        if went_with_it && was_suspect {
+        if lost_by_disconnect && was_suspect {
             self.clear_suspects(name);
         }
         if too_many && reason == WithdrawalReason::Disconnected && key.is_reserved() {
@@ -368,7 +368,7 @@ impl Bus {
         }
     }
 
-    /// What a lane's owner has to be told if its open deliveries are withdrawn now.
+    /// The deliveries for which a lane's owner must get `fenced` if they are withdrawn at this moment.
     pub(super) fn sent_deliveries(&self, name: &ServiceName, key: &Key) -> SentDeliveries {
         let found = self.services.existing(name).and_then(|service| Some((service, service.lanes.existing(key)?)));
         let Some((service, lane)) = found else { return SentDeliveries(None, Vec::new()) };
@@ -385,7 +385,7 @@ impl Bus {
         }
     }
 
-    /// The lane has no owner any more; what it has open was withdrawn before.
+    /// Removes a lane's owner. Its open deliveries must have been withdrawn before.
     pub(super) fn disown(&mut self, name: &ServiceName, key: &Key) {
         let Some(Service { lanes, instances, suspects, .. }) = self.services.existing_mut(name) else { return };
         // It is gone if its last event was just skipped.
@@ -407,14 +407,14 @@ impl Bus {
         self.withdraw(name, key, WithdrawalReason::Failed);
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.paused = None;
-        if lane.probe.is_under_way() {
+        if lane.probe.is_in_flight() {
             return self.probe_failed(name, key, reason);
         }
         lane.failures += 1;
         let failures = lane.failures;
-        let system = key.is_reserved();
+        let is_system_key = key.is_reserved();
         if failures >= self.config.limits.failures_max {
-            if system {
+            if is_system_key {
                 self.skip_system_event(name, key);
             } else {
                 self.park(name, key, reason);
@@ -422,11 +422,11 @@ impl Bus {
             return;
         }
         self.mark(marks::BACKED_OFF);
-        self.hold_back(name, key, self.backoff(failures));
+        self.start_backoff(name, key, self.backoff_duration(failures));
     }
 
-    /// Lets a lane wait in the log for so long.
-    pub(super) fn hold_back(&mut self, name: &ServiceName, key: &Key, time: Duration) {
+    /// Puts a lane into back-off for this time. Its events wait in the log.
+    pub(super) fn start_backoff(&mut self, name: &ServiceName, key: &Key, time: Duration) {
         let until = self.now.monotonic + time;
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.backoff = Some(until);
@@ -434,25 +434,26 @@ impl Bus {
         self.spill(name, key);
     }
 
-    fn backoff(&self, failures: u32) -> Duration {
+    fn backoff_duration(&self, failures: u32) -> Duration {
         let limits = &self.config.limits;
         limits.backoff_first.saturating_mul(1 << failures.saturating_sub(1).min(20)).min(limits.backoff_max)
     }
 
-    /// Lists a lane and lets go of its events in memory: they are in the log, and it may stand for long.
+    /// Records a lane in the store and drops its events from memory. They are in the log, and the lane may wait for long.
     pub(super) fn spill(&mut self, name: &ServiceName, key: &Key) {
         self.list_lane(name, key);
         self.unload(name, key);
     }
 
-    /// Takes a lane out of whichever line it stands in.
+    /// Removes a lane from whichever line it waits in.
     pub(super) fn leave_line(&mut self, name: &ServiceName, key: &Key) {
-        let Some(Service { lanes, instances, unowned, suspects, wanted, .. }) = self.services.existing_mut(name) else {
+        let Some(Service { lanes, instances, unowned, suspects, awaiting_type, .. }) = self.services.existing_mut(name)
+        else {
             return;
         };
         let Some(lane) = lanes.existing_mut(key) else { return };
         lane.queued = false;
-        if let Some(line) = lane.wants.take().and_then(|event_type| wanted.existing_mut(&event_type)) {
+        if let Some(line) = lane.awaited_type.take().and_then(|event_type| awaiting_type.existing_mut(&event_type)) {
             line.remove(key);
         }
         if let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner)) {
@@ -462,7 +463,7 @@ impl Bus {
         suspects.remove(key);
     }
 
-    /// Lets go of the events of a lane that is listed.
+    /// Drops the in-memory events of a lane that is recorded in the store.
     pub(super) fn unload(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
@@ -480,7 +481,7 @@ impl Bus {
     pub(super) fn backoff_passed(&mut self, name: &ServiceName, key: &Key) {
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.backoff = None;
-        self.note_end_of_pause(name, key);
+        self.record_pause_end(name, key);
         self.enqueue(name, key);
     }
 
@@ -494,7 +495,7 @@ impl Bus {
         let redacted = lane.pending.front().map(|first| crate::personal::redacted(reason, &first.event));
         let reason = redacted.as_deref().unwrap_or(reason);
         if self.config.planted.is(Bug::ParkedLaneLeaks) {
-            // The first event is set aside, and those behind it go on.
+            // The first event is set aside, and those behind it are delivered.
             lane.failures = 0;
             if let Some(first) = lane.pending.pop_front() {
                 service.pending -= 1;
@@ -513,7 +514,7 @@ impl Bus {
         if is_probed {
             data["probed"] = true.into();
         }
-        self.system_event(name, "$Parked", cause, &data);
+        self.append_system_event(name, "$Parked", cause, &data);
     }
 
     pub(super) fn cancel_backoff(&mut self, name: &ServiceName, key: &Key) {
@@ -523,23 +524,23 @@ impl Bus {
         }
     }
 
-    /// A system event that cannot be handled is passed over and counted: parking it would make another one.
+    /// Skips and counts a system event that cannot be handled. Parking its lane would create another system event.
     fn skip_system_event(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
         service.system_events_skipped += 1;
         let Some(first) = service.lanes.existing(key).and_then(|lane| lane.pending.front()) else { return };
         let position = first.event.position;
         self.mark(marks::SYSTEM_EVENT_SKIPPED);
-        self.ended(name, key, position, Ending::skipped());
+        self.finish_event(name, key, position, Ending::skipped());
     }
 
-    /// The first event of a lane is done: completed or skipped.
-    pub(super) fn ended(&mut self, name: &ServiceName, key: &Key, position: Position, ending: Ending<'_>) {
-        let probed = self.lane_mut(name, key).filter(|lane| lane.probe.is_under_way());
+    /// Records that the first event of a lane is done, completed or skipped, and moves on to the next.
+    pub(super) fn finish_event(&mut self, name: &ServiceName, key: &Key, position: Position, ending: Ending<'_>) {
+        let probed = self.lane_mut(name, key).filter(|lane| lane.probe.is_in_flight());
         if let Some(event) = probed.and_then(|lane| Some(std::sync::Arc::clone(&lane.pending.front()?.event))) {
             self.probe_succeeded(name, key, Some(&event));
         } else if ending.ended == Ended::Completed {
-            self.note_success(name);
+            self.record_success(name);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
@@ -562,8 +563,8 @@ impl Bus {
         {
             owner.open -= 1;
         }
-        self.knowledge.completed(name, position, ending.produced, self.gather.commit.sequence);
-        self.gather.commit.completions.push(Completion {
+        self.knowledge.record_completion(name, position, ending.produced, self.group_commit.commit.sequence);
+        self.group_commit.commit.completions.push(Completion {
             service: name.clone(),
             position,
             key: key.clone(),
@@ -578,14 +579,14 @@ impl Bus {
         let (listed, drained, open_left) = (lane.listed, lane.is_drained(), !lane.open.is_empty());
         self.arm_deadline(name, key, open_left.then_some(self.now.monotonic + self.config.limits.delivery_deadline));
         if drained {
-            self.drained(name, key);
+            self.remove_drained(name, key);
         } else {
             if listed && let Some(lane) = self.lane_mut(name, key) {
-                let record = lane.record(name, key);
+                let record = lane.to_record(name, key);
                 self.put_lane(record);
             }
             self.enqueue(name, key);
         }
-        self.dirty.insert(name.clone());
+        self.dirty_services.insert(name.clone());
     }
 }

@@ -1,8 +1,8 @@
-//! A digest of everything that a bus will act upon, for engines that branch: two buses with the same digest give the
-//! same answers to the same inputs.
+//! A digest of all state that affects a bus's behaviour, for searches that branch and must recognise equal states. Two
+//! buses with the same digest give the same outputs for the same inputs.
 //!
 //! Absolute numbers are left out, so that more states are equal: times are relative to now, commits to the last durable
-//! one, reads and look-ups have their rank. The order in which a cache forgets counts only once the cache is half full.
+//! one, and reads and look-ups count by rank. A cache's eviction order counts only once the cache is half full.
 //!
 //! Every struct is destructured with all of its fields, so that a new one cannot be forgotten here.
 
@@ -11,27 +11,27 @@ use std::hash::{Hash, Hasher};
 use super::{
     Bus, Output,
     group_commit::{GroupCommit, Outbox, QueuedOutput},
-    judge::{Inbox, Waiting},
+    judge::{Inbox, QueuedMessage},
     knowledge::Knowledge,
-    probes::Probing,
+    probes::ProbeSchedule,
     reads::OpenRead,
     service::{Instance, Lane, LaneReading, Service},
     sessions::Conn,
 };
 use crate::{digest::StableHasher, limits::Limits, store::Commit, time::Timestamp};
 
-/// What numbers are told from.
+/// The reference points that turn absolute times and numbers into relative ones.
 struct Base<'a> {
     now: Timestamp,
     /// The last durable commit.
     sequence: u64,
-    /// Numbers of open reads, in order.
+    /// The ids of the open reads, in order.
     reads: Vec<u64>,
     limits: &'a Limits,
 }
 
 impl Base<'_> {
-    /// How long until then; what is over is over.
+    /// The time until `at`; 0 if it has passed.
     fn until(&self, at: Timestamp) -> u64 {
         at.0.saturating_sub(self.now.0)
     }
@@ -41,29 +41,29 @@ impl Base<'_> {
         sequence.saturating_sub(self.sequence)
     }
 
-    /// Which of the open reads; one that is no longer open was dropped.
+    /// The index of a read among the open ones; `None` if it was dropped.
     fn rank(&self, read: u64) -> Option<usize> {
         self.reads.binary_search(&read).ok()
     }
 }
 
 impl Bus {
-    /// A digest of the state, without absolute time. Equal digests mean equal answers to equal inputs, but for the
-    /// numbers of sessions and terms, which are part of it.
+    /// A digest of the state, without absolute times. Equal digests mean equal outputs for equal inputs. The numbers of
+    /// sessions and terms are part of the digest as they are.
     pub fn digest(&self) -> u64 {
         let Self {
             config,
             term,
-            inherited: _, // Only couriers are told of it, and the bus decides nothing by it.
+            position_at_start: _, // Only couriers are told of it, and the bus decides nothing by it.
             now,
             stopped,
             draining,
-            accounts_for_calls: _, // It never changes.
-            knows_routines: _,     // Nor does this.
-            suspects_restore: _,   // No search has it.
-            records_due,
+            has_call_history: _,     // It never changes.
+            has_routines: _,         // Nor does this.
+            is_restore_suspected: _, // No search has it.
+            pending_untried_records,
             outbox,
-            gather,
+            group_commit,
             commit_wait,
             knowledge,
             inbox,
@@ -75,40 +75,51 @@ impl Bus {
             services,
             moves,
             open_keys: _, // Follows from the lanes.
-            reads,
-            read_number: _,
-            session,
-            system_events,
+            reads: open_reads,
+            last_read_id: _,
+            last_session,
+            system_event_count,
             timers,
-            dirty,
+            dirty_services,
             apart,
-            size_notes: _, // For people.
+            reported_sizes: _, // For people.
         } = self;
         let base = Base {
             now: now.monotonic,
             sequence: knowledge.durable_sequence,
-            reads: reads.keys().copied().collect(),
+            reads: open_reads.keys().copied().collect(),
             limits: &config.limits,
         };
         let mut hasher = StableHasher::new(0);
         let to = &mut hasher;
-        (term, stopped, draining, session, system_events, throttled, dirty, apart, records_due).hash(to);
-        (personal.book.version(), &personal.waiting).hash(to);
+        (
+            term,
+            stopped,
+            draining,
+            last_session,
+            system_event_count,
+            throttled,
+            dirty_services,
+            apart,
+            pending_untried_records,
+        )
+            .hash(to);
+        (personal.book.version(), &personal.deferred_reads).hash(to);
         moves.hash(to);
         key_timers.digest(base.sequence, to);
         outbox_digest(outbox, &base, to);
-        gather_digest(gather, &base, to);
+        gather_digest(group_commit, &base, to);
         if let Some(wait) = commit_wait {
             wait.digest(base.now, to);
         }
-        let tight = knowledge_digest(knowledge, &base, to);
-        inbox_digest(inbox, tight, &base, to);
+        let is_cache_tight = knowledge_digest(knowledge, &base, to);
+        inbox_digest(inbox, is_cache_tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, last_seen, reads, is_early, pauses, is_courier, retries_parked, barrier } = conn;
+            let Conn { instance, last_seen, open_reads, is_early, pauses, is_courier, retries_parked, barrier } = conn;
             if *is_early {
                 barrier.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, reads, pauses, is_courier, retries_parked, base.now.since(*last_seen)).hash(to);
+            (id, instance, open_reads, pauses, is_courier, retries_parked, base.now.since(*last_seen)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);
@@ -117,10 +128,10 @@ impl Bus {
         for service in services.values() {
             service_digest(service, &base, to);
         }
-        for OpenRead { purpose, since } in reads.values() {
+        for OpenRead { purpose, sequence: durable_at_start } in open_reads.values() {
             purpose.hash(to);
-            if tight {
-                (base.sequence - since).hash(to);
+            if is_cache_tight {
+                (base.sequence - durable_at_start).hash(to);
             }
         }
         for (at, timer) in timers.iter() {
@@ -133,18 +144,18 @@ impl Bus {
 fn outbox_digest(outbox: &Outbox, base: &Base<'_>, to: &mut StableHasher) {
     let Outbox { ready, held } = outbox;
     ready.len().hash(to);
-    for said in ready {
-        said_digest(said, base, to);
+    for queued in ready {
+        output_digest(queued, base, to);
     }
-    for (barrier, said) in held {
+    for (barrier, queued) in held {
         base.ahead(*barrier).hash(to);
-        said_digest(said, base, to);
+        output_digest(queued, base, to);
     }
 }
 
-fn said_digest(said: &QueuedOutput, base: &Base<'_>, to: &mut StableHasher) {
-    let QueuedOutput { output, about } = said;
-    about.hash(to);
+fn output_digest(queued: &QueuedOutput, base: &Base<'_>, to: &mut StableHasher) {
+    let QueuedOutput { output, delivery } = queued;
+    delivery.hash(to);
     match output {
         Output::Commit(commit) => commit_digest(commit, base, to),
         Output::LookUp { id: _, look_up } => (1, look_up).hash(to),
@@ -159,54 +170,54 @@ fn commit_digest(commit: &Commit, base: &Base<'_>, to: &mut StableHasher) {
 }
 
 fn gather_digest(gather: &GroupCommit, base: &Base<'_>, to: &mut StableHasher) {
-    let GroupCommit { commit, before, under_way, concerns: _ } = gather;
+    let GroupCommit { commit, before, in_flight, impacts: _ } = gather;
     commit_digest(commit, base, to);
     before.hash(to);
-    under_way.is_some().hash(to);
-    if let Some((commit, before)) = under_way {
+    in_flight.is_some().hash(to);
+    if let Some((commit, before)) = in_flight {
         commit_digest(commit, base, to);
         before.hash(to);
     }
 }
 
-/// Says whether a cache may have to forget something soon.
+/// Returns whether a cache is more than half full, so that it may soon have to evict.
 fn knowledge_digest(knowledge: &Knowledge, base: &Base<'_>, to: &mut StableHasher) -> bool {
-    let Knowledge { position, durable, durable_sequence: _, heads, heads_by_age, recent, ids, done, done_by_age } =
+    let Knowledge { position, durable, durable_sequence: _, heads, heads_by_age, ids_by_age, ids, done, done_by_age } =
         knowledge;
     (position, durable, heads.len(), ids.len(), done).hash(to);
     for (key, (head, _)) in heads.sorted() {
         (key, head).hash(to);
     }
-    // A position names its event, which the log has or will have.
+    // An event's position is enough to identify it, since the log has or will have it.
     for (id, event) in ids.sorted() {
         (id, event.position).hash(to);
     }
-    let full = |len: usize, max: usize| len * 2 > max;
-    let tight = full(heads.len(), base.limits.heads_max)
-        || full(ids.len(), base.limits.recent_events_max)
-        || full(done.len(), base.limits.recent_events_max);
-    if tight {
+    let is_half_full = |len: usize, max: usize| len * 2 > max;
+    let is_tight = is_half_full(heads.len(), base.limits.heads_max)
+        || is_half_full(ids.len(), base.limits.recent_events_max)
+        || is_half_full(done.len(), base.limits.recent_events_max);
+    if is_tight {
         for (age, key) in heads_by_age {
             (base.ahead(*age), key).hash(to);
         }
-        for (age, id) in recent {
+        for (age, id) in ids_by_age {
             (base.ahead(*age), id).hash(to);
         }
-        for (age, which) in done_by_age {
-            (base.ahead(*age), which).hash(to);
+        for (age, completion) in done_by_age {
+            (base.ahead(*age), completion).hash(to);
         }
     }
-    tight
+    is_tight
 }
 
-fn inbox_digest(inbox: &Inbox, tight: bool, base: &Base<'_>, to: &mut StableHasher) {
-    let Inbox { waiting, bytes, wanted, gathering, under_way } = inbox;
-    (waiting.len(), bytes, wanted, under_way.is_some()).hash(to);
-    for Waiting { conn, message, look_up, since, facts, bytes } in waiting {
-        let awaits = look_up.map(|look_up| look_up == *gathering);
+fn inbox_digest(inbox: &Inbox, is_cache_tight: bool, base: &Base<'_>, to: &mut StableHasher) {
+    let Inbox { waiting, bytes, next_look_up, next_look_up_id, in_flight } = inbox;
+    (waiting.len(), bytes, next_look_up, in_flight.is_some()).hash(to);
+    for QueuedMessage { conn, message, look_up, durable_at_arrival, facts, bytes } in waiting {
+        let awaits = look_up.map(|look_up| look_up == *next_look_up_id);
         (conn, message, awaits, facts, bytes).hash(to);
-        if tight {
-            (base.sequence - since).hash(to);
+        if is_cache_tight {
+            (base.sequence - durable_at_arrival).hash(to);
         }
     }
 }
@@ -217,7 +228,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         types,
         last_change,
         widened_at,
-        wanted,
+        awaiting_type,
         head,
         frontier,
         loaded,
@@ -228,7 +239,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         pending,
         resumed: _, // Follows from the lanes.
         instances,
-        turn,
+        last_owner: last_assigned,
         unowned,
         tickets: _, // Only the order counts.
         suspects,
@@ -237,13 +248,25 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         probing,
         in_doubt,
         system_events_skipped: _,
-        size_notes: _, // For people.
+        reported_sizes: _, // For people.
     } = service;
-    (name, types, head, frontier, loaded, outstanding, pending, turn, unowned.ranked_in(unowned), suspects, epoch)
+    (
+        name,
+        types,
+        head,
+        frontier,
+        loaded,
+        outstanding,
+        pending,
+        last_assigned,
+        unowned.ranked_in(unowned),
+        suspects,
+        epoch,
+    )
         .hash(to);
-    (last_change, widened_at, wanted, is_paused, in_doubt).hash(to);
-    let Probing { next_at, news_at, parkings: _, has_success, sweep_from } = probing;
-    next_at.map(|at| (base.until(at), base.now.since(*news_at), has_success, base.until(*sweep_from))).hash(to);
+    (last_change, widened_at, awaiting_type, is_paused, in_doubt).hash(to);
+    let ProbeSchedule { next_at, changed_at, parking_count: _, has_success, sweep_from } = probing;
+    next_at.map(|at| (base.until(at), base.now.since(*changed_at), has_success, base.until(*sweep_from))).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
     for (key, lane) in lanes.sorted() {
         key.hash(to);
@@ -260,14 +283,25 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             credit,
             open,
             queue,
-            pauses,
+            pauses: may_pause,
             is_courier,
             retries_parked,
-            grace,
+            grace: grace_ends_at,
             ready_since,
             suspect,
         } = instance;
-        (name, incarnation, conn, session, ready, credit, open, pauses, is_courier, grace.map(|at| base.until(at)))
+        (
+            name,
+            incarnation,
+            conn,
+            session,
+            ready,
+            credit,
+            open,
+            may_pause,
+            is_courier,
+            grace_ends_at.map(|at| base.until(at)),
+        )
             .hash(to);
         retries_parked.hash(to);
         (base.until(*ready_since + base.limits.backoff_first), suspect, types, queue.ranked_in(unowned)).hash(to);
@@ -294,9 +328,9 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         spilled,
         reading,
         queued,
-        wants,
+        awaited_type,
     } = lane;
-    (owner, epoch, next_version, attempts, failures, disconnects, wants, paused).hash(to);
+    (owner, epoch, next_version, attempts, failures, disconnects, awaited_type, paused).hash(to);
     (parked, listed, spilled, queued, deadline.map(|at| base.until(at)), backoff.map(|at| base.until(at))).hash(to);
     // The bus decides nothing by how long a call has waited.
     (pending, open.len(), call.untried_through, parked.as_ref().map(|_| probe)).hash(to);
@@ -304,7 +338,7 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         (open.token, open.held_by.map(|sequence| base.ahead(sequence)), open.judging, &open.conflict).hash(to);
     }
     reading.is_some().hash(to);
-    if let Some(LaneReading { id, arriving, overflown }) = reading {
-        (base.rank(*id), arriving, overflown).hash(to);
+    if let Some(LaneReading { id, arriving, overflowed }) = reading {
+        (base.rank(*id), arriving, overflowed).hash(to);
     }
 }

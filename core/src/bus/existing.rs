@@ -1,8 +1,8 @@
 //! Look-ups that must find something.
 //!
-//! The bus looks for lanes, services and instances that it has just named itself. If one is missing, the bus has a bug:
+//! The bus often looks up lanes, services and instances that it knows to exist. If one is missing, the bus has a bug:
 //! debug builds and simulations panic at the look-up and say what is missing. In production the step is skipped, since
-//! one lane that does not go on is better than a bus that stops.
+//! one stuck lane is better than a bus that stops.
 //!
 //! Look-ups that may fail use `get`, with the reason beside them.
 
@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
 
 use super::numbered::NumberedMap;
 
-/// Look-ups that find something, or a mistake of ours.
+/// Map look-ups for which a missing key is a bug.
 pub(super) trait Existing<K, V> {
     fn existing(&self, key: &K) -> Option<&V>;
     fn existing_mut(&mut self, key: &K) -> Option<&mut V>;
@@ -23,21 +23,21 @@ macro_rules! existing_in {
             #[track_caller]
             fn existing(&self, key: &K) -> Option<&V> {
                 let found = self.get(key);
-                debug_assert!(found.is_some(), "{}", missing::<V>(key));
+                debug_assert!(found.is_some(), "{}", missing_message::<V>(key));
                 found
             }
 
             #[track_caller]
             fn existing_mut(&mut self, key: &K) -> Option<&mut V> {
                 let found = self.get_mut(key);
-                debug_assert!(found.is_some(), "{}", missing::<V>(key));
+                debug_assert!(found.is_some(), "{}", missing_message::<V>(key));
                 found
             }
 
             #[track_caller]
             fn remove_existing(&mut self, key: &K) -> Option<V> {
                 let found = self.remove(key);
-                debug_assert!(found.is_some(), "{}", missing::<V>(key));
+                debug_assert!(found.is_some(), "{}", missing_message::<V>(key));
                 found
             }
         }
@@ -47,14 +47,14 @@ macro_rules! existing_in {
 existing_in!(BTreeMap);
 existing_in!(NumberedMap);
 
-/// Checks that a value which is in no map exists.
+/// Makes the same check for an `Option` that does not come from a map.
 #[track_caller]
 pub(super) fn existing<T>(value: Option<T>, what: &str) -> Option<T> {
     debug_assert!(value.is_some(), "{what} is missing");
     value
 }
 
-fn missing<V>(key: &impl Debug) -> String {
+fn missing_message<V>(key: &impl Debug) -> String {
     let path = std::any::type_name::<V>();
     let kind = path.rsplit("::").next().unwrap_or(path).trim_end_matches('>');
     format!("the {kind} {key:?} is missing")

@@ -1,5 +1,5 @@
-//! How events reach the lanes: live from commits, by reading the log when the service is behind, and key by key for
-//! lanes that have spilled.
+//! Feeds events into lanes, in three ways: live from commits, by reading the log when a service is behind, and key by key
+//! for lanes that have *spilled*, which means that some of their events are only in the log and not in memory.
 //!
 //! Each read covers the log *up to a position*, and events that are committed meanwhile are buffered. So reading meets
 //! the live events without gap or overlap.
@@ -25,21 +25,21 @@ use crate::{
     store::{Commit, KeyHead, LaneChange, Page, Read, UnhandledEvent},
 };
 
-/// What was committed while a read was open: everything after the position that the read is certain to have seen.
+/// Buffers the events that are committed while a read is open, since the read may not see them.
 #[derive(Debug, Clone, Default, Hash)]
-pub(super) struct Arriving {
+pub(super) struct LiveBuffer {
     pub(super) events: VecDeque<UnhandledEvent>,
-    /// More came than may be kept; the next read brings it.
-    pub(super) overflown: bool,
+    /// More events came than the buffer may hold, so it was emptied. The next read fetches them.
+    pub(super) overflowed: bool,
 }
 
-impl Arriving {
-    pub(super) fn push(&mut self, undone: UnhandledEvent, events_max: usize) {
-        if self.overflown || self.events.len() >= events_max {
-            self.overflown = true;
+impl LiveBuffer {
+    pub(super) fn push(&mut self, unhandled: UnhandledEvent, events_max: usize) {
+        if self.overflowed || self.events.len() >= events_max {
+            self.overflowed = true;
             self.events.clear();
         } else {
-            self.events.push_back(undone);
+            self.events.push_back(unhandled);
         }
     }
 }
@@ -48,19 +48,19 @@ impl Bus {
     /// Hands the events of a durable commit to the services that take them.
     pub(super) fn feed_commit(&mut self, commit: &Commit, before: &[ByType], durable_before: Position) {
         let types: BTreeSet<&EventType> = commit.events.iter().map(|event| &event.event_type).collect();
-        let mut concerned = Vec::new();
-        // Of many services, most have nothing to do with a commit.
+        let mut affected = Vec::new();
+        // With many services, most are not affected by a commit.
         for (name, service) in &mut self.services {
             let is_up_to_date = service.loaded == durable_before && service.reading.is_none();
             if is_up_to_date && service.lanes.is_empty() && types.iter().all(|it| service.since(it).is_none()) {
                 service.loaded = self.knowledge.durable;
             } else if is_up_to_date || service.reading.is_some() || !service.instances.is_empty() {
-                concerned.push(name.clone());
+                affected.push(name.clone());
             }
         }
-        for name in concerned {
+        for name in affected {
             self.feed_commit_to(&name, commit, before, durable_before);
-            self.dirty.insert(name);
+            self.dirty_services.insert(name);
         }
     }
 
@@ -69,8 +69,8 @@ impl Bus {
         if let Some((_, arriving)) = &mut service.reading {
             let events_max = self.config.limits.read_page_events;
             for (event, before) in commit.events.iter().zip(before) {
-                let undone = undone(event, before, &service.types);
-                arriving.push(undone, events_max);
+                let unhandled = to_unhandled(event, before, &service.types);
+                arriving.push(unhandled, events_max);
             }
             return;
         }
@@ -85,17 +85,17 @@ impl Bus {
             }
             service.loaded = event.position;
             if service.takes(event) {
-                let undone = undone(event, before, &service.types);
-                self.feed(name, undone);
+                let unhandled = to_unhandled(event, before, &service.types);
+                self.feed_event(name, unhandled);
             }
         }
     }
 
     /// Puts one event, at the service's `loaded`, into its lane.
-    fn feed(&mut self, name: &ServiceName, undone: UnhandledEvent) {
+    fn feed_event(&mut self, name: &ServiceName, unhandled: UnhandledEvent) {
         let limits = &self.config.limits;
         let Some(service) = self.services.existing_mut(name) else { return };
-        let UnhandledEvent { event, previous } = undone;
+        let UnhandledEvent { event, previous } = unhandled;
         let key = event.key.clone();
         if self.knowledge.done(name, event.position).is_some() {
             return; // The page was read before the completion was durable.
@@ -113,11 +113,11 @@ impl Bus {
         if !lane.spilled && event.version <= lane.loaded_version() {
             return; // The lane was read from the log beyond what the service had looked at.
         }
-        let pending = Pending { event, previous, attempts: 0, verdict: MoveVerdict::Due };
+        let pending = Pending { event, previous, attempts: 0, verdict: MoveVerdict::Deliver };
         if lane.spilled {
             if let Some(reading) = &mut lane.reading {
-                if reading.overflown || reading.arriving.len() >= limits.lane_pending_max {
-                    reading.overflown = true;
+                if reading.overflowed || reading.arriving.len() >= limits.lane_pending_max {
+                    reading.overflowed = true;
                     reading.arriving.clear();
                 } else {
                     reading.arriving.push_back(pending);
@@ -142,8 +142,8 @@ impl Bus {
         self.enqueue(name, &key);
     }
 
-    /// Reads on where the service is behind and there is room.
-    pub(super) fn read_on(&mut self, name: &ServiceName) {
+    /// Begins to read the next page of the log, if the service is behind and has room.
+    pub(super) fn read_next_page(&mut self, name: &ServiceName) {
         let limits = &self.config.limits;
         let durable = self.knowledge.durable;
         let Some(service) = self.services.existing_mut(name) else { return };
@@ -164,47 +164,47 @@ impl Bus {
         };
         let id = self.begin_read(read, Purpose::Service(name.clone()));
         if let Some(service) = self.services.existing_mut(name) {
-            service.reading = Some((id, Arriving::default()));
+            service.reading = Some((id, LiveBuffer::default()));
         }
     }
 
-    /// A page past `loaded` has come.
-    pub(super) fn service_read(&mut self, name: &ServiceName, id: u64, page: Page) {
+    /// Takes a page of the log past the service's `loaded` position.
+    pub(super) fn on_service_read(&mut self, name: &ServiceName, id: u64, page: Page) {
         let Page::Undone { events, through, more } = page else { panic!("an undone read was answered with {page:?}") };
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some((_, arriving)) = service.reading.take_if(|(open, _)| *open == id) else {
             return; // The service began anew meanwhile.
         };
         self.mark(marks::SERVICE_CATCHES_UP);
-        // The store may have shown the commit under way before it said that it is durable; those events come live.
+        // The read may include a commit that the store has not confirmed yet. Those events will arrive live.
         let durable = self.knowledge.durable;
         let through = through.min(durable);
-        for undone in events.into_iter().filter(|undone| undone.event.position <= durable) {
+        for unhandled in events.into_iter().filter(|unhandled| unhandled.event.position <= durable) {
             let Some(service) = self.services.existing_mut(name) else { return };
-            service.loaded = undone.event.position;
-            self.feed(name, undone);
+            service.loaded = unhandled.event.position;
+            self.feed_event(name, unhandled);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         service.loaded = service.loaded.max(through);
-        if !more && !arriving.overflown {
-            for undone in arriving.events {
+        if !more && !arriving.overflowed {
+            for unhandled in arriving.events {
                 let Some(service) = self.services.existing_mut(name) else { return };
-                if undone.event.position <= service.loaded {
+                if unhandled.event.position <= service.loaded {
                     continue;
                 }
                 if service.room(&self.config.limits) == 0 {
                     break;
                 }
-                service.loaded = undone.event.position;
-                if service.takes(&undone.event) {
-                    self.feed(name, undone);
+                service.loaded = unhandled.event.position;
+                if service.takes(&unhandled.event) {
+                    self.feed_event(name, unhandled);
                 }
             }
         }
-        self.dirty.insert(name.clone());
+        self.dirty_services.insert(name.clone());
     }
 
-    /// Reads on where a lane has spilled, nothing of it is in memory, and it could be delivered.
+    /// Begins to read the next events of a spilled lane, if none of its events is in memory and it could be delivered.
     pub(super) fn read_lane(&mut self, name: &ServiceName, key: &Key) {
         let limits = &self.config.limits;
         let durable = self.knowledge.durable;
@@ -213,29 +213,29 @@ impl Bus {
         if !lane.spilled || lane.reading.is_some() || !lane.pending.is_empty() || lane.is_blocked() {
             return;
         }
-        // A lane may go beyond the service's window: what it loads is bounded by its own limit, and it must not starve
-        // behind the others. But it reads no further than the service has come, or busy lanes would keep the window full
-        // for ever. Only events that were delivered before may stand further on, as after a restart.
-        let page = limits.lane_pending_max.min(limits.read_page_events);
-        let (through, limit) = if lane.paused.is_some() || lane.probe.is_under_way() {
+        // A lane may exceed the service's window: what it loads is bounded by its own limit, and it must not starve behind
+        // the others. But it reads no further than the service has loaded, or busy lanes would keep the window full for ever.
+        // Only events that were delivered before may lie further ahead, as after a restart.
+        let page_size = limits.lane_pending_max.min(limits.read_page_events);
+        let (through, limit) = if lane.paused.is_some() || lane.probe.is_in_flight() {
             (durable, 1)
         } else if service.loaded == durable || self.config.planted.is(Bug::LanesReadAhead) {
-            (durable, page)
+            (durable, page_size)
         } else if lane.failures > 0 || !lane.attempts.is_empty() {
-            (durable, lane.attempts.len().clamp(1, page))
+            (durable, lane.attempts.len().clamp(1, page_size))
         } else {
-            (service.loaded, page)
+            (service.loaded, page_size)
         };
         let (after, types) = (lane.loaded_version(), service.types.clone());
         let read = Read::Lane { service: name.clone(), key: key.clone(), after, through, types, limit };
         let id = self.begin_read(read, Purpose::Lane(name.clone(), key.clone()));
         if let Some(lane) = self.lane_mut(name, key) {
-            lane.reading = Some(LaneReading { id, arriving: VecDeque::new(), overflown: false });
+            lane.reading = Some(LaneReading { id, arriving: VecDeque::new(), overflowed: false });
         }
     }
 
-    /// A page of a spilled lane has come.
-    pub(super) fn lane_read(&mut self, name: &ServiceName, key: &Key, id: u64, page: Page) {
+    /// Takes a page of a spilled lane.
+    pub(super) fn on_lane_read(&mut self, name: &ServiceName, key: &Key, id: u64, page: Page) {
         let Page::Undone { events, more, .. } = page else { panic!("a lane read was answered with {page:?}") };
         let lane_pending_max = self.config.limits.lane_pending_max;
         let Some(service) = self.services.existing_mut(name) else { return };
@@ -246,29 +246,29 @@ impl Bus {
         self.mark(marks::SPILLED_LANE_READ);
         let read = events.into_iter().map(|UnhandledEvent { event, previous }| {
             let attempts = attempts.remove(&event.version).unwrap_or_default();
-            Pending { event, previous, attempts, verdict: MoveVerdict::Due }
+            Pending { event, previous, attempts, verdict: MoveVerdict::Deliver }
         });
         let mut loaded: Vec<Pending> = read.collect();
-        // Of a former life of the bus, the failures alone are known.
+        // Of attempts before the bus restarted, only the number of failures is known.
         if let Some(first) = loaded.first_mut() {
             first.attempts = first.attempts.max(failures);
         }
-        let mut met = !more && !reading.overflown;
-        if met {
+        let mut caught_up = !more && !reading.overflowed;
+        if caught_up {
             let last = loaded.last().map_or(Version::ZERO, |last| last.event.version);
             let mut arriving = reading.arriving.into_iter().filter(|pending| pending.event.version > last);
             let room = lane_pending_max.saturating_sub(loaded.len());
             loaded.extend(arriving.by_ref().take(room));
-            met = arriving.next().is_none(); // What finds no room is read again.
+            caught_up = arriving.next().is_none(); // What finds no room is read again.
         }
         let knowledge = &self.knowledge;
         loaded.retain(|pending| knowledge.done(name, pending.event.position).is_none());
-        if loaded.is_empty() && met {
+        if loaded.is_empty() && caught_up {
             self.probe_succeeded(name, key, None);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
-        lane.spilled = !met || lane.parked.is_some();
+        lane.spilled = !caught_up || lane.parked.is_some();
         lane.attempts = attempts;
         service.pending += loaded.len();
         if lane.paused.is_some() && !loaded.is_empty() {
@@ -276,16 +276,16 @@ impl Bus {
         }
         lane.pending.extend(loaded);
         if lane.is_drained() {
-            self.drained(name, key);
+            self.remove_drained(name, key);
         } else {
             let count = lane.pending.len();
             self.match_arrived(name, key, count);
             self.enqueue(name, key);
         }
-        self.dirty.insert(name.clone());
+        self.dirty_services.insert(name.clone());
     }
 
-    /// Puts a lane on the list of lanes behind, so that the frontier passes it.
+    /// Records a lane in the store's list of lanes that are behind, so that the frontier can pass it.
     pub(super) fn list_lane(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
@@ -295,12 +295,12 @@ impl Bus {
                 service.outstanding.remove(&pending.event.position);
             }
         }
-        let record = lane.record(name, key);
+        let record = lane.to_record(name, key);
         self.put_lane(record);
     }
 
-    /// A lane has nothing left to do: its owner is remembered, the rest is forgotten.
-    pub(super) fn drained(&mut self, name: &ServiceName, key: &Key) {
+    /// Removes a lane that has nothing left to do. Only its owner and epoch are remembered.
+    pub(super) fn remove_drained(&mut self, name: &ServiceName, key: &Key) {
         let lanes_max = self.config.limits.idle_lanes_max;
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.remove_existing(key) else { return };
@@ -309,13 +309,13 @@ impl Bus {
             service.idle.insert(key.clone(), owner, lane.epoch, lanes_max);
         }
         if lane.listed {
-            self.gather.commit.lanes.push(LaneChange::Remove { service: name.clone(), key: key.clone() });
+            self.group_commit.commit.lanes.push(LaneChange::Remove { service: name.clone(), key: key.clone() });
             self.mark(marks::LISTED_LANE_DRAINED);
         }
     }
 
     /// Lists lanes that hold the frontier too far back.
-    pub(super) fn pass_slow_lanes(&mut self, name: &ServiceName) {
+    pub(super) fn list_slow_lanes(&mut self, name: &ServiceName) {
         let lag_max = self.config.limits.frontier_lag_max;
         loop {
             let Some(service) = self.services.existing(name) else { return };
@@ -330,7 +330,7 @@ impl Bus {
     }
 }
 
-fn undone(event: &Arc<Event>, before: &ByType, types: &[crate::store::Taken]) -> UnhandledEvent {
+fn to_unhandled(event: &Arc<Event>, before: &ByType, types: &[crate::store::Taken]) -> UnhandledEvent {
     let head = KeyHead { by_type: Arc::clone(before), ..KeyHead::default() };
     UnhandledEvent { event: Arc::clone(event), previous: head.last_of(types) }
 }

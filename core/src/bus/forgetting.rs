@@ -1,6 +1,7 @@
-//! Personal values in the bus: they are moved out of new events, and none leaves after its person is forgotten.
+//! Personal values in the bus: they are moved out of new events, and none is sent after its person is forgotten.
+//! The *book* is the fold of the events that declare fields as personal and that forget persons.
 //!
-//! Caches and reads that are under way may hold events from before a forgetting. So each frame is checked on its way out.
+//! Caches and reads in flight may hold events from before a forgetting. So each frame is checked on its way out.
 
 use std::sync::Arc;
 
@@ -14,16 +15,16 @@ use crate::{
     wire::{Events, Fenced, FromBus},
 };
 
-/// Stands for the reason of a parked lane where forgetting could not reach it.
-const REASON_ELSEWHERE: &str = "the reason may be personal, so only its event has it: dacapo events 'type:$Parked'";
+/// Replaces the reason of a parked lane in places that a forgetting could not erase.
+const HIDDEN_REASON: &str = "the reason may be personal, so only its event has it: dacapo events 'type:$Parked'";
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Personal {
     pub(super) book: Book,
     salts: Salts,
-    /// There while the book is read after a start. Nothing is judged then, and the answers to other reads wait here: an
-    /// instance must hear of a forgetting before it gets a later event.
-    pub(super) waiting: Option<Vec<(u64, Page)>>,
+    /// `Some` while the book is read after a start. Nothing is judged then, and the results of other reads wait here with
+    /// their ids: an instance must learn of a forgetting before it gets a later event.
+    pub(super) deferred_reads: Option<Vec<(u64, Page)>>,
 }
 
 impl Bus {
@@ -35,24 +36,24 @@ impl Bus {
     }
 
     pub(super) fn read_book(&mut self, after: Version) {
-        self.personal.waiting.get_or_insert_default();
+        self.personal.deferred_reads.get_or_insert_default();
         self.begin_read(Read::Key { key: personal::key(), after, types: Vec::new(), limit: 0 }, Purpose::Book);
     }
 
-    pub(super) fn book_read(&mut self, page: Page) {
+    pub(super) fn on_book_read(&mut self, page: Page) {
         let Page::Key { events, more, .. } = page else { panic!("a key read was answered with {page:?}") };
         self.personal.book.extend(&events);
         if let Some(last) = events.last().filter(|_| more) {
             return self.read_book(last.version);
         }
-        let waiting = self.personal.waiting.take();
-        self.notify_all();
-        for (id, page) in waiting.into_iter().flatten() {
-            self.read_done(id, page);
+        let deferred = self.personal.deferred_reads.take();
+        self.broadcast_book_notice();
+        for (id, page) in deferred.into_iter().flatten() {
+            self.on_read_done(id, page);
         }
     }
 
-    /// Whether a batch is a change of the book that its sender may make: a service may declare, the bus anything.
+    /// Whether a batch is a change of the book that its sender may make. A service may only declare; the bus may do anything.
     pub(super) fn changes_book(
         &self,
         batch: &[NewEvent],
@@ -71,9 +72,9 @@ impl Bus {
         self.personal.book.check(&change).map(|()| true).map_err(|why| (Refusal::Reserved, why))
     }
 
-    /// Lets a forgetting name its keys: those that the store has found, and those of the events that were decided since. It names
-    /// none if some of these events are not in memory any more.
-    pub(super) fn name_keys(&self, forgetting: &mut NewEvent, mut affected: AffectedKeys) {
+    /// Adds the affected keys to a forgetting: those that the store has found, and those of the events decided since. Adds
+    /// none if some of these events are no longer in memory.
+    pub(super) fn add_affected_keys(&self, forgetting: &mut NewEvent, mut affected: AffectedKeys) {
         let change = Change::read(&forgetting.key, &forgetting.event_type, &forgetting.data);
         let (Some(Change::Forgotten(persons)), Some(later)) = (change, self.knowledge.events_after(affected.read_at))
         else {
@@ -83,7 +84,7 @@ impl Bus {
         if self.config.planted.is(Bug::ForgettingOmitsKey) {
             affected.keys.pop_first();
         }
-        if self.knows_routines {
+        if self.has_routines {
             forgetting.attributes = affected.attributes(&persons);
         }
     }
@@ -93,11 +94,11 @@ impl Bus {
         if !self.personal.book.is_empty() {
             record.parked.iter_mut().for_each(hide_reason);
         }
-        self.gather.commit.lanes.push(LaneChange::Put(record));
+        self.group_commit.commit.lanes.push(LaneChange::Put(record));
     }
 
-    /// Moves the personal fields out of a batch that is accepted, and that may come of handling an event.
-    pub(super) fn separate<'a>(
+    /// Moves the personal fields out of an accepted batch. `handled` is the event whose handling produced it, if any.
+    pub(super) fn separate_personal<'a>(
         &mut self,
         batch: impl Iterator<Item = &'a mut Arc<Event>>,
         handled: Option<&Arc<Event>>,
@@ -107,70 +108,70 @@ impl Bus {
         if book.is_empty() {
             return;
         }
-        // The keys that it writes or has read.
-        let has_values = |key: &Key| self.head_of(key, facts).by_type.iter().any(|(of, _)| book.declares(of));
+        // The persons are among the keys that the batch writes or has read.
+        let has_values = |key: &Key| self.head_of(key, facts).by_type.iter().any(|(it, _)| book.declares(it));
         let persons = facts.heads.keys().filter(|key| book.is_person(key) || has_values(key)).cloned().collect();
         book.separate(batch, persons, handled, &mut self.personal.salts);
     }
 
-    /// Takes in the event that was appended last, if it changes the book.
-    pub(super) fn follow_book(&mut self) {
-        match self.gather.commit.events.last().and_then(|event| self.personal.book.apply(event)) {
-            Some(Change::Declared(_)) => self.notify_all(),
+    /// Applies the event that was appended last to the book, if it changes the book.
+    pub(super) fn update_book(&mut self) {
+        match self.group_commit.commit.events.last().and_then(|event| self.personal.book.apply(event)) {
+            Some(Change::Declared(_)) => self.broadcast_book_notice(),
             Some(Change::Forgotten(_)) => {
                 self.fence_forgotten();
-                self.notify_all();
+                self.broadcast_book_notice();
                 self.end_pauses();
             }
             Some(Change::Lifted(_)) | None => {}
         }
     }
 
-    /// Tells an instance what is personal, and of the latest forgetting.
-    pub(super) fn notify(&mut self, conn: ConnId) {
-        if !self.personal.book.is_empty() && self.personal.waiting.is_none() {
+    /// Sends an instance the declarations of personal fields, and the latest forgetting.
+    pub(super) fn send_book_notice(&mut self, conn: ConnId) {
+        if !self.personal.book.is_empty() && self.personal.deferred_reads.is_none() {
             let (events, position) = (self.personal.book.notice(), self.knowledge.position);
             self.send(conn, Events { request: NOTICE, events, heads: Vec::new(), position, more: false });
         }
     }
 
-    /// Whether this is the data of an event of the log, as far as that is not forgotten.
-    pub(super) fn repeats(&self, sent: &NewEvent, known: &Event) -> bool {
+    /// Whether `sent` has the same data as the logged event `known`, apart from forgotten values.
+    pub(super) fn has_same_data(&self, sent: &NewEvent, known: &Event) -> bool {
         personal::is_repeated(self.personal.book.hidden(known).as_ref().unwrap_or(known), &sent.data)
     }
 
-    /// The frame without forgotten values.
-    pub(super) fn presentable(&self, mut frame: FromBus) -> FromBus {
+    /// Removes forgotten values from a frame.
+    pub(super) fn without_forgotten(&self, mut frame: FromBus) -> FromBus {
         let book = &self.personal.book;
         match &mut frame {
             _ if book.last_forgetting().is_none() => {}
-            FromBus::Deliver(deliver) => _ = hide(book, &mut deliver.event),
-            FromBus::Events(page) => page.events.iter_mut().for_each(|event| _ = hide(book, event)),
+            FromBus::Deliver(deliver) => _ = hide_forgotten(book, &mut deliver.event),
+            FromBus::Events(page) => page.events.iter_mut().for_each(|event| _ = hide_forgotten(book, event)),
             _ => {}
         }
         frame
     }
 
-    fn notify_all(&mut self) {
+    fn broadcast_book_notice(&mut self) {
         let instances = self.conns.iter().filter(|(_, state)| state.instance.is_some());
         for conn in instances.map(|(conn, _)| *conn).collect::<Vec<_>>() {
-            self.notify(conn);
+            self.send_book_notice(conn);
         }
     }
 
-    /// Takes back the deliveries that show forgotten values. They come again at once, and count as no failure.
+    /// Withdraws the deliveries that contain forgotten values. They are delivered again at once, and count as no failure.
     fn fence_forgotten(&mut self) {
         let (book, durable) = (&self.personal.book, Some(self.knowledge.durable_sequence));
-        self.knowledge.ids.change_each(|_, event| _ = hide(book, event));
+        self.knowledge.ids.change_each(|_, event| _ = hide_forgotten(book, event));
         let (mut lanes, mut fenced) = (Vec::new(), Vec::new());
         for (name, service) in &mut self.services {
             for (key, lane) in service.lanes.sorted_mut() {
                 lane.parked.iter_mut().for_each(hide_reason);
-                let mut showed = false;
+                let mut was_exposed = false;
                 for (index, pending) in lane.pending.iter_mut().enumerate() {
-                    showed |= hide(book, &mut pending.event) && index < lane.open.len();
+                    was_exposed |= hide_forgotten(book, &mut pending.event) && index < lane.open.len();
                 }
-                if !showed {
+                if !was_exposed {
                     continue;
                 }
                 lanes.push((name.clone(), key.clone()));
@@ -192,13 +193,13 @@ impl Bus {
     }
 }
 
-/// Replaces the reason of a parked lane, which may quote a personal value. A move knows its own lanes by how their reasons begin.
+/// Replaces the reason of a parked lane, which may quote a personal value. Keeps the prefix by which a move finds its lanes.
 #[doc(hidden)]
 pub fn hide_reason(reason: &mut String) {
-    *reason = [if reason.starts_with(UNMATCHED) { UNMATCHED } else { "" }, REASON_ELSEWHERE].concat();
+    *reason = [if reason.starts_with(UNMATCHED) { UNMATCHED } else { "" }, HIDDEN_REASON].concat();
 }
 
-/// Says whether there was something to hide.
-fn hide(book: &Book, event: &mut Arc<Event>) -> bool {
+/// Removes forgotten values from an event, and returns whether there were any.
+fn hide_forgotten(book: &Book, event: &mut Arc<Event>) -> bool {
     book.hidden(event).map(|hidden| *event = Arc::new(hidden)).is_some()
 }

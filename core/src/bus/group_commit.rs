@@ -1,12 +1,12 @@
-//! Group commit: while one commit is under way, the next one gathers.
+//! Group commit: while one commit is in flight, the next one collects decisions.
 //!
-//! Decisions rest on all earlier decisions, committed or not. That is correct because no output leaves before the
-//! commits that it rests on ([`GroupCommit::barrier`], [`Outbox`]), and because a failed commit ends this bus with
-//! everything that gathered behind it.
+//! A decision depends on all earlier decisions, committed or not. That is correct because no output leaves before the
+//! commits that it depends on ([`GroupCommit::barrier`], [`Outbox`]), and because a failed commit stops this bus and
+//! discards everything that was collected behind it.
 
 use std::{collections::VecDeque, sync::Arc};
 
-use super::{Output, early::Concerns};
+use super::{Output, early::CommitImpact};
 use crate::{
     names::{EventType, Position, Term, Version},
     store::Commit,
@@ -20,129 +20,131 @@ pub(super) type ByType = Arc<Vec<(EventType, Version)>>;
 pub(super) struct GroupCommit {
     /// What goes into the next commit.
     pub(super) commit: Commit,
-    /// For each event in it, what its key had before.
+    /// For each event in `commit`, the versions that its key had before.
     pub(super) before: Vec<ByType>,
-    pub(super) under_way: Option<(Arc<Commit>, Vec<ByType>)>,
-    /// Of the commit that gathers, and of the one under way.
-    pub(super) concerns: [Concerns; 2],
+    /// The commit that the store is writing, with its own `before`.
+    pub(super) in_flight: Option<(Arc<Commit>, Vec<ByType>)>,
+    /// The impact of the next commit, and that of the commit in flight.
+    pub(super) impacts: [CommitImpact; 2],
 }
 
 impl GroupCommit {
     pub(super) fn new(term: Term) -> Self {
         let commit = Commit { sequence: 1, term, ..Commit::default() };
-        Self { commit, before: Vec::new(), under_way: None, concerns: Default::default() }
+        Self { commit, before: Vec::new(), in_flight: None, impacts: Default::default() }
     }
 
-    /// The commit that everything decided so far rests upon; none if all of it is durable.
+    /// The latest commit that the decisions so far depend on; `None` if all of them are durable.
     pub(super) fn barrier(&self) -> Option<u64> {
         if self.commit.is_empty() {
-            self.under_way.as_ref().map(|(commit, _)| commit.sequence)
+            self.in_flight.as_ref().map(|(commit, _)| commit.sequence)
         } else {
             Some(self.commit.sequence)
         }
     }
 
     /// The commits that are not durable.
-    pub(super) fn undurable(&mut self) -> impl Iterator<Item = (&Commit, &mut Concerns)> {
-        [&self.commit].into_iter().chain(self.under_way.as_ref().map(|(commit, _)| &**commit)).zip(&mut self.concerns)
+    pub(super) fn undurable(&mut self) -> impl Iterator<Item = (&Commit, &mut CommitImpact)> {
+        [&self.commit].into_iter().chain(self.in_flight.as_ref().map(|(commit, _)| &**commit)).zip(&mut self.impacts)
     }
 
-    /// What was gathered, if it is its turn: nothing is under way, and there is something.
+    /// Takes the next commit for writing, if it is not empty and none is in flight.
     pub(super) fn submit(&mut self) -> Option<Arc<Commit>> {
-        if self.under_way.is_some() || self.commit.is_empty() {
+        if self.in_flight.is_some() || self.commit.is_empty() {
             return None;
         }
         let completions = Vec::with_capacity(self.commit.completions.len());
         let next =
             Commit { sequence: self.commit.sequence + 1, term: self.commit.term, completions, ..Commit::default() };
         let commit = Arc::new(std::mem::replace(&mut self.commit, next));
-        self.under_way = Some((Arc::clone(&commit), std::mem::take(&mut self.before)));
-        self.concerns.swap(0, 1);
-        self.concerns[0].clear();
+        self.in_flight = Some((Arc::clone(&commit), std::mem::take(&mut self.before)));
+        self.impacts.swap(0, 1);
+        self.impacts[0].clear();
         Some(commit)
     }
 
-    /// The commit that was under way is durable.
-    pub(super) fn committed(&mut self, sequence: u64) -> (Arc<Commit>, Vec<ByType>) {
-        match self.under_way.take() {
-            Some(under_way) if under_way.0.sequence == sequence => under_way,
+    /// Takes the commit in flight, which has become durable.
+    pub(super) fn take_committed(&mut self, sequence: u64) -> (Arc<Commit>, Vec<ByType>) {
+        match self.in_flight.take() {
+            Some(in_flight) if in_flight.0.sequence == sequence => in_flight,
             other => panic!("commit {sequence} was answered, but under way is {:?}", other.map(|it| it.0.sequence)),
         }
     }
 
-    /// Drops what is under way and what has gathered.
+    /// Drops the commit in flight and the next one.
     pub(super) fn drop_all(&mut self) {
         let sequence = self.commit.sequence + 1;
         *self = Self::new(self.commit.term);
         self.commit.sequence = sequence;
     }
 
-    pub(super) fn is_under_way(&self) -> bool {
-        self.under_way.is_some()
+    pub(super) fn is_in_flight(&self) -> bool {
+        self.in_flight.is_some()
     }
 }
 
-/// Something that the bus says.
+/// An output in the outbox.
 #[derive(Debug, Clone)]
 pub(super) struct QueuedOutput {
     pub(super) output: Output,
     /// The delivery that an error is about: its frame has no field for it.
-    pub(super) about: Option<Position>,
+    pub(super) delivery: Option<Position>,
 }
 
 impl From<Output> for QueuedOutput {
     fn from(output: Output) -> Self {
-        Self { output, about: None }
+        Self { output, delivery: None }
     }
 }
 
-/// What the bus says, in order; what rests upon a commit that is not durable is held.
+/// The queue of the bus's outputs. An output that depends on a commit is held until that commit is durable.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Outbox {
     pub(super) ready: VecDeque<QueuedOutput>,
+    /// Each held output, with the sequence number of the commit that it waits for.
     pub(super) held: VecDeque<(u64, QueuedOutput)>,
 }
 
 impl Outbox {
-    /// Says it once the commit `barrier` is durable.
-    pub(super) fn push(&mut self, barrier: Option<u64>, said: impl Into<QueuedOutput>) {
+    /// Emits the output once the commit `barrier` is durable.
+    pub(super) fn push(&mut self, barrier: Option<u64>, output: impl Into<QueuedOutput>) {
         match barrier {
             None => {
                 debug_assert!(self.held.is_empty(), "nothing is held when all is durable");
-                self.ready.push_back(said.into());
+                self.ready.push_back(output.into());
             }
             Some(sequence) => {
                 debug_assert!(self.held.back().is_none_or(|(last, _)| *last <= sequence), "barriers only grow");
-                self.held.push_back((sequence, said.into()));
+                self.held.push_back((sequence, output.into()));
             }
         }
     }
 
-    /// Says it at once: for what rests upon nothing that could be lost.
+    /// Emits the output at once. This is for outputs that depend on nothing that could be lost.
     pub(super) fn push_now(&mut self, output: Output) {
         self.ready.push_back(output.into());
     }
 
-    /// Lets go what rested upon commits up to `sequence`, except what has become void meanwhile.
+    /// Releases the outputs that waited for commits up to `sequence`, except those that have become void meanwhile.
     pub(super) fn release(&mut self, sequence: u64, is_void: impl Fn(&Output) -> bool) {
         while self.held.front().is_some_and(|(barrier, _)| *barrier <= sequence) {
-            if let Some((_, said)) = self.held.pop_front()
-                && !is_void(&said.output)
+            if let Some((_, queued)) = self.held.pop_front()
+                && !is_void(&queued.output)
             {
-                self.ready.push_back(said);
+                self.ready.push_back(queued);
             }
         }
     }
 
     /// Forgets a delivery that is held: it was never sent, so its token may be used again.
-    pub(super) fn take_back(&mut self, position: Position, token: Token) {
-        self.held.retain(|(_, said)| {
-            !matches!(&said.output, Output::Send { frame: FromBus::Deliver(deliver), .. }
+    pub(super) fn remove_held_delivery(&mut self, position: Position, token: Token) {
+        self.held.retain(|(_, queued)| {
+            !matches!(&queued.output, Output::Send { frame: FromBus::Deliver(deliver), .. }
                 if deliver.event.position == position && deliver.token == token)
         });
     }
 
-    /// Drops everything but this: the bus ends.
+    /// Replaces all outputs with this one, because the bus stops.
     pub(super) fn end_with(&mut self, output: Output) {
         self.held.clear();
         self.ready.clear();

@@ -23,7 +23,7 @@ impl Bus {
         let name = &service.name;
         let limits = &self.config.limits;
         assert!(service.loaded <= self.knowledge.durable, "{name} has loaded what is not durable");
-        assert!(service.frontier_now() <= service.loaded, "{name}: the frontier passes what is loaded");
+        assert!(service.current_frontier() <= service.loaded, "{name}: the frontier passes what is loaded");
         let mut pending = 0;
         let mut open: BTreeMap<&str, u32> = BTreeMap::new();
         let mut outstanding: BTreeMap<_, &Key> = BTreeMap::new();
@@ -60,15 +60,18 @@ impl Bus {
                 "{name}/{key}: a lane that stands among the suspects stands in line"
             );
             let idle = !lane.queued && lane.open.is_empty() && !lane.is_blocked() && lane.reading.is_none();
-            assert!(lane.wants.is_none() || (idle && lane.owner.is_none()), "{name}/{key}: waits for its type alone");
             assert!(
-                !idle || lane.wants.is_some() || lane.awaits_match(),
+                lane.awaited_type.is_none() || (idle && lane.owner.is_none()),
+                "{name}/{key}: waits for its type alone"
+            );
+            assert!(
+                !idle || lane.awaited_type.is_some() || lane.awaits_match(),
                 "{name}/{key}: a lane with work stands in line, is read, is open, or waits"
             );
         }
         assert_eq!(
-            service.wanted.values().map(WaitingLanes::len).sum::<usize>(),
-            service.count_lanes(|lane| lane.wants.is_some()),
+            service.awaiting_type.values().map(WaitingLanes::len).sum::<usize>(),
+            service.count_lanes(|lane| lane.awaited_type.is_some()),
             "{name}: each lane that waits for a type stands in line once"
         );
         let resumed = service.count_lanes(|lane| lane.paused.is_some() && !lane.pending.is_empty());
@@ -84,12 +87,12 @@ impl Bus {
         }
     }
 
-    /// Records what is held in memory, against the limits, as far as it is news.
+    /// Records the sizes of what is held in memory, with their limits. Sizes that have changed little are left out.
     pub(super) fn record_sizes(&mut self) {
         let limits = &self.config.limits;
         let (heads, ids, done) = self.knowledge.sizes();
-        // What is decided and not durable may stand above a cache's limit: one commit under way, one gathering, and
-        // what the waiting messages need.
+        // What is decided but not durable may exceed a cache's limit: the commit in flight, the next commit, and what
+        // the waiting messages need.
         let slack = 2 * limits.commit_events_max + 2 * limits.publishes_waiting_max + crate::limits::BATCH_EVENTS_MAX;
         let mut sizes = Vec::new();
         let fixed = [
@@ -99,17 +102,17 @@ impl Bus {
             ("connections", self.conns.len(), limits.connections_max),
             ("services", self.services.len(), limits.services_max),
         ];
-        for (place, (name, size, limit)) in fixed.into_iter().enumerate() {
-            if self.size_notes.is_news(place, size as u64, limit as u64) {
+        for (index, (name, size, limit)) in fixed.into_iter().enumerate() {
+            if self.reported_sizes.is_news(index, size as u64, limit as u64) {
                 sizes.push((name.to_owned(), size as u64, limit as u64));
             }
         }
         for service in self.services.values_mut() {
             let pending_max = service.pending_max(limits);
-            let of_service =
+            let service_sizes =
                 [("pending", service.pending, pending_max), ("idle lanes", service.idle.len(), limits.idle_lanes_max)];
-            for (place, (name, size, limit)) in of_service.into_iter().enumerate() {
-                if service.size_notes.is_news(place, size as u64, limit as u64) {
+            for (index, (name, size, limit)) in service_sizes.into_iter().enumerate() {
+                if service.reported_sizes.is_news(index, size as u64, limit as u64) {
                     sizes.push((format!("{name} of {}", service.name), size as u64, limit as u64));
                 }
             }

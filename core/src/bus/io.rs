@@ -13,7 +13,7 @@ use crate::{
     wire::{self, FromBus, Start, ToBus},
 };
 
-/// The driver's number of a connection; never used twice in a bus's life. An HTTP request counts as one.
+/// The driver's number for a connection. One bus never sees a number twice. An HTTP request counts as a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ConnId(pub u64);
@@ -34,7 +34,7 @@ pub enum Admin {
         parked: bool,
         /// Only keys after this one.
         after: Option<Key>,
-        /// At most so many.
+        /// At most this many lanes are returned.
         limit: usize,
     },
     /// What is known of one lane, for [`crate::why::explain`].
@@ -51,7 +51,7 @@ pub enum Admin {
         /// The lane's key.
         key: Key,
     },
-    /// Pass over a parked lane's first event for ever, and deliver what is behind it. Audited.
+    /// Skip a parked lane's first event for ever, and deliver the events behind it. Audited.
     /// A courier's lane need not be parked: its first call is given up.
     Skip {
         /// The service.
@@ -59,7 +59,7 @@ pub enum Admin {
         /// The lane's key.
         key: Key,
     },
-    /// Lets a service do without an event for as long as it cannot read it. No lane need be parked at it.
+    /// Lets a service do without an event for as long as it cannot read it. No lane has to be parked at the event.
     SkipUnreadable {
         /// The service.
         service: ServiceName,
@@ -77,7 +77,7 @@ pub enum Admin {
         /// Where the added ones begin.
         start: Start,
     },
-    /// Put an event of the bus's own into the log, which tells of an act outside of the machine.
+    /// Put an event of the bus's own into the log, to record an action outside the state machine.
     Audit(SystemEvent),
     /// A service's types, each with the instances that take it.
     Types {
@@ -93,7 +93,7 @@ pub enum Admin {
     },
     /// What waits for each service, as far as the bus knows it without reading.
     Waiting,
-    /// The call that a lane stands at, for [`crate::why::explain_call`].
+    /// The call that a lane is waiting for, for [`crate::why::explain_call`].
     Call {
         /// The courier.
         service: ServiceName,
@@ -119,7 +119,7 @@ pub enum Admin {
         /// The service.
         service: ServiceName,
     },
-    /// Whether a lane goes on by itself, for [`crate::why::explain_outlook`].
+    /// Whether a lane will continue by itself, for [`crate::why::explain_outlook`].
     Outlook {
         /// The service.
         service: ServiceName,
@@ -131,7 +131,7 @@ pub enum Admin {
     Forget {
         /// Who.
         persons: Vec<Key>,
-        /// What the store has just said of them.
+        /// The keys that hold their values, as the store has just reported them.
         affected: Option<AffectedKeys>,
     },
 }
@@ -186,9 +186,9 @@ pub enum AdminAnswer {
     Lanes(Vec<LaneStatus>),
     /// Of [`Admin::Lane`].
     Lane(Box<LaneFacts>),
-    /// It is done and durable; the audit event stands here.
+    /// The change is durable. This is the position of its audit event.
     Done(Position),
-    /// It is not done.
+    /// The request failed.
     Error(wire::Error),
     /// Of [`Admin::Types`].
     Types(TypesStatus),
@@ -198,9 +198,9 @@ pub enum AdminAnswer {
     Call(Option<OpenCall>),
     /// Of [`Admin::Skip`]: the call is given up for good, but its service gets no response.
     SkippedWithoutResponse {
-        /// Of the audit event.
+        /// The position of the audit event.
         position: Position,
-        /// Why there is none.
+        /// Why there is no response.
         reason: String,
     },
     /// Of [`Admin::Outlook`].
@@ -216,7 +216,7 @@ pub struct ServiceStatus {
     pub types: Vec<Taken>,
     /// Everything up to here is done or in a lane behind.
     pub frontier: Position,
-    /// Everything up to here has been looked at.
+    /// The log has been scanned for this service up to here.
     pub loaded: Position,
     /// Events in memory that are not done.
     pub pending: usize,
@@ -237,17 +237,17 @@ pub struct ServiceStatus {
 pub struct InstanceStatus {
     /// Its name.
     pub name: InstanceName,
-    /// Which life of it.
+    /// Its incarnation.
     pub incarnation: u64,
-    /// Connected, or within its grace.
+    /// False if it has lost its connection and is within its grace period.
     pub connected: bool,
     /// Takes deliveries.
     pub ready: bool,
-    /// Lanes that stick to it.
+    /// The number of lanes that it owns.
     pub lanes: usize,
     /// Deliveries that are open.
     pub open: usize,
-    /// How many may be.
+    /// How many deliveries may be open at once.
     pub credit: u32,
 }
 
@@ -274,9 +274,9 @@ pub struct LaneStatus {
     pub pending: usize,
     /// Of these, delivered and open.
     pub open: usize,
-    /// More wait in the log.
+    /// Whether more of its events wait in the log.
     pub more_in_log: bool,
-    /// One sentence: why it stands where it stands.
+    /// One sentence that explains the lane's state.
     pub state: String,
 }
 
@@ -304,43 +304,43 @@ pub enum Input {
     Admin {
         /// On this connection.
         conn: ConnId,
-        /// What.
+        /// The request.
         admin: Admin,
-        /// The token of who asks, where tokens are demanded. It stands in the audit event.
+        /// The administrator's token, if the bus demands tokens. The audit event names it.
         by: Option<TokenName>,
     },
     /// The commit is durable.
     Committed {
-        /// Which.
+        /// The commit's sequence number.
         sequence: u64,
     },
     /// The commit failed, or its outcome is unknown.
     CommitFailed {
-        /// Which.
+        /// The commit's sequence number.
         sequence: u64,
         /// Why.
         error: StoreError,
     },
     /// A look-up's answer.
     LookedUp {
-        /// Which.
+        /// The look-up's id.
         id: u64,
         /// The answer.
         found: Result<Found, StoreError>,
     },
     /// A read's answer.
     ReadDone {
-        /// Which.
+        /// The read's id.
         id: u64,
         /// The answer.
         page: Result<Page, StoreError>,
     },
     /// The answer to [`Output::CheckTerm`].
     TermIs {
-        /// The newest that was handed out.
+        /// The newest term that the store has handed out.
         term: Result<Term, StoreError>,
     },
-    /// The process is about to end: nothing more is delivered, everything else goes on.
+    /// The process is shutting down: nothing more is delivered, but all other work continues.
     Drain,
     /// The time of `poll_timeout` has come.
     Timeout,
@@ -368,23 +368,23 @@ pub enum Output {
         /// Its number.
         conn: ConnId,
     },
-    /// Make this durable, then say [`Input::Committed`]. At most one at a time.
+    /// Make this durable, then pass [`Input::Committed`]. At most one commit is in flight at a time.
     Commit(Arc<Commit>),
-    /// Ask the store, then say [`Input::LookedUp`].
+    /// Ask the store, then pass [`Input::LookedUp`].
     LookUp {
         /// Its number.
         id: u64,
         /// What to look up.
         look_up: Arc<LookUp>,
     },
-    /// Ask the store, then say [`Input::ReadDone`].
+    /// Ask the store, then pass [`Input::ReadDone`].
     Read {
         /// Its number.
         id: u64,
         /// What to read.
         read: Arc<Read>,
     },
-    /// Ask the store for the newest term, then say [`Input::TermIs`].
+    /// Ask the store for the newest term, then pass [`Input::TermIs`].
     CheckTerm,
     /// A record for the trace; only if the configuration asks for them.
     Record(What),

@@ -1,8 +1,8 @@
-//! Judging publishes and completions, in the order of their arrival.
+//! Queues publishes and completions, and *judges* them in their order of arrival: decides whether they enter the log.
 //!
-//! What a message needs to know (are its ids in the log, what are its keys' heads, was this completed before) is looked
-//! up for all that wait, one look-up at a time. Then the messages are judged strictly first come, first served. That
-//! order is stricter than needed (per connection and per key would do), and simple to reason about.
+//! Judging a message needs facts: whether its ids are in the log, the heads of its keys, and whether it was completed before.
+//! These are looked up for all waiting messages together, one look-up at a time. Then the messages are judged strictly first
+//! come, first served. That is stricter than needed (per connection and per key would do), but simple to reason about.
 //!
 //! Order of judgement: already completed → fenced → known ids → guards → expectations.
 
@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     event::{Guard, NewEvent, Receipt},
-    limits::{Limits, PUBLISHES_RESERVE_SHARE},
+    limits::{Limits, PUBLISHES_RESERVE_DIVISOR},
     marks::bus as marks,
     names::{InstanceName, ServiceName, Version},
     personal::AffectedKeys,
@@ -29,31 +29,30 @@ use crate::{
 /// Messages that wait to be judged, and what is being looked up for them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Inbox {
-    pub(super) waiting: VecDeque<Waiting>,
+    pub(super) waiting: VecDeque<QueuedMessage>,
     pub(super) bytes: usize,
-    /// Gathers for the next look-up.
-    pub(super) wanted: LookUp,
-    /// The number of the look-up that gathers.
-    pub(super) gathering: u64,
-    /// The look-up that is under way, if one is.
-    pub(super) under_way: Option<u64>,
+    /// What the next look-up will ask for.
+    pub(super) next_look_up: LookUp,
+    pub(super) next_look_up_id: u64,
+    /// The id of the look-up in flight, if any.
+    pub(super) in_flight: Option<u64>,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Waiting {
+pub(super) struct QueuedMessage {
     pub(super) conn: ConnId,
     pub(super) message: Message,
     /// The look-up that must be answered first, if any.
     pub(super) look_up: Option<u64>,
-    /// The last durable commit when it came.
-    pub(super) since: u64,
+    /// The last durable commit when the message arrived.
+    pub(super) durable_at_arrival: u64,
     pub(super) facts: Facts,
     pub(super) bytes: usize,
 }
 
 #[derive(Debug, Clone, Hash)]
 pub(super) enum Message {
-    /// With the service that spoke when it came; none for a publisher that is none.
+    /// `speaker` is the sender's service when the message arrived; `None` for a publisher that is not a service.
     Publish { speaker: Option<ServiceName>, publish: Publish },
     /// An event of the bus's own, as a batch of one. A forgetting may come with its keys.
     Audit { publish: Publish, affected: Option<AffectedKeys> },
@@ -61,7 +60,7 @@ pub(super) enum Message {
         service: ServiceName,
         instance: InstanceName,
         complete: Complete,
-        /// Its delivery was open when it came. A restored log may hand out its token again while it waits.
+        /// Whether its delivery was open on arrival. While it waits, a restored log may hand out the same token again.
         was_open: bool,
     },
     /// The event of a timer that is due.
@@ -88,28 +87,28 @@ impl Inbox {
         self.waiting.len()
     }
 
-    /// The oldest commit that something waits since.
-    pub(super) fn since(&self) -> Option<u64> {
-        self.waiting.front().map(|waiting| waiting.since)
+    /// The last durable commit when the oldest waiting message arrived.
+    pub(super) fn oldest_sequence(&self) -> Option<u64> {
+        self.waiting.front().map(|waiting| waiting.durable_at_arrival)
     }
 
-    /// Beyond the limits, a reserve takes one publish of each connection that has none waiting. So a publisher that keeps
-    /// the line full does not lock the others out.
+    /// Whether a publish fits. Beyond the limits, a reserve takes one publish from each connection that has none waiting,
+    /// so that a publisher that keeps the queue full does not lock the others out.
     fn has_room(&self, conn: ConnId, bytes: usize, limits: &Limits) -> bool {
         let (count_max, bytes_max) = (limits.publishes_waiting_max, limits.publishes_waiting_bytes_max);
         let fits =
             |count_max, bytes_max| self.len() < count_max && (self.len() == 0 || self.bytes + bytes <= bytes_max);
-        let with_reserve = |limit: usize| limit.saturating_add(limit / PUBLISHES_RESERVE_SHARE);
+        let with_reserve = |limit: usize| limit.saturating_add(limit / PUBLISHES_RESERVE_DIVISOR);
         fits(count_max, bytes_max)
             || (fits(with_reserve(count_max), with_reserve(bytes_max)) && self.waiting.iter().all(|it| it.conn != conn))
     }
 
-    fn push(&mut self, waiting: Waiting) {
+    fn push(&mut self, waiting: QueuedMessage) {
         self.bytes += waiting.bytes;
         self.waiting.push_back(waiting);
     }
 
-    fn pop_ready(&mut self) -> Option<Waiting> {
+    fn pop_ready(&mut self) -> Option<QueuedMessage> {
         if self.waiting.front()?.look_up.is_some() {
             return None;
         }
@@ -120,7 +119,7 @@ impl Inbox {
 }
 
 impl Bus {
-    pub(super) fn publish(&mut self, conn: ConnId, publish: Publish) {
+    pub(super) fn handle_publish(&mut self, conn: ConnId, publish: Publish) {
         let bytes: usize =
             publish.events.iter().map(|event| event.data.as_str().len() + event.attributes.bytes() + 256).sum();
         let is_throttled = self.throttled.contains(&conn) || !self.inbox.has_room(conn, bytes, &self.config.limits);
@@ -137,25 +136,26 @@ impl Bus {
         self.wait_for_judgement(conn, Message::Publish { speaker, publish }, bytes);
     }
 
+    /// Queues a message, with the facts that are cached. Missing facts are added to the next look-up.
     pub(super) fn wait_for_judgement(&mut self, conn: ConnId, message: Message, bytes: usize) {
         let mut facts = Facts::default();
-        let mut wanted = false;
+        let mut needs_look_up = false;
         let (events, guards) = message.batch();
         self.ask_for_timer_support(events);
         for id in events.iter().flat_map(|event| std::iter::once(&event.id).chain(&event.causation)) {
             if let Some(event) = self.knowledge.event(id) {
                 facts.ids.insert(id.clone(), Arc::clone(event));
             } else {
-                self.inbox.wanted.ids.push(id.clone());
-                wanted = true;
+                self.inbox.next_look_up.ids.push(id.clone());
+                needs_look_up = true;
             }
         }
         for key in events.iter().map(|event| &event.key).chain(guards.iter().map(|guard| &guard.key)) {
             if let Some(head) = self.knowledge.head(key) {
                 facts.heads.insert(key.clone(), head.clone());
             } else {
-                self.inbox.wanted.heads.push(key.clone());
-                wanted = true;
+                self.inbox.next_look_up.heads.push(key.clone());
+                needs_look_up = true;
             }
         }
         if let Message::Complete { service, complete, .. } = &message
@@ -164,38 +164,38 @@ impl Bus {
             if let Some(produced) = self.knowledge.done(service, complete.position) {
                 facts.completed = Some(Arc::clone(produced));
             } else {
-                self.inbox.wanted.completions.push((service.clone(), complete.position));
-                wanted = true;
+                self.inbox.next_look_up.completions.push((service.clone(), complete.position));
+                needs_look_up = true;
             }
         }
-        let look_up = wanted.then_some(self.inbox.gathering);
-        let since = self.knowledge.durable_sequence;
-        self.inbox.push(Waiting { conn, message, look_up, since, facts, bytes });
+        let look_up = needs_look_up.then_some(self.inbox.next_look_up_id);
+        let durable_at_arrival = self.knowledge.durable_sequence;
+        self.inbox.push(QueuedMessage { conn, message, look_up, durable_at_arrival, facts, bytes });
     }
 
-    /// Asks the store what the waiting messages need, if nothing is being asked.
-    pub(super) fn look_up(&mut self) {
+    /// Asks the store for what the waiting messages need, unless a look-up is in flight.
+    pub(super) fn begin_look_up(&mut self) {
         let inbox = &mut self.inbox;
-        if inbox.under_way.is_some() || inbox.wanted == LookUp::default() {
+        if inbox.in_flight.is_some() || inbox.next_look_up == LookUp::default() {
             return;
         }
-        let mut look_up = std::mem::take(&mut inbox.wanted);
+        let mut look_up = std::mem::take(&mut inbox.next_look_up);
         look_up.ids.sort();
         look_up.ids.dedup();
         look_up.heads.sort();
         look_up.heads.dedup();
         look_up.completions.sort();
         look_up.completions.dedup();
-        let id = inbox.gathering;
-        inbox.under_way = Some(id);
-        inbox.gathering += 1;
+        let id = inbox.next_look_up_id;
+        inbox.in_flight = Some(id);
+        inbox.next_look_up_id += 1;
         self.outbox.push_now(Output::LookUp { id, look_up: Arc::new(look_up) });
     }
 
-    pub(super) fn looked_up(&mut self, id: u64, found: &Found) {
-        assert_eq!(self.inbox.under_way.take(), Some(id), "one look-up is under way at a time");
+    pub(super) fn on_looked_up(&mut self, id: u64, found: &Found) {
+        assert_eq!(self.inbox.in_flight.take(), Some(id), "one look-up is under way at a time");
         for (key, head) in &found.heads {
-            self.knowledge.learn_head(key, head);
+            self.knowledge.cache_head(key, head);
         }
         if found.heads.values().any(|head| head.version > Version::ZERO) {
             self.mark(marks::HEAD_ASKED_OF_STORE);
@@ -203,11 +203,11 @@ impl Bus {
         let durable = self.knowledge.durable_sequence;
         let mut overtaken = false;
         for waiting in self.inbox.waiting.iter_mut().filter(|waiting| waiting.look_up == Some(id)) {
-            overtaken |= waiting.since < durable;
+            overtaken |= waiting.durable_at_arrival < durable;
             waiting.look_up = None;
             let facts = &mut waiting.facts;
-            if let Some(learnt) = &mut facts.of_pairs {
-                learnt.take_in(found);
+            if let Some(learnt) = &mut facts.paired_calls {
+                learnt.fill_from(found);
             }
             if let Message::Complete { service, complete, .. } = &waiting.message
                 && let Some(produced) = found.completions.get(&(service.clone(), complete.position))
@@ -231,13 +231,13 @@ impl Bus {
         }
     }
 
-    /// Judges what can be judged now. Says whether it judged anything.
-    pub(super) fn judge(&mut self) -> bool {
+    /// Judges the messages at the front of the queue whose facts are known. Returns whether there were any.
+    pub(super) fn judge_ready_messages(&mut self) -> bool {
         let mut any = false;
-        let knows_enough = self.personal.waiting.is_none() && !self.key_timers.awaits_store();
-        while knows_enough && self.gather.commit.events.len() < self.config.limits.commit_events_max {
+        let knows_enough = self.personal.deferred_reads.is_none() && !self.key_timers.awaits_store();
+        while knows_enough && self.group_commit.commit.events.len() < self.config.limits.commit_events_max {
             self.pair_next_calls();
-            let Some(Waiting { conn, message, facts, .. }) = self.inbox.pop_ready() else { break };
+            let Some(QueuedMessage { conn, message, facts, .. }) = self.inbox.pop_ready() else { break };
             any = true;
             match message {
                 Message::Publish { speaker, publish } => self.judge_publish(conn, speaker.as_ref(), &publish, &facts),
@@ -249,12 +249,12 @@ impl Bus {
                 }
             }
         }
-        if self.gather.commit.events.len() >= self.config.limits.commit_events_max && self.inbox.len() > 0 {
+        if self.group_commit.commit.events.len() >= self.config.limits.commit_events_max && self.inbox.len() > 0 {
             self.mark(marks::COMMIT_FULL);
         }
         let low = self.config.limits.publishes_waiting_max / 2;
         if any && self.inbox.len() <= low && self.inbox.bytes <= self.config.limits.publishes_waiting_bytes_max / 2 {
-            self.resume();
+            self.resume_throttled();
         }
         any
     }
@@ -267,7 +267,7 @@ impl Bus {
                     |it: Produced| Receipt::Accepted { position: it.position, version: it.version, time: it.time };
                 produced.into_iter().map(accepted).collect()
             }
-            Outcome::Known(produced) => {
+            Outcome::Duplicate(produced) => {
                 self.mark(marks::DUPLICATE);
                 let known =
                     |it: Produced| Receipt::Duplicate { position: it.position, version: it.version, time: it.time };
@@ -283,8 +283,8 @@ impl Bus {
                 vec![Receipt::Refused { reason, message }; publish.events.len().max(1)]
             }
         };
-        if let Some(wait) = self.commit_wait.as_mut().filter(|_| !self.gather.commit.is_empty()) {
-            wait.published(self.now.monotonic);
+        if let Some(wait) = self.commit_wait.as_mut().filter(|_| !self.group_commit.commit.is_empty()) {
+            wait.on_publish(self.now.monotonic);
         }
         let frame = Receipts { request: publish.request, receipts };
         if self.config.planted.is(Bug::ReceiptBeforeCommit) {

@@ -1,12 +1,12 @@
 //! Firing the [timers of keys](crate::timer).
 //!
-//! The store has the waiting timers. The bus keeps only a time before which none is due. When its wall clock gets there,
-//! a *round* begins: it reads a page of due timers, and their events are judged in line with the publishes. The page cannot
-//! show what was not durable when it was asked for, so a timer that has changed since is left to a later round. That begins
-//! when this round is durable.
+//! The store holds the waiting timers. The bus keeps only a time before which none is due. When its wall clock gets there,
+//! a *round* begins: it reads a page of due timers, and their events are judged in one queue with the publishes. The page
+//! misses changes that were not durable when it was requested, so such a timer is left to a later round. The next round
+//! can begin when this one is durable.
 //!
-//! The wall clock is compared at each input, so a jump is followed by the next check of the term at the latest.
-//! A driver that knows a slower clock delays all timers by the difference.
+//! The wall clock is compared at each input, so a jump is noticed at the latest when the term is next checked.
+//! A driver that knows of a slower clock delays all timers by the difference.
 
 use std::{
     collections::BTreeSet,
@@ -31,42 +31,42 @@ use crate::{
     timer::{self, CancelTimer, Change, NextTimers, SetTimer, TimerId},
 };
 
-/// Nobody is answered when a timer fires.
-const NOBODY: ConnId = ConnId(u64::MAX);
+/// The connection that stands as the sender of a timer's event, which gets no response.
+const NO_CONN: ConnId = ConnId(u64::MAX);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct KeyTimers {
     support: Support,
-    /// The log is a fork on which none fires.
+    /// Whether the log is a fork on which no timer fires.
     are_held: bool,
-    /// By the wall clock, each fires so long after its time.
+    /// Each timer fires this long after its time, by the wall clock.
     delay: Duration,
-    /// Apart from those of the round, no durable timer is due before this; none if none waits.
+    /// Apart from those of the round, no durable timer is due before this time. `None` if no timer waits.
     next_due: Option<WallTime>,
     round: Option<Round>,
     /// The commit that the last round ended in.
     last_commit: u64,
 }
 
-/// Whether the store keeps timers. One that is not Dacapo's own may not, and would lose them in silence.
+/// Whether the store supports timers. A third-party store may not, and would silently lose them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 enum Support {
     #[default]
     Unknown,
     /// Nothing is judged until the store has answered.
     Asked,
-    Keeps,
-    Lacks,
+    Supported,
+    Unsupported,
 }
 
 #[derive(Debug, Clone, Hash)]
 struct Round {
     /// The timers whose changes its page may lack.
     changed: BTreeSet<TimerId>,
-    /// Its events that wait to be judged.
-    open: usize,
-    /// The clock has gone back since its page came. The rest is put off, so that timers keep their order.
-    is_put_off: bool,
+    /// How many of its events still wait to be judged.
+    remaining: usize,
+    /// The clock has gone back since its page was read. The remaining timers are postponed, so that they keep their order.
+    is_postponed: bool,
 }
 
 /// A timer that fires once the head of its key is known.
@@ -81,7 +81,7 @@ pub(super) struct Firing {
 impl KeyTimers {
     pub(super) fn new(some_may_wait: bool) -> Self {
         if some_may_wait {
-            Self { support: Support::Keeps, next_due: Some(WallTime(0)), ..Self::default() }
+            Self { support: Support::Supported, next_due: Some(WallTime(0)), ..Self::default() }
         } else {
             Self::default()
         }
@@ -91,21 +91,21 @@ impl KeyTimers {
         self.support == Support::Asked
     }
 
-    pub(super) fn support_read(&mut self, page: Page) {
-        self.support = if NextTimers::answered_by(page).is_some() { Support::Keeps } else { Support::Lacks };
+    pub(super) fn on_support_read(&mut self, page: Page) {
+        self.support = if NextTimers::answered_by(page).is_some() { Support::Supported } else { Support::Unsupported };
     }
 
-    pub(super) fn decided(&mut self, event: &Event) {
+    pub(super) fn on_decided(&mut self, event: &Event) {
         if let Some(round) = &mut self.round {
             round.changed.extend(Change::of(event).map(|change| change.timer));
         }
     }
 
-    pub(super) fn committed(&mut self, commit: &Commit) {
-        if self.support == Support::Keeps
+    pub(super) fn on_committed(&mut self, commit: &Commit) {
+        if self.support == Support::Supported
             && let Some(due) = commit.events.iter().filter_map(|event| Change::of(event)?.due).min()
         {
-            self.look_again_by(due);
+            self.recheck_by(due);
         }
     }
 
@@ -114,7 +114,7 @@ impl KeyTimers {
         (support, are_held, delay, next_due, round, last_commit.saturating_sub(durable_sequence)).hash(to);
     }
 
-    fn look_again_by(&mut self, due: WallTime) {
+    fn recheck_by(&mut self, due: WallTime) {
         self.next_due = Some(self.next_due.map_or(due, |next| next.min(due)));
     }
 }
@@ -127,19 +127,19 @@ impl Bus {
         self
     }
 
-    /// From the next input on, timers fire so long after the wall clock has reached their times.
+    /// From the next input on, timers fire `delay` after the wall clock has reached their times.
     #[doc(hidden)]
     pub fn delay_timers(&mut self, delay: Duration) {
         self.key_timers.delay = delay;
     }
 
     /// Timers up to this time are due.
-    fn time_of_timers(&self) -> WallTime {
+    fn due_cutoff(&self) -> WallTime {
         let delay_us = u64::try_from(self.key_timers.delay.as_micros()).unwrap_or(u64::MAX);
         WallTime(self.now.wall.0.saturating_sub(delay_us))
     }
 
-    /// Asks the store whether it keeps timers, if these are the first events that need it to.
+    /// Asks the store whether it supports timers, if these are the first events that set or cancel one.
     pub(super) fn ask_for_timer_support(&mut self, events: &[NewEvent]) {
         if self.key_timers.support == Support::Unknown && events.iter().any(|it| timer::is_request(&it.event_type)) {
             self.key_timers.support = Support::Asked;
@@ -147,9 +147,9 @@ impl Bus {
         }
     }
 
-    /// Says why an event that sets or cancels a timer is refused.
+    /// Validates an event that sets or cancels a timer.
     pub(super) fn check_timer_request(&self, event: &NewEvent) -> Result<(), (Refusal, String)> {
-        if self.key_timers.support == Support::Lacks {
+        if self.key_timers.support == Support::Unsupported {
             let why = "this store cannot keep timers; use SQLite, or PostgreSQL as the owner of the log's tables";
             return Err((Refusal::Reserved, why.to_owned()));
         }
@@ -174,7 +174,7 @@ impl Bus {
     /// When the next round begins, if the wall clock keeps its pace.
     pub(super) fn next_round_at(&self) -> Option<Timestamp> {
         let KeyTimers { are_held, next_due, round, last_commit, .. } = &self.key_timers;
-        let left = Duration::from_micros((*next_due)?.0.saturating_sub(self.time_of_timers().0));
+        let left = Duration::from_micros((*next_due)?.0.saturating_sub(self.due_cutoff().0));
         let is_free = round.is_none() && *last_commit <= self.knowledge.durable_sequence;
         (is_free && !are_held && !self.draining).then(|| self.now.monotonic + left)
     }
@@ -183,68 +183,68 @@ impl Bus {
         if self.next_round_at().is_none_or(|at| at > self.now.monotonic) {
             return;
         }
-        let undurable = self.gather.undurable().flat_map(|(commit, _)| &commit.events);
+        let undurable = self.group_commit.undurable().flat_map(|(commit, _)| &commit.events);
         let changed = undurable.filter_map(|event| Some(Change::of(event)?.timer)).collect();
-        self.key_timers.round = Some(Round { changed, open: 0, is_put_off: false });
+        self.key_timers.round = Some(Round { changed, remaining: 0, is_postponed: false });
         self.key_timers.next_due = None;
         let limits = &self.config.limits;
-        // They must not fill the line in which publishes wait.
+        // Timers must not fill the queue in which publishes wait.
         let limit = TIMERS_AT_ONCE_MAX.min(limits.read_page_events).min(limits.publishes_waiting_max.div_ceil(4));
-        self.begin_read(NextTimers::read(self.time_of_timers(), limit), Purpose::Timers);
+        self.begin_read(NextTimers::read(self.due_cutoff(), limit), Purpose::Timers);
     }
 
-    pub(super) fn timers_read(&mut self, page: Page) {
+    pub(super) fn on_timers_read(&mut self, page: Page) {
         let requests = NextTimers::answered_by(page).filter(|_| !self.key_timers.are_held).unwrap_or_default();
-        let mut firings: Vec<Firing> = requests.into_iter().filter_map(Firing::of).collect();
-        // Whatever stands behind the page is due no earlier than its last.
+        let mut firings: Vec<Firing> = requests.into_iter().filter_map(Firing::from_request).collect();
+        // Timers beyond this page are due no earlier than its last one.
         if let Some(last) = firings.last() {
-            self.key_timers.look_again_by(last.due);
+            self.key_timers.recheck_by(last.due);
         }
         if let Some(first) = firings.iter().position(|firing| !self.is_due(firing)) {
-            self.key_timers.look_again_by(firings[first].due);
+            self.key_timers.recheck_by(firings[first].due);
             firings.truncate(first);
         }
-        self.leave_open(firings.len());
+        self.set_remaining(firings.len());
         for firing in firings {
-            self.wait_for_judgement(NOBODY, Message::Fire(Box::new(firing)), 0);
+            self.wait_for_judgement(NO_CONN, Message::Fire(Box::new(firing)), 0);
         }
     }
 
     pub(super) fn judge_firing(&mut self, firing: Firing, facts: &Facts) {
         let is_due = self.is_due(&firing);
         let Some(round) = &mut self.key_timers.round else { panic!("a timer fires outside of a round") };
-        let open = round.open - 1;
+        let remaining = round.remaining - 1;
         let has_changed = round.changed.contains(&firing.timer) && !self.config.planted.is(Bug::TimerOutlivesCancel);
-        round.is_put_off |= !is_due;
-        if round.is_put_off {
-            self.key_timers.look_again_by(firing.due);
+        round.is_postponed |= !is_due;
+        if round.is_postponed {
+            self.key_timers.recheck_by(firing.due);
         } else if !has_changed {
             self.fire(firing, facts);
         }
-        self.leave_open(open);
+        self.set_remaining(remaining);
     }
 
     fn is_due(&self, firing: &Firing) -> bool {
-        firing.due <= self.time_of_timers() || self.config.planted.is(Bug::TimerFiresEarly)
+        firing.due <= self.due_cutoff() || self.config.planted.is(Bug::TimerFiresEarly)
     }
 
-    /// The round has so many events left to judge.
-    fn leave_open(&mut self, open: usize) {
-        if let Some(round) = self.key_timers.round.as_mut().filter(|_| open > 0) {
-            round.open = open;
+    /// Sets how many of the round's events are left to judge. With none left, the round ends.
+    fn set_remaining(&mut self, remaining: usize) {
+        if let Some(round) = self.key_timers.round.as_mut().filter(|_| remaining > 0) {
+            round.remaining = remaining;
         } else {
             self.key_timers.round = None;
-            self.key_timers.last_commit = self.gather.barrier().unwrap_or_default();
+            self.key_timers.last_commit = self.group_commit.barrier().unwrap_or_default();
         }
     }
 
     /// Appends a timer's event. If the log refuses it, another event ends the timer and says why.
     fn fire(&mut self, Firing { timer, request, event, .. }: Firing, facts: &Facts) {
-        let origin = Origin::following(&request);
+        let origin = Origin::bus_caused_by(&request);
         let reason = match self.admit_batch(std::slice::from_ref(&event), &[], facts, &origin) {
             Outcome::Accepted(_) => return,
             Outcome::Refused(_, message) => message,
-            Outcome::Known(_) | Outcome::Stale { .. } => "its event is in the log already".to_owned(),
+            Outcome::Duplicate(_) | Outcome::Stale { .. } => "its event is in the log already".to_owned(),
         };
         let failure = NewEvent {
             id: EventId::of(format!("{}/failed", event.id)),
@@ -258,9 +258,9 @@ impl Bus {
 }
 
 impl Firing {
-    fn of(request: Arc<Event>) -> Option<Self> {
+    fn from_request(request: Arc<Event>) -> Option<Self> {
         let Change { timer, due } = Change::of(&request)?;
-        // Its origin names the cause, which need not be looked up then.
+        // The `Origin` supplies the causation, so the cause need not be looked up.
         let event = NewEvent { causation: None, ..timer::event_of(&request)? };
         Some(Self { timer, due: due?, request, event })
     }

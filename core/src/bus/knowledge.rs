@@ -1,10 +1,9 @@
 //! What the bus knows about the log without asking the store: where it ends, and bounded caches of heads, ids and
 //! completions.
 //!
-//! Each entry has the sequence of the commit that it was decided in. The answer to a look-up includes every commit that
-//! was durable when the question was asked. Later decisions stay cached here until the last message that was waiting
-//! then is judged. So look-up and cache together are never stale, however long the answer took: see
-//! [`Knowledge::forget`].
+//! Each entry has the sequence number of the commit that it was decided in. The result of a look-up includes every commit
+//! that was durable when the look-up began. Later decisions stay cached here until the last message that was waiting then
+//! is judged. So look-up and cache together are never stale, however long the look-up took: see [`Knowledge::evict`].
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -30,8 +29,9 @@ pub(super) struct Knowledge {
     pub(super) durable_sequence: u64,
     pub(super) heads: Unordered<Key, (KeyHead, u64)>,
     pub(super) heads_by_age: BTreeSet<(u64, Key)>,
-    pub(super) recent: VecDeque<(u64, EventId)>,
+    pub(super) ids_by_age: VecDeque<(u64, EventId)>,
     pub(super) ids: Unordered<EventId, Arc<Event>>,
+    /// Recent completions, each with the events that it produced.
     pub(super) done: Unordered<(ServiceName, Position), Arc<[Produced]>>,
     pub(super) done_by_age: VecDeque<(u64, (ServiceName, Position))>,
 }
@@ -49,80 +49,81 @@ impl Knowledge {
         self.ids.get(id)
     }
 
-    /// All events that were decided after a position, if they are still known.
+    /// All events that were decided after a position, if they are still cached.
     pub(super) fn events_after(&self, position: Position) -> Option<impl Iterator<Item = &Arc<Event>>> {
         let count = usize::try_from(self.position.0.checked_sub(position.0)?).ok()?;
-        let first = self.recent.len().checked_sub(count)?;
-        Some(self.recent.range(first..).filter_map(|(_, id)| self.event(id)))
+        let first = self.ids_by_age.len().checked_sub(count)?;
+        Some(self.ids_by_age.range(first..).filter_map(|(_, id)| self.event(id)))
     }
 
+    /// The events that a service's completion of `position` produced, if that completion is cached.
     pub(super) fn done(&self, service: &ServiceName, position: Position) -> Option<&Arc<[Produced]>> {
         self.done.get(&(service.clone(), position))
     }
 
-    /// Takes a head that the store answered, unless a newer one is known.
-    pub(super) fn learn_head(&mut self, key: &Key, head: &KeyHead) {
+    /// Caches a head that the store returned, unless the key is cached already.
+    pub(super) fn cache_head(&mut self, key: &Key, head: &KeyHead) {
         if !self.heads.contains_key(key) {
             self.set_head(key.clone(), head.clone(), self.durable_sequence);
         }
     }
 
-    /// An event was decided in the commit `sequence`; `head` is its key's head from now on.
-    pub(super) fn decided(&mut self, event: &Arc<Event>, head: KeyHead, sequence: u64) {
+    /// Records that an event was decided in the commit `sequence`. `head` is the new head of its key.
+    pub(super) fn record_event(&mut self, event: &Arc<Event>, head: KeyHead, sequence: u64) {
         debug_assert_eq!(event.position, self.position.next(), "positions are gap-free");
         self.position = event.position;
         self.set_head(event.key.clone(), head, sequence);
-        self.recent.push_back((sequence, event.id.clone()));
+        self.ids_by_age.push_back((sequence, event.id.clone()));
         self.ids.insert(event.id.clone(), Arc::clone(event));
     }
 
-    /// A completion was decided in the commit `sequence`.
-    pub(super) fn completed(
+    /// Records that a completion was decided in the commit `sequence`.
+    pub(super) fn record_completion(
         &mut self,
         service: &ServiceName,
         position: Position,
         produced: &[Produced],
         sequence: u64,
     ) {
-        let which = (service.clone(), position);
+        let completion = (service.clone(), position);
         let produced = if produced.is_empty() { Arc::default() } else { produced.into() };
-        let former = self.done.insert(which.clone(), produced);
-        debug_assert!(former.is_none(), "an event is completed once");
-        self.done_by_age.push_back((sequence, which));
+        let previous = self.done.insert(completion.clone(), produced);
+        debug_assert!(previous.is_none(), "an event is completed once");
+        self.done_by_age.push_back((sequence, completion));
     }
 
     fn set_head(&mut self, key: Key, head: KeyHead, sequence: u64) {
-        if let Some((_, former)) = self.heads.insert(key.clone(), (head, sequence)) {
-            self.heads_by_age.remove(&(former, key.clone()));
+        if let Some((_, old_sequence)) = self.heads.insert(key.clone(), (head, sequence)) {
+            self.heads_by_age.remove(&(old_sequence, key.clone()));
         }
         self.heads_by_age.insert((sequence, key));
     }
 
-    /// Forgets what is beyond the limits, oldest first, but nothing that was decided after the commit `floor`: the
+    /// Evicts what exceeds the limits, oldest first, but nothing that was decided after the commit `floor`: the
     /// newest commit that every open look-up and read is certain to have seen.
-    pub(super) fn forget(&mut self, limits: &Limits, floor: u64) {
+    pub(super) fn evict(&mut self, limits: &Limits, floor: u64) {
         debug_assert!(floor <= self.durable_sequence, "what is not durable cannot be asked of the store");
         while self.heads.len() > limits.heads_max && self.heads_by_age.first().is_some_and(|(age, _)| *age <= floor) {
             if let Some((_, key)) = self.heads_by_age.pop_first() {
                 self.heads.remove(&key);
             }
         }
-        let old = |front: Option<&(u64, EventId)>| front.is_some_and(|(age, _)| *age <= floor);
-        while self.recent.len() > limits.recent_events_max && old(self.recent.front()) {
-            if let Some((_, id)) = self.recent.pop_front() {
+        let is_evictable = |front: Option<&(u64, EventId)>| front.is_some_and(|(age, _)| *age <= floor);
+        while self.ids_by_age.len() > limits.recent_events_max && is_evictable(self.ids_by_age.front()) {
+            if let Some((_, id)) = self.ids_by_age.pop_front() {
                 self.ids.remove(&id);
             }
         }
         while self.done.len() > limits.recent_events_max
             && self.done_by_age.front().is_some_and(|(age, _)| *age <= floor)
         {
-            if let Some((_, which)) = self.done_by_age.pop_front() {
-                self.done.remove(&which);
+            if let Some((_, completion)) = self.done_by_age.pop_front() {
+                self.done.remove(&completion);
             }
         }
     }
 
-    /// Heads, ids and completions in memory.
+    /// The numbers of cached heads, ids and completions.
     pub(super) fn sizes(&self) -> (usize, usize, usize) {
         (self.heads.len(), self.ids.len(), self.done.len())
     }
@@ -130,7 +131,7 @@ impl Knowledge {
     pub(super) fn check_invariants(&self) {
         assert!(self.durable <= self.position, "what is durable was decided");
         assert_eq!(self.heads.len(), self.heads_by_age.len(), "each head has one age");
-        assert_eq!(self.ids.len(), self.recent.len(), "each recent id stands once");
+        assert_eq!(self.ids.len(), self.ids_by_age.len(), "each recent id stands once");
         assert_eq!(self.done.len(), self.done_by_age.len(), "each completion stands once");
     }
 }

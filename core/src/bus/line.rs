@@ -1,6 +1,6 @@
 //! Fair delivery: lanes get their turns in the order in which they began to wait.
 //!
-//! A lane that can deliver stands in its owner's line, or in the service's line of lanes without an owner. All lines of a
+//! A lane that can deliver waits in a *line*: its owner's, or the service's line of lanes without an owner. All lines of a
 //! service draw their tickets from one counter. An instance with credit serves the lowest ticket that it may serve. A turn
 //! opens at most `lane_open_max` deliveries, and a lane that wants more draws a new ticket. So while a lane waits, each
 //! other lane has at most one turn at that instance.
@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use crate::names::Key;
 
-/// A place among all lines of a service.
+/// A lane's rank among all lines of a service. Lower tickets are served first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket(u64);
 
@@ -38,7 +38,7 @@ impl Line {
         self.0.pop_front()
     }
 
-    /// Whether both have a first lane, and this one's has waited longer.
+    /// Whether neither line is empty, and the first lane of this one has waited longer.
     pub(super) fn is_ahead_of(&self, other: &Self) -> bool {
         self.0.front().zip(other.0.front()).is_some_and(|((own, _), (theirs, _))| own < theirs)
     }
@@ -51,7 +51,7 @@ impl Line {
         self.0.iter().map(|(_, key)| key)
     }
 
-    /// Its lanes, each with how many of the other line are before it. A digest takes that in place of the tickets.
+    /// Its lanes, each with the number of lanes in `other` that are ahead of it. The digest uses that instead of tickets.
     pub(super) fn ranked_in(&self, other: &Self) -> Vec<(&Key, usize)> {
         self.0.iter().map(|(ticket, key)| (key, other.count_before(*ticket))).collect()
     }

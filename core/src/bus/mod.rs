@@ -7,19 +7,22 @@
 //! ```
 //!
 //! A driver passes an input, then drains the outputs and carries them out in order. At the time of `poll_timeout` it
-//! passes [`Input::Timeout`]. No output overtakes a commit that it rests on: it is held back until
-//! [`Input::Committed`].
+//! passes [`Input::Timeout`]. An output that depends on a commit is held back until [`Input::Committed`].
 //!
-//! An event passes through these modules: `judge` queues it, `batch` decides whether it enters the log, `group_commit`
-//! makes it durable together with others, for whom `commit_wait` may wait, `feed` brings it to the lanes of the services
-//! that take its type, `deliver` sends it to an instance when `line` gives it its turn, at once where `early` allows that, and
-//! `answers` checks the completion. Beside them, `suspects` finds events that crash their
-//! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
-//! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
-//! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, `call_history`
-//! tells couriers how long a call has waited, `untried_calls` hands that on to the next bus, `paired_calls` and `reruns` tell which
-//! calls repeat others, `pauses` stops a service for an operator, `probes` lets parked lanes heal, and `knowledge` caches a bounded
-//! part of what the store knows.
+//! An event passes through these modules:
+//! 1. `judge` queues it, and `batch` decides whether it enters the log.
+//! 2. `group_commit` makes it durable together with others. `commit_wait` may delay the commit to collect more.
+//! 3. `feed` puts it into the lanes of the services that take its type.
+//! 4. `deliver` sends it to an instance when its lane is next in `line`. `early` lets it pass unrelated commits.
+//! 5. `answers` checks the completion.
+//!
+//! The other modules:
+//! * Clients: `sessions` tracks connections and instances, `reads` reads and replays the log, `admin` serves operators.
+//! * Types: `types` changes what a service takes, `takers` moves lanes between releases, `moves` swaps one type for another.
+//! * Failures: `suspects` finds events that crash instances, `probes` retries parked lanes, `pauses` pauses a service.
+//! * Calls: `calls` pauses them and gives them up, `call_history` tells couriers how long one has waited, `untried_calls`
+//!   hands that to the next bus, and `paired_calls` and `reruns` find calls that repeat others.
+//! * `key_timers` fires timers, and `knowledge` caches a bounded part of the store.
 
 mod admin;
 mod answers;
@@ -96,7 +99,7 @@ use service::{Lane, Service};
 use sessions::Conn;
 use timers::{Timer, Timers};
 
-/// Frontiers of services without work that are written for each page of events, on average.
+/// For each page of events, about this many frontiers of idle services are written.
 const FRONTIERS_PER_PAGE: usize = 16;
 
 /// How a bus is set up.
@@ -110,30 +113,30 @@ pub struct Config {
     pub record: bool,
 }
 
-/// The machine. Its contract is the module's.
+/// The state machine of the bus. The module's documentation describes how to drive it.
 #[derive(Debug, Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Bus {
     config: Config,
     term: Term,
     /// Where the log ended at the start. Deliveries of events up to here may have gone uncounted.
-    inherited: Position,
+    position_at_start: Position,
     /// Nothing is delivered any more: the process is about to end.
     draining: bool,
-    /// False only in the runs of older plans; see [`call_history`].
-    accounts_for_calls: bool,
+    /// Whether calls are delivered with their history. False only in the runs of older plans; see [`call_history`].
+    has_call_history: bool,
     /// False only in the runs of older plans; see [`Bus::without_routines`].
-    knows_routines: bool,
+    has_routines: bool,
     /// Its log may have been restored, and nobody has decided yet; see [`pauses`].
-    suspects_restore: bool,
+    is_restore_suspected: bool,
     /// The couriers whose [record of untried calls](untried_calls) is to be written.
-    records_due: BTreeSet<ServiceName>,
-    /// As of the current input.
+    pending_untried_records: BTreeSet<ServiceName>,
+    /// The time of the current input.
     now: Now,
-    /// It has said [`Output::Stop`]; nothing is taken any more.
+    /// The bus has emitted [`Output::Stop`], and ignores all further input.
     stopped: bool,
     outbox: Outbox,
-    gather: GroupCommit,
+    group_commit: GroupCommit,
     commit_wait: Option<CommitWait>,
     knowledge: Knowledge,
     inbox: Inbox,
@@ -142,24 +145,23 @@ pub struct Bus {
     conns: BTreeMap<ConnId, Conn>,
     /// Connections whose publishes are throttled until `resume`.
     throttled: BTreeSet<ConnId>,
-    /// By connection and the request that began them.
+    /// The replays of the log, by connection and by the request that began them.
     streams: BTreeMap<(ConnId, u64), Stream>,
     services: BTreeMap<ServiceName, Service>,
     moves: moves::Moves,
     /// The lane of each open delivery.
     open_keys: Unordered<(ServiceName, Position), Key>,
     reads: BTreeMap<u64, OpenRead>,
-    read_number: u64,
-    /// The last session given.
-    session: u64,
-    /// System events of this term.
-    system_events: u64,
+    last_read_id: u64,
+    last_session: u64,
+    /// The number of system events in this term. Their ids are derived from it.
+    system_event_count: u64,
     timers: Timers,
     /// Services with something to deliver or to read.
-    dirty: BTreeSet<ServiceName>,
-    /// Of the planted bug `completion-apart`.
+    dirty_services: BTreeSet<ServiceName>,
+    /// Used only by the planted bug `completion-apart`.
     apart: Vec<Apart>,
-    size_notes: SizesTold<5>,
+    reported_sizes: SizesTold<5>,
 }
 
 impl Bus {
@@ -178,16 +180,16 @@ impl Bus {
         let mut bus = Self {
             config,
             term: recovered.term,
-            inherited: recovered.position,
+            position_at_start: recovered.position,
             now,
             stopped: false,
             draining: false,
-            accounts_for_calls: true,
-            knows_routines: true,
-            suspects_restore: false,
-            records_due: BTreeSet::new(),
+            has_call_history: true,
+            has_routines: true,
+            is_restore_suspected: false,
+            pending_untried_records: BTreeSet::new(),
             outbox: Outbox::default(),
-            gather: GroupCommit::new(recovered.term),
+            group_commit: GroupCommit::new(recovered.term),
             commit_wait: None,
             knowledge: Knowledge::new(recovered.position),
             inbox: Inbox::default(),
@@ -196,17 +198,17 @@ impl Bus {
             conns: BTreeMap::new(),
             throttled: BTreeSet::new(),
             streams: BTreeMap::new(),
-            dirty: services.keys().cloned().collect(),
+            dirty_services: services.keys().cloned().collect(),
             services,
             moves: moves::Moves::default(),
             open_keys: Unordered::default(),
             reads: BTreeMap::new(),
-            read_number: 0,
-            session: 0,
-            system_events: 0,
+            last_read_id: 0,
+            last_session: 0,
+            system_event_count: 0,
             timers,
             apart: Vec::new(),
-            size_notes: SizesTold::default(),
+            reported_sizes: SizesTold::default(),
         };
         if heads.contains_key(&crate::personal::key()) {
             bus.read_book(crate::Version::ZERO);
@@ -230,44 +232,44 @@ impl Bus {
     #[doc(hidden)]
     #[must_use]
     pub fn without_call_history(self) -> Self {
-        Self { accounts_for_calls: false, ..self }
+        Self { has_call_history: false, ..self }
     }
 
-    /// The bus then records no untried calls, names no keys in a forgetting, and does not probe after an ordinary
-    /// success: for the runs of older plans.
+    /// For the runs of older plans: the bus then records no untried calls, names no keys in a forgetting, and does not
+    /// probe after an ordinary success.
     #[doc(hidden)]
     #[must_use]
     pub fn without_routines(self) -> Self {
-        Self { knows_routines: false, ..self }
+        Self { has_routines: false, ..self }
     }
 
     /// Takes one input. Drain [`poll_output`](Self::poll_output) afterwards.
     ///
     /// # Panics
-    /// When a driver breaks the contract: an answer to what was not asked, a commit that was not submitted.
+    /// If a driver breaks the contract, by answering a request or confirming a commit that the bus never issued.
     pub fn handle_input(&mut self, now: Now, input: Input) {
         if self.stopped {
             return;
         }
         self.now = now;
         match input {
-            Input::Connected { conn } => self.connected(conn),
-            Input::Frame { conn, frame } => self.frame(conn, frame),
-            Input::Disconnected { conn } => self.disconnected(conn),
-            Input::Admin { conn, admin, by } => self.admin(conn, admin, by),
-            Input::Committed { sequence } => self.committed(sequence),
-            Input::CommitFailed { error, .. } => self.commit_failed(&error),
-            Input::LookedUp { id, found: Ok(found) } if id >= moves::LOOK_UPS_FROM => self.causes_found(id, &found),
-            Input::LookedUp { id, found: Ok(found) } => self.looked_up(id, &found),
+            Input::Connected { conn } => self.on_connected(conn),
+            Input::Frame { conn, frame } => self.handle_frame(conn, frame),
+            Input::Disconnected { conn } => self.on_disconnected(conn),
+            Input::Admin { conn, admin, by } => self.handle_admin(conn, admin, by),
+            Input::Committed { sequence } => self.handle_committed(sequence),
+            Input::CommitFailed { error, .. } => self.handle_commit_failed(&error),
+            Input::LookedUp { id, found: Ok(found) } if id >= moves::LOOK_UPS_FROM => self.on_causes_found(id, &found),
+            Input::LookedUp { id, found: Ok(found) } => self.on_looked_up(id, &found),
             Input::LookedUp { found: Err(error), .. } => self.stop(&format!("a look-up failed: {error}")),
-            Input::ReadDone { id, page: Ok(page) } => self.read_done(id, page),
-            Input::ReadDone { id, page: Err(error) } => self.read_failed(id, &error),
-            Input::TermIs { term } => self.term_is(term),
+            Input::ReadDone { id, page: Ok(page) } => self.on_read_done(id, page),
+            Input::ReadDone { id, page: Err(error) } => self.handle_read_failed(id, &error),
+            Input::TermIs { term } => self.check_term(term),
             Input::Drain => self.drain(),
-            Input::Timeout => self.timeout(),
+            Input::Timeout => self.fire_due_timers(),
         }
         if !self.stopped {
-            self.write_due_records();
+            self.write_untried_records();
             self.run_until_idle();
         }
         if cfg!(debug_assertions) {
@@ -275,17 +277,17 @@ impl Bus {
         }
     }
 
-    /// The next output, in order; none when all is said.
+    /// The next output, in order; `None` when all are drained.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.poll_said().map(|(output, _)| output)
     }
 
-    /// The next output and, if it is an error that answers a delivery, that delivery: a driver that writes
-    /// frames puts it beside them, as [`Refused`](crate::wire::Refused).
+    /// The next output. If it is an error about a delivery, the delivery's position comes with it. A driver that writes
+    /// frames adds that position to the frame, as [`Refused`](crate::wire::Refused).
     pub fn poll_said(&mut self) -> Option<(Output, Option<Position>)> {
-        let QueuedOutput { mut output, about } = self.outbox.pop()?;
-        self.add_time(&mut output);
-        Some((output, about))
+        let QueuedOutput { mut output, delivery } = self.outbox.pop()?;
+        self.stamp_call_delivery(&mut output);
+        Some((output, delivery))
     }
 
     /// When [`Input::Timeout`] is due; none if the bus waits for nothing.
@@ -299,7 +301,7 @@ impl Bus {
         self.term
     }
 
-    /// How many deliveries are open: what a bus that ends waits for, so that nothing is handled twice.
+    /// How many deliveries are open. A bus that shuts down waits for them, so that nothing is handled twice.
     pub fn open_deliveries(&self) -> usize {
         self.open_keys.len()
     }
@@ -314,28 +316,28 @@ impl Bus {
         self.services.get(service).is_some_and(|service| service.since(event_type).is_some())
     }
 
-    fn frame(&mut self, conn: ConnId, frame: ToBus) {
+    fn handle_frame(&mut self, conn: ConnId, frame: ToBus) {
         let Some(state) = self.conns.get_mut(&conn) else { return }; // It was closed.
         state.last_seen = self.now.monotonic;
         match frame {
-            ToBus::Hello(hello) => self.hello(conn, hello),
-            ToBus::Ready(_) => self.ready(conn),
-            ToBus::Publish(publish) => self.publish(conn, publish),
-            ToBus::Complete(complete) => self.complete(conn, complete),
-            ToBus::Nack(nack) => self.nack(conn, &nack),
-            ToBus::Extend(extend) => self.extend(conn, &extend),
-            ToBus::Read(read) => self.read(conn, read),
-            ToBus::Rebuild(rebuild) => self.rebuild(conn, rebuild),
-            ToBus::Credit(credit) => self.credit(conn, &credit),
-            ToBus::Ping(ping) => self.ping(conn, &ping),
-            ToBus::Bye(_) => self.bye(conn),
+            ToBus::Hello(hello) => self.handle_hello(conn, hello),
+            ToBus::Ready(_) => self.handle_ready(conn),
+            ToBus::Publish(publish) => self.handle_publish(conn, publish),
+            ToBus::Complete(complete) => self.handle_complete(conn, complete),
+            ToBus::Nack(nack) => self.handle_nack(conn, &nack),
+            ToBus::Extend(extend) => self.handle_extend(conn, &extend),
+            ToBus::Read(read) => self.handle_read(conn, read),
+            ToBus::Rebuild(rebuild) => self.handle_rebuild(conn, rebuild),
+            ToBus::Credit(credit) => self.handle_credit(conn, &credit),
+            ToBus::Ping(ping) => self.handle_ping(conn, &ping),
+            ToBus::Bye(_) => self.handle_bye(conn),
         }
     }
 
-    fn timeout(&mut self) {
+    fn fire_due_timers(&mut self) {
         while let Some(timer) = self.timers.pop_due(self.now.monotonic) {
             match timer {
-                Timer::Heartbeat(conn) => self.heartbeat_due(conn),
+                Timer::Heartbeat(conn) => self.check_heartbeat(conn),
                 Timer::Grace(service, instance) => {
                     if let Some(state) = self
                         .services
@@ -348,9 +350,9 @@ impl Bus {
                 }
                 Timer::Deadline(service, key) => self.deadline_passed(&service, &key),
                 Timer::Backoff(service, key) => self.backoff_passed(&service, &key),
-                Timer::Probe(service) => self.probe_due(&service),
+                Timer::Probe(service) => self.on_probe_due(&service),
                 Timer::Suspects(service) => {
-                    self.dirty.insert(service);
+                    self.dirty_services.insert(service);
                 }
                 Timer::CheckTerm => {
                     let next = self.now.monotonic + self.config.limits.heartbeat_deadline / 3;
@@ -361,60 +363,60 @@ impl Bus {
         }
     }
 
-    /// After each input: judge what can be judged, deliver what can be delivered, submit what has gathered.
+    /// Runs after each input: judges the queued writes, delivers what is ready, and submits the next commit.
     fn run_until_idle(&mut self) {
         loop {
-            let judged = self.judge();
-            self.match_on();
-            while let Some(name) = self.dirty.pop_first() {
+            let judged = self.judge_ready_messages();
+            self.continue_matching();
+            while let Some(name) = self.dirty_services.pop_first() {
                 self.deliver_ready(&name);
-                self.read_on(&name);
-                self.pass_slow_lanes(&name);
+                self.read_next_page(&name);
+                self.list_slow_lanes(&name);
             }
-            let submitted = self.submit();
+            let submitted = self.submit_commit();
             if !judged && !submitted {
                 break;
             }
         }
         self.begin_round_if_due();
-        self.look_up();
-        let since = self.reads.values().map(|read| read.since).chain(self.inbox.since()).min();
-        let floor = since.unwrap_or(self.knowledge.durable_sequence);
-        self.knowledge.forget(&self.config.limits, floor);
+        self.begin_look_up();
+        let oldest_in_use = self.reads.values().map(|read| read.sequence).chain(self.inbox.oldest_sequence()).min();
+        let floor = oldest_in_use.unwrap_or(self.knowledge.durable_sequence);
+        self.knowledge.evict(&self.config.limits, floor);
     }
 
-    /// Hands what has gathered to the store, if nothing is under way and it does not wait.
-    fn submit(&mut self) -> bool {
-        if self.gather.is_under_way() || self.gather.commit.is_empty() || self.lets_commit_wait() {
+    /// Hands the next commit to the store, unless one is in flight or it should wait. Returns whether it did.
+    fn submit_commit(&mut self) -> bool {
+        if self.group_commit.is_in_flight() || self.group_commit.commit.is_empty() || self.should_commit_wait() {
             return false;
         }
-        let early = self.config.planted.is(Bug::CursorBeforeCommit);
-        let commit = &mut self.gather.commit;
-        // A service's row is written when it worked, or when its frontier lags by a page. Many services may lag further,
-        // and are looked at less often, so that they cost an event no more than a few do.
-        let worked: BTreeSet<&ServiceName> = commit.completions.iter().map(|completion| &completion.service).collect();
+        let is_bug_planted = self.config.planted.is(Bug::CursorBeforeCommit);
+        let commit = &mut self.group_commit.commit;
+        // A service's frontier is written when it has completed something, or lags by a page. With many services, each
+        // may lag further and is checked less often, so that the cost per event does not grow with their number.
+        let active: BTreeSet<&ServiceName> = commit.completions.iter().map(|completion| &completion.service).collect();
         let pages = self.services.len().div_ceil(FRONTIERS_PER_PAGE);
         let lag_max = self.config.limits.read_page_events.saturating_mul(pages) as u64;
-        let is_turn_of_all = commit.sequence.is_multiple_of(pages as u64);
-        for (name, service) in self.services.iter_mut().filter(|(name, _)| is_turn_of_all || worked.contains(name)) {
-            let frontier = if early { service.loaded } else { service.frontier_now() };
-            if frontier > service.frontier && (frontier.0 - service.frontier.0 >= lag_max || worked.contains(name)) {
+        let checks_all = commit.sequence.is_multiple_of(pages as u64);
+        for (name, service) in self.services.iter_mut().filter(|(name, _)| checks_all || active.contains(name)) {
+            let frontier = if is_bug_planted { service.loaded } else { service.current_frontier() };
+            if frontier > service.frontier && (frontier.0 - service.frontier.0 >= lag_max || active.contains(name)) {
                 service.frontier = frontier;
                 commit.frontiers.push((name.clone(), frontier));
             }
         }
-        let Some(commit) = existing(self.gather.submit(), "what has gathered") else { return false };
+        let Some(commit) = existing(self.group_commit.submit(), "what has gathered") else { return false };
         if let Some(wait) = &mut self.commit_wait {
-            wait.submitted(self.now.monotonic);
+            wait.on_submit(self.now.monotonic);
         }
         self.outbox.push_now(Output::Commit(commit));
         true
     }
 
-    fn committed(&mut self, sequence: u64) {
-        let (commit, before) = self.gather.committed(sequence);
+    fn handle_committed(&mut self, sequence: u64) {
+        let (commit, before) = self.group_commit.take_committed(sequence);
         if let Some(wait) = &mut self.commit_wait {
-            wait.committed(self.now.monotonic, &commit);
+            wait.on_commit(self.now.monotonic, &commit);
         }
         let durable_before = self.knowledge.durable;
         self.knowledge.durable_sequence = sequence;
@@ -422,12 +424,12 @@ impl Bus {
             self.knowledge.durable = last.position;
         }
         let mut outbox = std::mem::take(&mut self.outbox);
-        outbox.release(sequence, |output| self.is_void_delivery(output));
+        outbox.release(sequence, |output| self.is_withdrawn_delivery(output));
         self.outbox = outbox;
         if !commit.events.is_empty() {
-            self.key_timers.committed(&commit);
+            self.key_timers.on_committed(&commit);
             self.feed_commit(&commit, &before, durable_before);
-            self.follow_commit(&commit, durable_before);
+            self.stream_commit(&commit, durable_before);
         }
         self.append_apart();
         if self.config.record {
@@ -435,10 +437,10 @@ impl Bus {
         }
     }
 
-    fn commit_failed(&mut self, error: &StoreError) {
+    fn handle_commit_failed(&mut self, error: &StoreError) {
         if self.config.planted.is(Bug::HeadBeforeCommit) {
-            // The bus goes on as if nothing had been decided, but its heads and ids stay moved.
-            self.gather.drop_all();
+            // The bus continues as if nothing had been decided, but does not roll back its heads and ids.
+            self.group_commit.drop_all();
             self.outbox.drop_held();
             self.knowledge.position = self.knowledge.durable;
             return;
@@ -446,7 +448,7 @@ impl Bus {
         self.stop(&format!("a commit failed: {error}"));
     }
 
-    fn read_failed(&mut self, id: u64, error: &StoreError) {
+    fn handle_read_failed(&mut self, id: u64, error: &StoreError) {
         let purpose = self.reads.get(&id).map(|read| read.purpose.clone());
         let damaged = matches!(error, StoreError::Damaged(_));
         let (conn, request, is_page) = match purpose {
@@ -454,25 +456,31 @@ impl Bus {
             Some(reads::Purpose::Stream { conn, request }) if damaged => (conn, request, false),
             Some(reads::Purpose::LastChange(name)) if damaged => {
                 self.reads.remove(&id);
-                return self.last_change_read(&name, None);
+                return self.on_last_change_read(&name, None);
             }
             Some(reads::Purpose::UntriedCalls(name)) if damaged => {
                 self.reads.remove(&id);
-                return self.untried_calls_read(&name, None);
+                return self.on_untried_calls_read(&name, None);
             }
             _ => return self.stop(&format!("a read failed: {error}")),
         };
-        // A damaged event concerns who asked for it; the bus goes on.
+        // A damaged event fails only the request that read it. The bus continues.
         self.reads.remove(&id);
         if !is_page {
             self.streams.remove(&(conn, request));
         } else if let Some(state) = self.conns.get_mut(&conn) {
-            state.reads -= 1;
+            state.open_reads -= 1;
         }
-        self.error(conn, ErrorCode::Unavailable, &error.to_string(), "restore the store from a backup", Some(request));
+        self.send_error(
+            conn,
+            ErrorCode::Unavailable,
+            &error.to_string(),
+            "restore the store from a backup",
+            Some(request),
+        );
     }
 
-    fn term_is(&mut self, term: Result<Term, StoreError>) {
+    fn check_term(&mut self, term: Result<Term, StoreError>) {
         match term {
             Ok(current) if current == self.term => {}
             Ok(current) => self.stop(&format!("term {current} was handed out: a newer bus has taken over the store")),
@@ -480,44 +488,44 @@ impl Bus {
         }
     }
 
-    /// Ends this bus: what is held is never said.
+    /// Stops this bus. Outputs that are held back are never emitted.
     fn stop(&mut self, reason: &str) {
         self.stopped = true;
         self.outbox.end_with(Output::Stop { reason: reason.to_owned() });
     }
 
-    /// Says a frame once everything decided so far is durable.
+    /// Sends a frame once everything decided so far is durable.
     fn send(&mut self, conn: ConnId, frame: impl Into<FromBus>) {
-        let frame = self.presentable(frame.into());
-        if !early::may_be_passed(&frame)
+        let frame = self.without_forgotten(frame.into());
+        if !early::may_be_overtaken(&frame)
             && let Some(state) = self.conns.get_mut(&conn)
         {
-            state.barrier = self.gather.barrier();
+            state.barrier = self.group_commit.barrier();
         }
-        self.outbox.push(self.gather.barrier(), Output::Send { conn, frame });
+        self.outbox.push(self.group_commit.barrier(), Output::Send { conn, frame });
     }
 
-    fn error(&mut self, conn: ConnId, code: ErrorCode, message: &str, help: &str, request: Option<u64>) {
+    fn send_error(&mut self, conn: ConnId, code: ErrorCode, message: &str, help: &str, request: Option<u64>) {
         self.send(conn, Error { code, message: message.to_owned(), help: help.to_owned(), request });
     }
 
-    /// An error in answer to what came of a delivery.
-    fn out_of_turn(&mut self, conn: ConnId, position: Position, message: &str, help: &str) {
+    /// Sends an `OutOfTurn` error about the delivery of the event at `position`.
+    fn send_out_of_turn(&mut self, conn: ConnId, position: Position, message: &str, help: &str) {
         let (message, help) = (message.to_owned(), help.to_owned());
         let frame = Error { code: ErrorCode::OutOfTurn, message, help, request: None }.into();
-        let said = QueuedOutput { output: Output::Send { conn, frame }, about: Some(position) };
-        self.outbox.push(self.gather.barrier(), said);
+        let queued = QueuedOutput { output: Output::Send { conn, frame }, delivery: Some(position) };
+        self.outbox.push(self.group_commit.barrier(), queued);
     }
 
     /// Appends an event of the bus's own on the service's reserved key, and returns its position.
-    fn system_event(
+    fn append_system_event(
         &mut self,
         name: &ServiceName,
         event_type: &'static str,
         cause: Option<(EventId, CorrelationId)>,
         data: &serde_json::Value,
     ) -> Position {
-        let id = self.system_event_id();
+        let id = self.next_system_event_id();
         let (causation, correlation) = match cause {
             Some((id, correlation)) => (Some(id), correlation),
             None => (None, CorrelationId::from(&id)),
@@ -536,7 +544,7 @@ impl Bus {
             data: Data::of(data),
             attributes: crate::Attributes::default(),
         });
-        self.separate([&mut event].into_iter(), None, &batch::Facts::default());
+        self.separate_personal([&mut event].into_iter(), None, &batch::Facts::default());
         let before = Arc::clone(&head.by_type);
         let head = head.advanced(&event);
         if let Some(service) = self.services.existing_mut(name) {
@@ -547,12 +555,12 @@ impl Bus {
         position
     }
 
-    fn system_event_id(&mut self) -> EventId {
-        self.system_events += 1;
-        EventId::of(format!("$bus/{}/{}", self.term, self.system_events))
+    fn next_system_event_id(&mut self) -> EventId {
+        self.system_event_count += 1;
+        EventId::of(format!("$bus/{}/{}", self.term, self.system_event_count))
     }
 
-    /// Records that an interesting place was reached.
+    /// Records that the run has reached a point that a campaign should cover.
     fn mark(&mut self, mark: Mark) {
         if self.config.record {
             self.outbox.push_now(Output::Record(What::Mark { name: mark.name.to_owned() }));

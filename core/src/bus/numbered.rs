@@ -1,7 +1,7 @@
-//! A map whose entries have numbers, for the lanes of a service.
+//! A map that keeps its entries in a vector and remembers the index that was used last. It holds the lanes of a service.
 //!
-//! A delivery or a completion asks for its lane many times in a row. The first time finds its number; the others only compare
-//! the key there. Numbers change when entries are removed, and no method shows them.
+//! A delivery or a completion looks up its lane many times in a row. The first look-up hashes the key; the others only
+//! compare the key at the remembered index. Indices change when entries are removed, and no method exposes them.
 
 use std::hash::Hash;
 
@@ -10,14 +10,14 @@ use crate::unordered::Unordered;
 #[derive(Debug, Clone)]
 pub(super) struct NumberedMap<K: Hash + Ord, V> {
     entries: Vec<(K, V)>,
-    numbers: Unordered<K, usize>,
-    /// The number that is tried first. It may be another key's by now.
-    last: usize,
+    indices: Unordered<K, usize>,
+    /// The index that is tried first. It may belong to another key meanwhile.
+    last_index: usize,
 }
 
 impl<K: Hash + Ord + Clone, V> NumberedMap<K, V> {
     pub(super) fn new() -> Self {
-        Self { entries: Vec::new(), numbers: Unordered::default(), last: 0 }
+        Self { entries: Vec::new(), indices: Unordered::default(), last_index: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -25,43 +25,43 @@ impl<K: Hash + Ord + Clone, V> NumberedMap<K, V> {
     }
 
     pub(super) fn contains_key(&self, key: &K) -> bool {
-        self.number(key).is_some()
+        self.index_of(key).is_some()
     }
 
     pub(super) fn get(&self, key: &K) -> Option<&V> {
-        Some(&self.entries[self.number(key)?].1)
+        Some(&self.entries[self.index_of(key)?].1)
     }
 
     pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.last = self.number(key)?;
-        Some(&mut self.entries[self.last].1)
+        self.last_index = self.index_of(key)?;
+        Some(&mut self.entries[self.last_index].1)
     }
 
     pub(super) fn get_or_insert_with(&mut self, key: &K, new: impl FnOnce() -> V) -> &mut V {
-        self.last = *self.numbers.entry(key.clone()).or_insert_with(|| {
+        self.last_index = *self.indices.entry(key.clone()).or_insert_with(|| {
             self.entries.push((key.clone(), new()));
             self.entries.len() - 1
         });
-        &mut self.entries[self.last].1
+        &mut self.entries[self.last_index].1
     }
 
     pub(super) fn remove(&mut self, key: &K) -> Option<V> {
-        let number = self.numbers.remove(key)?;
-        let (_, value) = self.entries.swap_remove(number);
-        if let Some((moved, _)) = self.entries.get(number) {
-            self.numbers.insert(moved.clone(), number);
+        let index = self.indices.remove(key)?;
+        let (_, value) = self.entries.swap_remove(index);
+        if let Some((moved, _)) = self.entries.get(index) {
+            self.indices.insert(moved.clone(), index);
         }
         Some(value)
     }
 
     pub(super) fn retain(&mut self, keep: impl Fn(&V) -> bool) {
         self.entries.retain(|(_, value)| keep(value));
-        self.numbers = self.entries.iter().map(|(key, _)| key.clone()).zip(0..).collect();
+        self.indices = self.entries.iter().map(|(key, _)| key.clone()).zip(0..).collect();
     }
 
-    /// The sum of a number for each value.
-    pub(super) fn sum(&self, number: impl Fn(&V) -> usize) -> usize {
-        self.entries.iter().map(|(_, value)| number(value)).sum()
+    /// The sum of `count` over all values.
+    pub(super) fn sum(&self, count: impl Fn(&V) -> usize) -> usize {
+        self.entries.iter().map(|(_, value)| count(value)).sum()
     }
 
     /// All entries, in the order of their keys.
@@ -69,15 +69,15 @@ impl<K: Hash + Ord + Clone, V> NumberedMap<K, V> {
         self.sorted_where(|_, _| true).into_iter()
     }
 
-    /// Those of which this says so.
-    pub(super) fn sorted_where(&self, is: impl Fn(&K, &V) -> bool) -> Vec<(&K, &V)> {
+    /// The entries for which `keep` returns true, in the order of their keys.
+    pub(super) fn sorted_where(&self, keep: impl Fn(&K, &V) -> bool) -> Vec<(&K, &V)> {
         let mut entries: Vec<_> =
-            self.entries.iter().filter_map(|(key, value)| is(key, value).then_some((key, value))).collect();
+            self.entries.iter().filter_map(|(key, value)| keep(key, value).then_some((key, value))).collect();
         entries.sort_unstable_by_key(|(key, _)| *key);
         entries
     }
 
-    /// All of them, to change.
+    /// All entries in the order of their keys, with mutable values.
     pub(super) fn sorted_mut(&mut self) -> Vec<(&K, &mut V)> {
         let mut entries: Vec<_> = self.entries.iter_mut().map(|(key, value)| (&*key, value)).collect();
         entries.sort_unstable_by_key(|(key, _)| *key);
@@ -85,10 +85,10 @@ impl<K: Hash + Ord + Clone, V> NumberedMap<K, V> {
     }
 
     #[inline]
-    fn number(&self, key: &K) -> Option<usize> {
-        match self.entries.get(self.last) {
-            Some((there, _)) if there == key => Some(self.last),
-            _ => self.numbers.get(key).copied(),
+    fn index_of(&self, key: &K) -> Option<usize> {
+        match self.entries.get(self.last_index) {
+            Some((candidate, _)) if candidate == key => Some(self.last_index),
+            _ => self.indices.get(key).copied(),
         }
     }
 }

@@ -1,10 +1,11 @@
-//! The calls for the versions of one public event share their default idempotency key, whoever has emitted those versions.
+//! A public event may be emitted in several versions, which share the attribute `FACT`. This module makes the calls for those
+//! versions share one default idempotency key, whichever services have emitted them.
 //!
-//! The formulas give them one key, except where one emitter has a version in its name and the other has none. There the log
-//! decides: a call gets the key of the same call that its service has made for another version. Any first call keeps its own.
+//! Deriving the key gives that result by itself, unless one emitter has a version in its name and the other has none. Then
+//! the log decides: a call gets the key of the same call that its service made for another version. The first keeps its own.
 //!
-//! The completion waits at the front of the line while the bus follows the log: from the handled event to its cause, to what
-//! the other emitters made of that, and to what the service made of those. That takes up to five look-ups.
+//! The completion waits at the front of the queue while the bus follows the log: from the handled event to its cause, to
+//! what the other emitters produced from that cause, and to the service's calls for those. That takes up to five look-ups.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,7 +13,7 @@ use serde::Deserialize;
 
 use super::{
     Bus,
-    judge::{Message, Waiting},
+    judge::{Message, QueuedMessage},
     knowledge::Knowledge,
     reruns::with_time,
 };
@@ -25,15 +26,15 @@ use crate::{
     wire::Produced,
 };
 
-/// What the store was asked for one completion, and what it had of that.
+/// What was looked up in the store for one completion, with the results.
 #[derive(Debug, Clone, Default, Hash)]
-pub(super) struct Learnt {
+pub(super) struct LookUpResults {
     events: BTreeMap<EventId, Option<Arc<Event>>>,
     produced: BTreeMap<(ServiceName, Position), Vec<Produced>>,
 }
 
-impl Learnt {
-    pub(super) fn take_in(&mut self, found: &Found) {
+impl LookUpResults {
+    pub(super) fn fill_from(&mut self, found: &Found) {
         for (id, event) in &mut self.events {
             if let Some(stored) = found.ids.get(id) {
                 *event = Some(Arc::clone(stored));
@@ -48,39 +49,39 @@ impl Learnt {
 }
 
 impl Bus {
-    /// If the next message to judge has such calls, gives them their keys, or lets it wait for another look-up.
+    /// If the next message to judge has such calls, gives them their keys, or makes it wait for another look-up.
     pub(super) fn pair_next_calls(&mut self) {
         let Some(handled) = self.next_version_with_calls() else { return };
         let emitter = handled.source.as_str();
         let others: Vec<&ServiceName> = self.services.keys().filter(|it| may_disagree(emitter, it.as_str())).collect();
-        let Some(Waiting { message: Message::Complete { service, complete, .. }, facts, look_up, .. }) =
+        let Some(QueuedMessage { message: Message::Complete { service, complete, .. }, facts, look_up, .. }) =
             self.inbox.waiting.front_mut().filter(|_| !others.is_empty())
         else {
             return;
         };
-        let (learnt, wanted) = (facts.of_pairs.get_or_insert_default(), &mut self.inbox.wanted);
-        let mut search = Search { knowledge: &self.knowledge, learnt, wanted, has_asked: false };
+        let (results, next_look_up) = (facts.paired_calls.get_or_insert_default(), &mut self.inbox.next_look_up);
+        let mut search = Search { knowledge: &self.knowledge, results, next_look_up, needs_look_up: false };
         let mut earlier_calls = Vec::new();
         for version in search.other_versions(&handled, &others) {
             for call in search.produced(service, version.position) {
                 earlier_calls.push((in_any_version(call.key.as_str(), &version), call));
             }
         }
-        if search.has_asked {
-            *look_up = Some(self.inbox.gathering);
+        if search.needs_look_up {
+            *look_up = Some(self.inbox.next_look_up_id);
             return;
         }
         for call in &mut complete.events {
             let subject = in_any_version(call.key.as_str(), &handled);
             if let Some((_, earlier)) = earlier_calls.iter().find(|(of, it)| *of == subject && is_same_call(call, it)) {
-                take_key(call, earlier);
+                adopt_key(call, earlier);
             }
         }
     }
 
     /// The public event that the next message completes, if that has calls with default keys.
     fn next_version_with_calls(&self) -> Option<Arc<Event>> {
-        let Waiting { message: Message::Complete { service, complete, .. }, look_up: None, .. } =
+        let QueuedMessage { message: Message::Complete { service, complete, .. }, look_up: None, .. } =
             self.inbox.waiting.front()?
         else {
             return None;
@@ -92,17 +93,17 @@ impl Bus {
     }
 }
 
-/// Whether the formulas can give the events of two services one fact, and the calls for them two keys.
+/// Whether events of these two emitters can have the same `FACT`, and yet lead to calls with different derived keys.
 fn may_disagree(one: &str, other: &str) -> bool {
     one != other && !(has_version(one) && has_version(other)) && without_version(one) == without_version(other)
 }
 
-/// One pass through what is known. Its result is whole only if it has asked for nothing.
+/// One pass through the cache and the look-up results. Its result is complete only if it has requested nothing more.
 struct Search<'a> {
     knowledge: &'a Knowledge,
-    learnt: &'a mut Learnt,
-    wanted: &'a mut LookUp,
-    has_asked: bool,
+    results: &'a mut LookUpResults,
+    next_look_up: &'a mut LookUp,
+    needs_look_up: bool,
 }
 
 impl Search<'_> {
@@ -116,12 +117,12 @@ impl Search<'_> {
         let completion = (service.clone(), position);
         let produced = if let Some(produced) = self.knowledge.done(service, position) {
             produced.to_vec()
-        } else if let Some(produced) = self.learnt.produced.get(&completion) {
+        } else if let Some(produced) = self.results.produced.get(&completion) {
             produced.clone()
         } else {
-            self.learnt.produced.insert(completion.clone(), Vec::new());
-            self.wanted.completions.push(completion);
-            self.has_asked = true;
+            self.results.produced.insert(completion.clone(), Vec::new());
+            self.next_look_up.completions.push(completion);
+            self.needs_look_up = true;
             Vec::new()
         };
         produced.iter().filter_map(|it| self.event(&it.id)).collect()
@@ -131,27 +132,27 @@ impl Search<'_> {
         if let Some(event) = self.knowledge.event(id) {
             return Some(Arc::clone(event));
         }
-        if let Some(learnt) = self.learnt.events.get(id) {
-            return learnt.clone();
+        if let Some(cached) = self.results.events.get(id) {
+            return cached.clone();
         }
-        self.learnt.events.insert(id.clone(), None);
-        self.wanted.ids.push(id.clone());
-        self.has_asked = true;
+        self.results.events.insert(id.clone(), None);
+        self.next_look_up.ids.push(id.clone());
+        self.needs_look_up = true;
         None
     }
 }
 
 fn is_same_call(call: &NewEvent, earlier: &Event) -> bool {
-    let place = call.attributes.get(PLACE);
-    if place.is_none() || place != earlier.attributes.get(PLACE) || call.event_type != earlier.event_type {
+    let ordinal = call.attributes.get(PLACE);
+    if ordinal.is_none() || ordinal != earlier.attributes.get(PLACE) || call.event_type != earlier.event_type {
         return false;
     }
     let (this, that) = (request_of(&call.data), request_of(&earlier.data));
     this.method == that.method && this.path == that.path
 }
 
-/// In a log with personal fields, a default key stands in the request.
-fn take_key(call: &mut NewEvent, earlier: &Event) {
+/// Gives `call` the idempotency key of `earlier`. In a log with personal fields, a default key is in the request's data.
+fn adopt_key(call: &mut NewEvent, earlier: &Event) {
     let in_request = request_of(&earlier.data).idempotency_key;
     let key = earlier.attributes.get(FACT).unwrap_or(&in_request);
     let own = request_of(&call.data).idempotency_key;

@@ -5,16 +5,18 @@
 //! * The calls of a paused courier can be skipped, and a parked lane can be retried or skipped. A retry waits for the resume.
 //! * Pausing or resuming twice is harmless, and is audited twice.
 //! * A bus that cannot tell whether its log was restored pauses all couriers, so that a person decides on their calls. Until
-//!   the first resume, it also pauses those that register.
+//!   the first resume, it also pauses couriers that register later.
 
-use super::{AdminAnswer, Bus, ConnId, admin::no_such_service, audit::say_who, calls::makes_calls, existing::Existing};
+use super::{
+    AdminAnswer, Bus, ConnId, admin::no_such_service, audit::add_actor, calls::makes_calls, existing::Existing,
+};
 use crate::{
     names::{ServiceName, TokenName},
     pause::{PAUSED, RESUMED},
     wire::{Events, GIVE_BACK},
 };
 
-/// Stands for the operator in the pauses of a bus that cannot tell whether its log was restored.
+/// The name that is recorded as the operator when a bus pauses couriers because its log may have been restored.
 #[doc(hidden)]
 pub const PAUSED_FOR_DOUBT: &str = "$possible-restore";
 
@@ -23,16 +25,16 @@ impl Bus {
     #[doc(hidden)]
     #[must_use]
     pub fn with_couriers_paused(mut self) -> Self {
-        self.suspects_restore = true;
+        self.is_restore_suspected = true;
         for name in self.services.keys().cloned().collect::<Vec<_>>() {
-            self.pause_if_in_doubt(&name);
+            self.pause_if_restore_suspected(&name);
         }
         self.run_until_idle();
         self
     }
 
-    pub(super) fn pause_if_in_doubt(&mut self, name: &ServiceName) {
-        if self.suspects_restore && self.services.existing(name).is_some_and(makes_calls) {
+    pub(super) fn pause_if_restore_suspected(&mut self, name: &ServiceName) {
+        if self.is_restore_suspected && self.services.existing(name).is_some_and(makes_calls) {
             self.set_paused(name, true, Some(&TokenName::of(PAUSED_FOR_DOUBT)));
         }
     }
@@ -41,16 +43,16 @@ impl Bus {
         let Some(service) = self.services.get_mut(name) else { return no_such_service(name) };
         service.is_paused = is_paused;
         let mut data = serde_json::json!({ "service": name });
-        say_who(&mut data, by);
-        let position = self.system_event(name, if is_paused { PAUSED } else { RESUMED }, None, &data);
+        add_actor(&mut data, by);
+        let position = self.append_system_event(name, if is_paused { PAUSED } else { RESUMED }, None, &data);
         if is_paused {
             self.recall_calls(name);
         } else {
-            self.suspects_restore = false;
+            self.is_restore_suspected = false;
             self.probe_soon(name);
-            self.dirty.insert(name.clone());
+            self.dirty_services.insert(name.clone());
         }
-        self.plan_record(name);
+        self.schedule_untried_record(name);
         AdminAnswer::Done(position)
     }
 
@@ -62,9 +64,9 @@ impl Bus {
         }
     }
 
-    /// Tells a courier that no delivery follows those that it has got.
+    /// Asks a courier to give back the calls that it is not attempting. No further delivery follows.
     pub(super) fn ask_to_give_back(&mut self, conn: ConnId) {
-        if self.accounts_for_calls && self.conns.get(&conn).is_some_and(|state| state.is_courier) {
+        if self.has_call_history && self.conns.get(&conn).is_some_and(|state| state.is_courier) {
             let position = self.knowledge.position;
             self.send(
                 conn,

@@ -8,7 +8,7 @@ use std::{
 use super::{
     Bus, ConnId, Output,
     existing::{Existing, existing},
-    feed::Arriving,
+    feed::LiveBuffer,
 };
 use crate::{
     event::Event,
@@ -25,7 +25,7 @@ use crate::{
 pub(super) enum Purpose {
     /// A service that is behind.
     Service(ServiceName),
-    /// What is personal, when the bus starts.
+    /// The book of personal fields and forgettings, when the bus starts.
     Book,
     /// A lane that has spilled.
     Lane(ServiceName, Key),
@@ -33,7 +33,7 @@ pub(super) enum Purpose {
     Page { conn: ConnId, request: u64, key: Option<Key> },
     /// The next page of a stream.
     Stream { conn: ConnId, request: u64 },
-    /// The first event of a parked lane, for an administrator's retry or skip, as of what the service took then.
+    /// The first event of a parked lane, for an administrator's retry or skip. `types` are the service's when the read began.
     Parked { conn: ConnId, service: ServiceName, key: Key, types: Vec<Taken>, skip: bool, by: Option<TokenName> },
     /// The call that an administrator skips by its position, or while no courier runs.
     FirstCall { conn: ConnId, service: ServiceName, key: Key, named: Option<Position>, by: Option<TokenName> },
@@ -54,14 +54,14 @@ pub(super) enum Purpose {
 #[derive(Debug, Clone)]
 pub(super) struct OpenRead {
     pub(super) purpose: Purpose,
-    /// The last durable commit when it was asked.
-    pub(super) since: u64,
+    /// The last durable commit when the read began.
+    pub(super) sequence: u64,
 }
 
-/// A rebuild, and what may follow it.
+/// A replay of the log for a rebuild. With `follow`, it continues with the live events.
 #[derive(Debug, Clone)]
 pub(super) struct Stream {
-    /// Everything up to here was sent or passed over.
+    /// Everything up to here was sent or filtered out.
     sent: Position,
     /// Sorted; empty for all.
     types: Vec<EventType>,
@@ -69,13 +69,13 @@ pub(super) struct Stream {
     /// Pages that may be sent.
     credit: u32,
     /// The read of the next page, if one is open.
-    reading: Option<(u64, Arriving)>,
-    /// The past is played.
+    reading: Option<(u64, LiveBuffer)>,
+    /// Whether the replay has reached the end of the log once.
     rebuilt: bool,
 }
 
 impl Stream {
-    /// Hashes it; `rank` tells a read's number from the others that are open.
+    /// Hashes the stream. `rank` turns a read's id into its index among the open reads.
     pub(super) fn hash_with(&self, rank: impl Fn(u64) -> Option<usize>, to: &mut impl Hasher) {
         let Self { sent, types, follow, credit, reading, rebuilt } = self;
         (sent, types, follow, credit, rebuilt).hash(to);
@@ -89,52 +89,52 @@ impl Stream {
 
 impl Bus {
     pub(super) fn begin_read(&mut self, read: StoreRead, purpose: Purpose) -> u64 {
-        self.read_number += 1;
-        let id = self.read_number;
-        self.reads.insert(id, OpenRead { purpose, since: self.knowledge.durable_sequence });
+        self.last_read_id += 1;
+        let id = self.last_read_id;
+        self.reads.insert(id, OpenRead { purpose, sequence: self.knowledge.durable_sequence });
         self.outbox.push_now(Output::Read { id, read: Arc::new(read) });
         id
     }
 
-    pub(super) fn read_done(&mut self, id: u64, page: Page) {
-        if let Some(waiting) = &mut self.personal.waiting
+    pub(super) fn on_read_done(&mut self, id: u64, page: Page) {
+        if let Some(waiting) = &mut self.personal.deferred_reads
             && self.reads.get(&id).is_some_and(|read| read.purpose != Purpose::Book)
         {
             return waiting.push((id, page));
         }
         let Some(OpenRead { purpose, .. }) = self.reads.remove(&id) else { panic!("read {id} is not open") };
         match purpose {
-            Purpose::TimerSupport => self.key_timers.support_read(page),
-            Purpose::Timers => self.timers_read(page),
-            Purpose::Book => self.book_read(page),
-            Purpose::Service(name) => self.service_read(&name, id, page),
-            Purpose::LastChange(name) => self.last_change_read(&name, Some(page)),
-            Purpose::UntriedCalls(name) => self.untried_calls_read(&name, Some(&page)),
-            Purpose::Moves(name) => self.moves_read(&name, page),
-            Purpose::MoveCheck(name) => self.check_read(&name, page),
-            Purpose::Lane(name, key) => self.lane_read(&name, &key, id, page),
-            Purpose::Page { conn, request, key } => self.page_read(conn, request, key, page),
-            Purpose::Stream { conn, request } => self.stream_read(conn, request, id, page),
+            Purpose::TimerSupport => self.key_timers.on_support_read(page),
+            Purpose::Timers => self.on_timers_read(page),
+            Purpose::Book => self.on_book_read(page),
+            Purpose::Service(name) => self.on_service_read(&name, id, page),
+            Purpose::LastChange(name) => self.on_last_change_read(&name, Some(page)),
+            Purpose::UntriedCalls(name) => self.on_untried_calls_read(&name, Some(&page)),
+            Purpose::Moves(name) => self.on_moves_read(&name, page),
+            Purpose::MoveCheck(name) => self.on_check_read(&name, page),
+            Purpose::Lane(name, key) => self.on_lane_read(&name, &key, id, page),
+            Purpose::Page { conn, request, key } => self.on_page_read(conn, request, key, page),
+            Purpose::Stream { conn, request } => self.on_stream_read(conn, request, id, page),
             Purpose::FirstCall { conn, service, key, named, by } => {
-                self.first_call_read(conn, service, key, named, by, page);
+                self.on_first_call_read(conn, service, key, named, by, page);
             }
             Purpose::Parked { conn, service, key, types, skip, by } => {
                 if self.services.get(&service).is_some_and(|service| service.types != types) {
                     return self.read_parked(conn, service, key, skip, by); // Another event may be the first now.
                 }
-                self.parked_read(conn, (&service, &key), skip, by.as_ref(), page);
+                self.on_parked_read(conn, (&service, &key), skip, by.as_ref(), page);
             }
         }
     }
 
-    /// An instance reads a page.
-    pub(super) fn read(&mut self, conn: ConnId, read: Read) {
+    /// Handles an instance's request for a page.
+    pub(super) fn handle_read(&mut self, conn: ConnId, read: Read) {
         let limits = &self.config.limits;
         let limit = limits.read_page_events;
         let Some(state) = self.conns.existing_mut(&conn) else { return };
-        if state.reads >= limits.reads_per_connection_max {
+        if state.open_reads >= limits.reads_per_connection_max {
             let message = "this connection has reached its limit of open reads";
-            self.error(
+            self.send_error(
                 conn,
                 ErrorCode::LimitReached,
                 message,
@@ -143,7 +143,7 @@ impl Bus {
             );
             return;
         }
-        state.reads += 1;
+        state.open_reads += 1;
         let key = match &read.what {
             ReadWhat::Key { key, .. } => Some(key.clone()),
             ReadWhat::Keys { .. } => None,
@@ -155,9 +155,9 @@ impl Bus {
         self.begin_read(store_read, Purpose::Page { conn, request: read.request, key });
     }
 
-    fn page_read(&mut self, conn: ConnId, request: u64, key: Option<Key>, page: Page) {
+    fn on_page_read(&mut self, conn: ConnId, request: u64, key: Option<Key>, page: Page) {
         let Some(state) = self.conns.get_mut(&conn) else { return }; // It was closed.
-        state.reads -= 1;
+        state.open_reads -= 1;
         let frame = match page {
             Page::Key { events, head, read_at, more } => {
                 let heads = key.map(|key| Head { key, version: head }).into_iter().collect();
@@ -172,7 +172,7 @@ impl Bus {
         self.send(conn, frame);
     }
 
-    pub(super) fn rebuild(&mut self, conn: ConnId, rebuild: Rebuild) {
+    pub(super) fn handle_rebuild(&mut self, conn: ConnId, rebuild: Rebuild) {
         let streams_max = self.config.limits.streams_per_connection_max;
         let Rebuild { request, after, types, follow, credit } = rebuild;
         if !self.conns.contains_key(&conn) {
@@ -181,7 +181,7 @@ impl Bus {
         if self.streams_of(conn).len() >= streams_max || self.streams.contains_key(&(conn, request)) {
             let message =
                 format!("this connection has a stream {request}, or {streams_max} streams, which is the limit");
-            self.error(
+            self.send_error(
                 conn,
                 ErrorCode::LimitReached,
                 &message,
@@ -190,7 +190,7 @@ impl Bus {
             );
             return;
         }
-        // Readers of the store may know of a commit before this machine hears that it is durable.
+        // Readers of the store may know of a commit before the bus learns that it is durable.
         let end = self.knowledge.position;
         if after > end {
             let message = format!(
@@ -198,23 +198,23 @@ impl Bus {
                  one, such as a restored backup"
             );
             let help = "discard what was built from the other log, and rebuild from the beginning (after 0)";
-            self.error(conn, ErrorCode::NotFound, &message, help, Some(request));
+            self.send_error(conn, ErrorCode::NotFound, &message, help, Some(request));
             return;
         }
-        let types = super::service::sorted(types);
+        let types = super::service::sort_and_dedup(types);
         let stream = Stream { sent: after, types, follow, credit, reading: None, rebuilt: false };
         self.streams.insert((conn, request), stream);
         self.mark(marks::REBUILD_BEGUN);
-        self.stream_on(conn, request);
+        self.advance_stream(conn, request);
     }
 
-    pub(super) fn stream_credit(&mut self, conn: ConnId, request: u64, credit: u32) {
+    pub(super) fn add_stream_credit(&mut self, conn: ConnId, request: u64, credit: u32) {
         if !self.conns.contains_key(&conn) {
             return;
         }
         let Some(stream) = self.streams.get_mut(&(conn, request)) else {
             let message = format!("this connection has no stream {request}");
-            self.error(conn, ErrorCode::NotFound, &message, "begin it with rebuild", Some(request));
+            self.send_error(conn, ErrorCode::NotFound, &message, "begin it with rebuild", Some(request));
             return;
         };
         if credit == 0 {
@@ -222,7 +222,7 @@ impl Bus {
             return;
         }
         stream.credit = stream.credit.saturating_add(credit);
-        self.stream_on(conn, request);
+        self.advance_stream(conn, request);
     }
 
     /// The streams of a connection.
@@ -231,7 +231,7 @@ impl Bus {
     }
 
     /// Reads the next page of a stream, if it is behind and has credit.
-    fn stream_on(&mut self, conn: ConnId, request: u64) {
+    fn advance_stream(&mut self, conn: ConnId, request: u64) {
         let limit = self.config.limits.read_page_events;
         let durable = self.knowledge.durable;
         let Some(stream) = self.streams.existing_mut(&(conn, request)) else { return };
@@ -241,11 +241,11 @@ impl Bus {
         let read = StoreRead::Log { after: stream.sent, types: stream.types.clone(), limit };
         let id = self.begin_read(read, Purpose::Stream { conn, request });
         if let Some(stream) = self.streams.existing_mut(&(conn, request)) {
-            stream.reading = Some((id, Arriving::default()));
+            stream.reading = Some((id, LiveBuffer::default()));
         }
     }
 
-    fn stream_read(&mut self, conn: ConnId, request: u64, id: u64, page: Page) {
+    fn on_stream_read(&mut self, conn: ConnId, request: u64, id: u64, page: Page) {
         let Page::Log { mut events, mut through, more } = page else { panic!("a log read was answered with {page:?}") };
         let off_by_one = self.config.planted.is(Bug::RebuildOffByOne);
         let overlaps = self.config.planted.is(Bug::RebuildOverlaps);
@@ -256,17 +256,17 @@ impl Bus {
         if off_by_one && !more {
             events.pop();
         }
-        let mut live = 0;
-        if !more && !arriving.overflown {
+        let mut live_count = 0;
+        if !more && !arriving.overflowed {
             // What was committed while the page was read follows without another read.
             for UnhandledEvent { event, .. } in arriving.events {
                 if event.position > through || (overlaps && event.position == through) {
-                    if !fit_a_page(events.iter().chain([&event]), events_max) {
+                    if !fit_in_one_page(events.iter().chain([&event]), events_max) {
                         break; // The next page brings it.
                     }
                     through = event.position;
                     if stream.takes(&event) {
-                        live += 1;
+                        live_count += 1;
                         events.push(event);
                     }
                 }
@@ -278,7 +278,7 @@ impl Bus {
         stream.rebuilt |= rebuilt_now;
         let ends = rebuilt_now && !stream.follow;
         let position = stream.sent;
-        if live > 0 {
+        if live_count > 0 {
             self.mark(marks::REBUILD_MEETS_LIVE);
         }
         self.send(conn, Events { request, events, heads: Vec::new(), position, more });
@@ -289,7 +289,7 @@ impl Bus {
         if ends {
             self.streams.remove(&(conn, request));
         } else {
-            self.stream_on(conn, request);
+            self.advance_stream(conn, request);
         }
     }
 
@@ -299,29 +299,29 @@ impl Bus {
         assert!(self.services.is_empty() && self.knowledge.durable_sequence == 0, "this bus writes the log itself");
         (self.knowledge.position, self.knowledge.durable) = (position, position);
         for (conn, request) in self.streams.keys().copied().collect::<Vec<_>>() {
-            self.stream_on(conn, request);
+            self.advance_stream(conn, request);
         }
     }
 
-    /// Hands the events of a durable commit to the streams that have come so far.
-    pub(super) fn follow_commit(&mut self, commit: &Commit, durable_before: Position) {
+    /// Hands the events of a durable commit to the streams that have caught up, and lets the others read on.
+    pub(super) fn stream_commit(&mut self, commit: &Commit, durable_before: Position) {
         let Some(last) = existing(commit.events.last(), "the last event of a commit with events") else { return };
         let last = last.position;
         let events_max = self.config.limits.read_page_events;
-        let is_page = fit_a_page(&commit.events, events_max);
+        let fits_one_page = fit_in_one_page(&commit.events, events_max);
         let mut frames = Vec::new();
         let mut behind = Vec::new();
         let mut fell_behind = false;
         for ((conn, request), stream) in &mut self.streams {
             if let Some((_, arriving)) = &mut stream.reading {
                 for event in &commit.events {
-                    let undone = UnhandledEvent { event: Arc::clone(event), previous: crate::names::Version::ZERO };
-                    arriving.push(undone, events_max);
+                    let unhandled = UnhandledEvent { event: Arc::clone(event), previous: crate::names::Version::ZERO };
+                    arriving.push(unhandled, events_max);
                 }
-            } else if is_page && stream.rebuilt && stream.sent == durable_before && stream.credit > 0 {
+            } else if fits_one_page && stream.rebuilt && stream.sent == durable_before && stream.credit > 0 {
                 stream.sent = last;
                 stream.credit -= 1;
-                // A page without events still tells how far the stream has come.
+                // A page without events still reports the stream's position.
                 let events = commit.events.iter().filter(|event| stream.takes(event)).cloned().collect();
                 let frame = Events { request: *request, events, heads: Vec::new(), position: last, more: false };
                 frames.push((*conn, frame));
@@ -337,13 +337,13 @@ impl Bus {
             self.send(conn, frame);
         }
         for (conn, request) in behind {
-            self.stream_on(conn, request);
+            self.advance_stream(conn, request);
         }
     }
 }
 
 /// Whether these events may go in one frame; a single one always may.
-fn fit_a_page<'a>(events: impl IntoIterator<Item = &'a Arc<Event>>, events_max: usize) -> bool {
+fn fit_in_one_page<'a>(events: impl IntoIterator<Item = &'a Arc<Event>>, events_max: usize) -> bool {
     let (mut count, mut bytes) = (0, 0);
     for event in events {
         count += 1;

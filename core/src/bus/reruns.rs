@@ -1,13 +1,13 @@
-//! Which events may have been written before, in a log that a restore has lost. A courier cannot see a lost call, and would send
-//! it again however long ago that was.
+//! Marks events that may have been written before, in a part of the log that a restore has lost. Without the mark, a courier
+//! cannot see the lost call, and would send it again however long ago that was.
 //!
 //! * A restore gives the store a term of at least its own time in milliseconds, so every later bus knows that time.
-//! * What a handler emits for an event from before the restore is marked with that event's time. The mark goes on through
-//!   further handlers.
+//! * What a handler emits for an event from before the restore is marked with that event's time. Further handlers pass the
+//!   mark on.
 //! * A timer's event is marked if the lost log could have fired it, with the earliest time for that.
-//! * Behind a response without a status, only calls with their own idempotency keys are marked. A handler that asks again under
-//!   a default key has chosen a second effect, as for a void, and would otherwise ask for ever.
-//! * An event that has no room for its mark is refused, since the calls behind it would look new.
+//! * After a response without a status, only calls with their own idempotency keys are marked. A handler that calls again
+//!   under a default key has chosen a second effect, such as voiding a payment, and would otherwise call for ever.
+//! * An event that has no room for its mark is refused, since the calls that it causes would look new.
 
 use super::{
     Bus,
@@ -24,10 +24,10 @@ use crate::{
     timer::SetTimer,
 };
 
-/// The year 2001 in milliseconds. No bus is started so often.
-const TERMS_OF_RESTORES_FROM: Term = Term(1_000_000_000_000);
+/// Terms from here on come from a restore. This is the year 2001 in milliseconds; no bus is started so often.
+const RESTORE_TERM_MIN: Term = Term(1_000_000_000_000);
 
-/// Carries the time on where only calls with their own keys are marked. Couriers do not read it.
+/// The attribute that passes the time on where only calls with their own keys are marked. Couriers do not read it.
 const OWN_KEYS_REPEAT: &str = "dacapoownkeysrepeat";
 
 impl Bus {
@@ -37,7 +37,7 @@ impl Bus {
         let Some(time) = earliest_time_in_lost_log(self.term, origin).filter(|_| own.get(REPEATS).is_none()) else {
             return Ok(own.clone());
         };
-        with_time(own, mark_of(event, origin), time).ok_or_else(|| {
+        with_time(own, mark_name(event, origin), time).ok_or_else(|| {
             format!(
                 "{} may repeat an event that a restore has lost, and its attributes have no room for the mark that \
                  keeps calls from taking effect twice; put some of them into the data",
@@ -47,14 +47,15 @@ impl Bus {
     }
 }
 
-/// Baggage gives way to the time, as it does to an event's own attributes. None if that is not enough.
+/// Adds the time as the attribute `name`, and drops the baggage if that makes room. `None` if there is still no room.
 pub(super) fn with_time(attributes: &Attributes, name: &str, time: WallTime) -> Option<Attributes> {
     let add_to = |attributes: Attributes| attributes.with(name, &time.0.to_string()).ok();
     add_to(attributes.clone()).or_else(|| add_to(attributes.set(BAGGAGE, None)))
 }
 
+/// The earliest time at which the lost log could have had this event; `None` if it cannot be a rerun.
 fn earliest_time_in_lost_log(term: Term, origin: &Origin<'_>) -> Option<WallTime> {
-    if term < TERMS_OF_RESTORES_FROM {
+    if term < RESTORE_TERM_MIN {
         return None;
     }
     let cause = origin.handled.as_ref()?;
@@ -68,8 +69,8 @@ fn earliest_time_in_lost_log(term: Term, origin: &Origin<'_>) -> Option<WallTime
     (earliest < WallTime(term.0.saturating_mul(1_000))).then_some(earliest)
 }
 
-/// The attribute in which an event gets that time.
-fn mark_of(event: &NewEvent, origin: &Origin<'_>) -> &'static str {
+/// The name of the attribute in which an event gets that time.
+fn mark_name(event: &NewEvent, origin: &Origin<'_>) -> &'static str {
     let has_own_key = event.event_type.as_str().starts_with(CALL_REQUESTED) && event.attributes.get(PLACE).is_none();
     let Some(cause) = origin.handled.as_ref().filter(|_| !has_own_key) else { return REPEATS };
     let is_response = origin.service.is_some_and(|service| is_call_of(&cause.event_type, service));
@@ -119,7 +120,7 @@ mod tests {
     fn only_what_follows_from_before_the_restore_is_marked() {
         let event = new("Ordered", Data::null());
         for (time, mark, expected) in [(-9, None, Some(-9)), (1, None, None), (1, Some(-9), Some(-9))] {
-            let origin = Origin { is_bus: false, ..Origin::following(&logged(event.clone(), time, mark)) };
+            let origin = Origin { is_bus: false, ..Origin::bus_caused_by(&logged(event.clone(), time, mark)) };
             assert_eq!(earliest_time_in_lost_log(RESTORED, &origin), expected.map(at));
             assert_eq!(earliest_time_in_lost_log(Term(7), &origin), None);
         }
@@ -135,7 +136,7 @@ mod tests {
             (after(5), 1, Some(-9), Some(-4)),
             (overdue, 1, None, None),
         ] {
-            let origin = Origin::following(&logged(new("$TimerSet", Data::of(&timer)), time, mark));
+            let origin = Origin::bus_caused_by(&logged(new("$TimerSet", Data::of(&timer)), time, mark));
             assert_eq!(earliest_time_in_lost_log(RESTORED, &origin), expected.map(at));
         }
     }
@@ -143,14 +144,14 @@ mod tests {
     #[test]
     fn behind_a_response_without_a_status_only_calls_with_own_keys_are_marked() {
         let (courier, call) = (ServiceName::of("shop.bank"), new("CallRequested.shop.bank", Data::null()));
-        let origin = Origin { service: Some(&courier), ..Origin::following(&logged(call.clone(), -9, None)) };
+        let origin = Origin { service: Some(&courier), ..Origin::bus_caused_by(&logged(call.clone(), -9, None)) };
         for (data, expected) in [(json!({ "status": 201 }), REPEATS), (json!({ "error": "late" }), OWN_KEYS_REPEAT)] {
             let mut response = new("Answered", Data::of(&data));
-            response.attributes = with_time(&response.attributes, mark_of(&response, &origin), at(-9)).unwrap();
-            let behind = Origin::following(&logged(response, 1, None));
+            response.attributes = with_time(&response.attributes, mark_name(&response, &origin), at(-9)).unwrap();
+            let behind = Origin::bus_caused_by(&logged(response, 1, None));
             let with_default_key = call.clone().with_attributes(Attributes::default().with(PLACE, "0").unwrap());
             assert_eq!(earliest_time_in_lost_log(RESTORED, &behind), Some(at(-9)));
-            assert_eq!([mark_of(&call, &behind), mark_of(&with_default_key, &behind)], [REPEATS, expected]);
+            assert_eq!([mark_name(&call, &behind), mark_name(&with_default_key, &behind)], [REPEATS, expected]);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! A service as the bus holds it: its lanes, its instances, and how far it has come.
+//! The bus's state for one service: its lanes, its instances, and its progress through the log.
 //!
-//! The log is divided by two positions. At or before `frontier` every event that the service takes is done or in a
-//! listed lane; at or before `loaded` it is done, in a lane's memory, or in the log of a lane that is `spilled`. Past
+//! Two positions divide the log. Up to `frontier`, every event that the service takes is done or in a *listed* lane, which
+//! the store records as behind. Up to `loaded`, it is done, in a lane's memory, or belongs to a lane that is `spilled`. Past
 //! `loaded` the service knows nothing: those events come by reading, or live when `loaded` is the end of the log.
 
 use std::{
@@ -15,11 +15,11 @@ use super::{
     ConnId,
     call_history::CallHistory,
     existing::Existing,
-    feed::Arriving,
+    feed::LiveBuffer,
     line::{Line, Ticket},
     moves::MoveVerdict,
     numbered::NumberedMap,
-    probes::{Probe, Probing},
+    probes::{Probe, ProbeSchedule},
     takers::WaitingLanes,
     types::LastChange,
     untried_calls::CallsInDoubt,
@@ -45,43 +45,43 @@ pub(super) struct Service {
     pub(super) last_change: Option<LastChange>,
     /// Where a `hello` last added types. Up to here, the `previous` of an event in memory may not know of them.
     pub(super) widened_at: Position,
-    /// Lanes that wait for an instance that takes their first event; see [`takers`](super::takers).
-    pub(super) wanted: BTreeMap<EventType, WaitingLanes>,
-    /// The head of the service's own key, on which its system events stand.
+    /// Lanes that wait for an instance that takes their first event, by its type; see [`takers`](super::takers).
+    pub(super) awaiting_type: BTreeMap<EventType, WaitingLanes>,
+    /// The head of the service's reserved key, which holds its system events.
     pub(super) head: KeyHead,
-    /// F as last written to a commit.
+    /// The frontier as last written to a commit.
     pub(super) frontier: Position,
     pub(super) loaded: Position,
-    /// The read that looks past `loaded`, if one is open.
-    pub(super) reading: Option<(u64, Arriving)>,
-    /// What is loaded, not done, and in no listed lane: the first of it holds the frontier back.
+    /// The open read past `loaded`, if any: its id, and the events that were committed meanwhile.
+    pub(super) reading: Option<(u64, LiveBuffer)>,
+    /// The events that are loaded, not done, and in no listed lane. The first of them holds the frontier back.
     pub(super) outstanding: BTreeMap<Position, Key>,
     /// Lanes with something to do.
     pub(super) lanes: NumberedMap<Key, Box<Lane>>,
     /// Lanes without work whose owner is remembered.
-    pub(super) idle: Idle,
-    /// Events in the lanes' memory.
+    pub(super) idle: IdleLanes,
+    /// The number of events in the lanes' memory.
     pub(super) pending: usize,
     /// The lanes that have read their one event again after a pause.
     pub(super) resumed: BTreeSet<Key>,
     pub(super) instances: BTreeMap<InstanceName, Instance>,
-    /// Who got the last new lane.
-    pub(super) turn: Option<InstanceName>,
-    /// Lanes that want an owner, in the order in which they began to.
+    /// The instance that got the last new lane, for round robin.
+    pub(super) last_owner: Option<InstanceName>,
+    /// Lanes that wait for an owner, the longest waiting first.
     pub(super) unowned: Line,
     /// The last ticket that a lane has drawn; see [`line`](super::line).
     pub(super) tickets: Ticket,
     /// Suspects that want to deliver; see [`suspects`](super::suspects).
     pub(super) suspects: BTreeSet<Key>,
-    /// The last epoch given to any lane: they only grow, so a forgotten lane never gets an old one again.
+    /// The last epoch given to any lane. Epochs only grow, so a forgotten lane never gets an old one again.
     pub(super) epoch: u64,
-    /// By an operator; see [`pauses`](super::pauses).
+    /// Whether an operator has paused it; see [`pauses`](super::pauses).
     pub(super) is_paused: bool,
-    pub(super) probing: Probing,
-    /// Of a courier.
+    pub(super) probing: ProbeSchedule,
+    /// For a courier, the calls that an attempt may have carried out.
     pub(super) in_doubt: CallsInDoubt,
     pub(super) system_events_skipped: u64,
-    pub(super) size_notes: SizesTold<2>,
+    pub(super) reported_sizes: SizesTold<2>,
 }
 
 impl Service {
@@ -91,9 +91,9 @@ impl Service {
             types: record.types,
             last_change: Some(LastChange::default()),
             widened_at: Position::ZERO,
-            wanted: BTreeMap::new(),
+            awaiting_type: BTreeMap::new(),
             is_paused: crate::pause::of_head(&head).is_some(),
-            probing: Probing::default(),
+            probing: ProbeSchedule::default(),
             in_doubt: CallsInDoubt::default(),
             head,
             frontier: record.frontier,
@@ -101,17 +101,17 @@ impl Service {
             reading: None,
             outstanding: BTreeMap::new(),
             lanes: NumberedMap::new(),
-            idle: Idle::default(),
+            idle: IdleLanes::default(),
             pending: 0,
             resumed: BTreeSet::new(),
             instances: BTreeMap::new(),
-            turn: None,
+            last_owner: None,
             unowned: Line::default(),
             tickets: Ticket::default(),
             suspects: BTreeSet::new(),
             epoch: 0,
             system_events_skipped: 0,
-            size_notes: SizesTold::default(),
+            reported_sizes: SizesTold::default(),
         }
     }
 
@@ -129,12 +129,12 @@ impl Service {
         self.types.iter().map(|taken| &taken.event_type).collect()
     }
 
-    pub(super) fn record(&self) -> ServiceRecord {
+    pub(super) fn to_record(&self) -> ServiceRecord {
         ServiceRecord { name: self.name.clone(), types: self.types.clone(), frontier: self.frontier }
     }
 
-    /// How far the frontier could be by what is in memory.
-    pub(super) fn frontier_now(&self) -> Position {
+    /// The frontier as it follows from what is in memory. It may be ahead of the stored one.
+    pub(super) fn current_frontier(&self) -> Position {
         match self.outstanding.first_key_value() {
             Some((first, _)) => Position(first.0 - 1),
             None => self.loaded,
@@ -143,14 +143,14 @@ impl Service {
 
     /// The next ready instance with credit that fits, round robin.
     pub(super) fn next_instance(&self, fits: impl Fn(&Instance) -> bool) -> Option<InstanceName> {
-        let free = |(_, instance): &(&InstanceName, &Instance)| {
-            instance.takes_work() && instance.open < instance.credit && fits(instance)
+        let is_free = |(_, instance): &(&InstanceName, &Instance)| {
+            instance.is_available() && instance.open < instance.credit && fits(instance)
         };
-        let after = self.turn.as_ref().and_then(|turn| {
+        let after = self.last_owner.as_ref().and_then(|turn| {
             let bounds = (Bound::Excluded(turn), Bound::Unbounded);
-            self.instances.range::<InstanceName, _>(bounds).find(free)
+            self.instances.range::<InstanceName, _>(bounds).find(is_free)
         });
-        after.or_else(|| self.instances.iter().find(free)).map(|(name, _)| name.clone())
+        after.or_else(|| self.instances.iter().find(is_free)).map(|(name, _)| name.clone())
     }
 
     /// The first instance after this one that has credit, and lanes in its line.
@@ -161,7 +161,7 @@ impl Service {
         later.find(|(_, it)| it.open < it.credit && !it.queue.is_empty()).map(|(name, _)| name.clone())
     }
 
-    /// With so many events in memory it takes no more, and falls behind.
+    /// With this many events in memory, the service loads no more and falls behind.
     pub(super) fn window(&self, limits: &Limits) -> usize {
         let window = limits.service_pending_max;
         if self.instances.is_empty() { window.min(UNATTENDED_PENDING_MAX) } else { window }
@@ -172,20 +172,20 @@ impl Service {
         (self.window(limits) + self.resumed.len()).saturating_sub(self.pending)
     }
 
-    /// Its last instance has left: lets go of the events beyond its window, which are read again for the next one. What
-    /// the log cannot tell stays in memory: how often an event was delivered, and what a lane waits for.
+    /// Drops the events beyond the window after the last instance has left. They are read again for the next instance.
+    /// What the log does not record stays in memory: how often an event was delivered, and what a lane waits for.
     pub(super) fn fall_behind(&mut self, limits: &Limits) {
         let mut beyond = self.outstanding.keys().skip(self.window(limits) - 1);
         let (Some(last), Some(_)) = (beyond.next(), beyond.next()) else { return };
         let remembered = self.lanes.sorted_where(|_, lane| !lane.listed).into_iter().filter_map(|(_, lane)| {
             let tried = lane.pending.iter().rfind(|pending| pending.attempts > 0);
-            tried.or(lane.pending.front().filter(|_| lane.wants.is_some()))
+            tried.or(lane.pending.front().filter(|_| lane.awaited_type.is_some()))
         });
         self.loaded = remembered.map(|pending| pending.event.position).fold(*last, Position::max);
         self.reading = None;
-        // What has arrived for them would arrive a second time.
+        // The events buffered for open lane reads would arrive a second time.
         for reading in self.lanes.sorted_mut().into_iter().filter_map(|(_, lane)| lane.reading.as_mut()) {
-            reading.overflown = true;
+            reading.overflowed = true;
         }
         for key in self.outstanding.split_off(&self.loaded.next()).values() {
             let Some(lane) = self.lanes.existing_mut(key) else { continue };
@@ -204,18 +204,18 @@ impl Service {
         if self.pending <= window { window } else { window + self.lanes_behind() * limits.lane_pending_max }
     }
 
-    /// Whether any lane stands in line to be delivered.
-    pub(super) fn has_lines(&self) -> bool {
+    /// Whether any lane waits in a line to be delivered.
+    pub(super) fn has_queued_lanes(&self) -> bool {
         let is_queued = self.instances.values().any(|instance| !instance.queue.is_empty());
-        is_queued || !(self.unowned.is_empty() && self.suspects.is_empty() && self.wanted.is_empty())
+        is_queued || !(self.unowned.is_empty() && self.suspects.is_empty() && self.awaiting_type.is_empty())
     }
 
     pub(super) fn lanes_behind(&self) -> usize {
         self.count_lanes(|lane| lane.listed)
     }
 
-    pub(super) fn count_lanes(&self, is: impl Fn(&Lane) -> bool) -> usize {
-        self.lanes.sum(|lane| is(lane).into())
+    pub(super) fn count_lanes(&self, matches: impl Fn(&Lane) -> bool) -> usize {
+        self.lanes.sum(|lane| matches(lane).into())
     }
 }
 
@@ -233,7 +233,7 @@ pub(super) struct Instance {
     pub(super) credit: u32,
     /// Open deliveries.
     pub(super) open: u32,
-    /// Lanes that stick to it and want to deliver, in order.
+    /// The lanes that it owns and that are ready to deliver, in order.
     pub(super) queue: Line,
     /// It may pause deliveries, and so gets one of a lane at a time.
     pub(super) pauses: bool,
@@ -255,12 +255,12 @@ impl Instance {
             || wildcard_for(event_type).is_some_and(|wildcard| self.types.iter().any(|it| it.as_str() == wildcard))
     }
 
-    /// Whether it has as much of this lane open as it wants.
-    pub(super) fn has_enough_of(&self, lane: &Lane) -> bool {
+    /// Whether it already has as many deliveries of this lane open as it accepts.
+    pub(super) fn is_at_lane_limit(&self, lane: &Lane) -> bool {
         self.pauses && !lane.open.is_empty()
     }
 
-    pub(super) fn takes_work(&self) -> bool {
+    pub(super) fn is_available(&self) -> bool {
         self.ready && self.conn.is_some()
     }
 }
@@ -270,12 +270,12 @@ impl Instance {
 pub(super) struct Pending {
     pub(super) event: Arc<Event>,
     pub(super) previous: Version,
-    /// How often it was delivered. What was taken back before it was sent is no delivery.
+    /// How often it was delivered. A delivery that was withdrawn before it was sent does not count.
     pub(super) attempts: u32,
     pub(super) verdict: MoveVerdict,
 }
 
-/// How much of a lane may be open.
+/// The limits on a lane's open deliveries.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
     open_max: usize,
@@ -288,39 +288,39 @@ impl From<&Limits> for Window {
     }
 }
 
-/// A delivery that is not answered.
+/// A delivery that has not been answered.
 #[derive(Debug, Clone)]
-pub(super) struct Open {
+pub(super) struct OpenDelivery {
     pub(super) token: Token,
-    /// The commit that it was held back behind, if any: before that is durable it is not sent, and no deadline counts.
+    /// The commit that it was held behind, if any. Until that is durable it is not sent, and no deadline applies.
     pub(super) held_by: Option<u64>,
-    /// When it was sent, or held back; for people.
+    /// When it was sent or held back.
     pub(super) since: Timestamp,
-    /// Its completion waits to be judged: no deadline counts.
+    /// Its completion waits to be judged, so no deadline applies.
     pub(super) judging: bool,
-    /// The heads that the last conflict told.
+    /// The heads that the last conflict reported.
     pub(super) conflict: Option<Vec<Head>>,
-    /// How many of its completions have met a conflict; for people.
+    /// How many of its completions have met a conflict. This is only for diagnostics.
     pub(super) conflicts: u32,
 }
 
-/// (service, key): the unit of order, stickiness, redelivery and parking. The first `open.len()` of `pending` are
-/// delivered, all to the owner under the same epoch.
+/// One service's events of one key: the unit of order, ownership, redelivery and parking. The first `open.len()` of
+/// `pending` are delivered, all to the owner under the same epoch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Lane {
     pub(super) owner: Option<InstanceName>,
     pub(super) epoch: u64,
     pub(super) pending: VecDeque<Pending>,
-    pub(super) open: VecDeque<Open>,
+    pub(super) open: VecDeque<OpenDelivery>,
     /// The deadline of the first open delivery.
     pub(super) deadline: Option<Timestamp>,
     /// Every taken event before this version is done.
     pub(super) next_version: Version,
-    /// How often events were delivered that are no longer in memory: no more than may be open at once.
+    /// Delivery counts of events that are no longer in memory. It has no more entries than may be open at once.
     pub(super) attempts: BTreeMap<Version, u32>,
-    /// Of the first event that is not done.
+    /// The failures of the first event that is not done.
     pub(super) failures: u32,
-    /// In a row, with the first event that is not done open.
+    /// How often in a row the owner disconnected while the first event that is not done was open.
     pub(super) disconnects: u32,
     pub(super) backoff: Option<Timestamp>,
     /// Why its instance last paused the first event that is not done. While the pause lasts, `backoff` is its end.
@@ -328,24 +328,24 @@ pub(super) struct Lane {
     pub(super) call: CallHistory,
     pub(super) parked: Option<String>,
     pub(super) probe: Probe,
-    /// It is on the list of lanes behind.
+    /// It is on the store's list of lanes that are behind.
     pub(super) listed: bool,
-    /// Events at or before the service's `loaded` are in the log only.
+    /// Some of its events at or before the service's `loaded` are only in the log, not in memory.
     pub(super) spilled: bool,
     /// The read that fetches them, if one is open, with what was loaded meanwhile.
     pub(super) reading: Option<LaneReading>,
-    /// It stands in its owner's queue, among the unowned, or among the suspects.
+    /// It waits in its owner's queue, among the unowned, or among the suspects.
     pub(super) queued: bool,
-    /// It waits for an instance that takes this type, and stands in no other line.
-    pub(super) wants: Option<EventType>,
+    /// It waits for an instance that takes this type, and is in no other line.
+    pub(super) awaited_type: Option<EventType>,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct LaneReading {
     pub(super) id: u64,
     pub(super) arriving: VecDeque<Pending>,
-    /// More arrived than may be kept: the lane stays spilled.
-    pub(super) overflown: bool,
+    /// More events arrived than may be buffered, so the lane stays spilled.
+    pub(super) overflowed: bool,
 }
 
 impl Lane {
@@ -360,7 +360,7 @@ impl Lane {
         }
     }
 
-    pub(super) fn record(&self, service: &ServiceName, key: &Key) -> LaneRecord {
+    pub(super) fn to_record(&self, service: &ServiceName, key: &Key) -> LaneRecord {
         LaneRecord {
             service: service.clone(),
             key: key.clone(),
@@ -372,17 +372,17 @@ impl Lane {
 
     /// Whether nothing of it may be delivered now.
     pub(super) fn is_blocked(&self) -> bool {
-        (self.parked.is_some() && !self.probe.is_under_way()) || self.backoff.is_some()
+        (self.parked.is_some() && !self.probe.is_in_flight()) || self.backoff.is_some()
     }
 
-    /// Whether its first event may be what ends its instances.
+    /// Whether its first event may be what crashes its instances.
     pub(super) fn is_suspect(&self, window: Window) -> bool {
         self.disconnects >= window.suspect_after
     }
 
     /// Whether a delivery could begin, given an owner with credit.
     pub(super) fn wants_delivery(&self, window: Window) -> bool {
-        // Behind an event that has failed, or may be what ends its instances, nothing is delivered until it is done.
+        // Behind an event that has failed, or may be crashing its instances, nothing is delivered until it is done.
         let open_max = if self.failures > 0 || self.is_suspect(window) { 1 } else { window.open_max };
         !self.is_blocked() && self.open.len() < open_max.min(self.pending.len()) && !self.awaits_match()
     }
@@ -392,7 +392,7 @@ impl Lane {
         self.pending.is_empty() && !self.spilled && self.parked.is_none()
     }
 
-    /// The version after the last one in memory or done.
+    /// The version of the last event that is in memory or done. Reading continues after it.
     pub(super) fn loaded_version(&self) -> Version {
         match self.pending.back() {
             Some(last) => last.event.version,
@@ -401,16 +401,16 @@ impl Lane {
     }
 }
 
-/// Lanes without work, with the owner that they stick to: a bounded cache, the longest idle forgotten first.
+/// Remembers the owner, epoch and age of lanes without work. It is a bounded cache that evicts the longest idle first.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Idle {
+pub(super) struct IdleLanes {
     lanes: Unordered<Key, (InstanceName, u64, u64)>,
     by_age: BTreeMap<u64, Key>,
     age: u64,
 }
 
-impl Idle {
-    /// Remembers that `key` sticks to `owner` under `epoch`.
+impl IdleLanes {
+    /// Remembers that `owner` owns the lane `key` under `epoch`.
     pub(super) fn insert(&mut self, key: Key, owner: InstanceName, epoch: u64, lanes_max: usize) {
         self.age += 1;
         if let Some((_, _, age)) = self.lanes.insert(key.clone(), (owner, epoch, self.age)) {
@@ -431,9 +431,9 @@ impl Idle {
         Some((owner, epoch))
     }
 
-    /// The lanes of an instance that left have no owner.
+    /// Forgets the idle lanes of an instance that has left.
     pub(super) fn forget_owner(&mut self, owner: &InstanceName) {
-        self.lanes.retain(|_, (of, ..)| of != owner);
+        self.lanes.retain(|_, (it, ..)| it != owner);
         self.by_age.retain(|_, key| self.lanes.contains_key(key));
     }
 
@@ -442,30 +442,30 @@ impl Idle {
         self.by_age.clear();
     }
 
-    /// Moves idle lanes to `newcomer` until it has its share among `instances`, at most `moved_max`. Nothing of an
-    /// idle lane is open, so this costs nobody anything; each gets the epoch that `epoch` gives.
+    /// Moves at most `moved_max` idle lanes to `newcomer`, until it has its share among `instances`, and returns how many.
+    /// An idle lane has nothing open, so moving it is free. Each moved lane gets a new epoch from `next_epoch`.
     pub(super) fn share_with(
         &mut self,
         newcomer: &InstanceName,
         instances: usize,
         moved_max: usize,
-        mut epoch: impl FnMut() -> u64,
+        mut next_epoch: impl FnMut() -> u64,
     ) -> usize {
         let share = self.lanes.len() / instances.max(1);
-        let mut count: BTreeMap<InstanceName, usize> = BTreeMap::new();
+        let mut lane_counts: BTreeMap<InstanceName, usize> = BTreeMap::new();
         for owner in self.owners() {
-            *count.entry(owner.clone()).or_default() += 1;
+            *lane_counts.entry(owner.clone()).or_default() += 1;
         }
         let mut moved = 0;
         for (owner, its_epoch, _) in self.lanes.sorted_mut().into_values() {
-            let has = count.get(owner).copied().unwrap_or_default();
-            if moved + count.get(newcomer).copied().unwrap_or_default() >= share || moved >= moved_max {
+            let owned = lane_counts.get(owner).copied().unwrap_or_default();
+            if moved + lane_counts.get(newcomer).copied().unwrap_or_default() >= share || moved >= moved_max {
                 break;
             }
-            if owner != newcomer && has > share {
-                count.insert(owner.clone(), has - 1);
+            if owner != newcomer && owned > share {
+                lane_counts.insert(owner.clone(), owned - 1);
                 *owner = newcomer.clone();
-                *its_epoch = epoch();
+                *its_epoch = next_epoch();
                 moved += 1;
             }
         }
@@ -476,7 +476,7 @@ impl Idle {
         self.lanes.len()
     }
 
-    /// Hashes who sticks to whom; what would be forgotten first counts once half of the room is taken.
+    /// Hashes the owners of the lanes. The eviction order counts only once the cache is half full.
     pub(super) fn digest(&self, lanes_max: usize, to: &mut impl Hasher) {
         let Self { lanes, by_age, age: _ } = self;
         for (key, (owner, epoch, _)) in lanes.sorted() {
@@ -489,7 +489,7 @@ impl Idle {
         }
     }
 
-    /// Whom a lane without work sticks to.
+    /// The owner, epoch and age of an idle lane.
     pub(super) fn owner(&self, key: &Key) -> Option<&(InstanceName, u64, u64)> {
         self.lanes.get(key)
     }
@@ -501,7 +501,7 @@ impl Idle {
 }
 
 /// Types as a service declares them: sorted, each once.
-pub(super) fn sorted(mut types: Vec<EventType>) -> Vec<EventType> {
+pub(super) fn sort_and_dedup(mut types: Vec<EventType>) -> Vec<EventType> {
     types.sort();
     types.dedup();
     types

@@ -5,7 +5,7 @@ use super::{
     deliver::WithdrawalReason,
     existing::Existing,
     line::Line,
-    service::{Instance, Service, sorted},
+    service::{Instance, Service, sort_and_dedup},
     timers::Timer,
 };
 use crate::{
@@ -22,12 +22,11 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option of `hello`")]
 pub(super) struct Conn {
-    /// The instance that speaks on it, once it has said hello.
+    /// The instance on this connection, once it has sent `hello`.
     pub(super) instance: Option<(ServiceName, InstanceName)>,
     /// When something was last received on it.
     pub(super) last_seen: Timestamp,
-    /// Reads that are open.
-    pub(super) reads: usize,
+    pub(super) open_reads: usize,
     /// Its instance has asked for [early](super::early) deliveries.
     pub(super) is_early: bool,
     /// Its instance has asked for [pauses](super::calls).
@@ -36,14 +35,14 @@ pub(super) struct Conn {
     pub(super) is_courier: bool,
     /// Its instance has asked for [probes](super::probes).
     pub(super) retries_parked: bool,
-    /// The commit behind which a frame waits that no delivery may pass.
+    /// The commit behind which a frame is held that no delivery may overtake.
     pub(super) barrier: Option<u64>,
 }
 
 impl Bus {
-    pub(super) fn connected(&mut self, conn: ConnId) {
+    pub(super) fn on_connected(&mut self, conn: ConnId) {
         if self.conns.len() >= self.config.limits.connections_max {
-            self.error(
+            self.send_error(
                 conn,
                 ErrorCode::LimitReached,
                 "the bus has reached its limit of connections",
@@ -54,19 +53,19 @@ impl Bus {
             return;
         }
         let last_seen = self.now.monotonic;
-        let former = self.conns.insert(conn, Conn { last_seen, ..Conn::default() });
-        debug_assert!(former.is_none(), "a connection's number is used once");
+        let previous = self.conns.insert(conn, Conn { last_seen, ..Conn::default() });
+        debug_assert!(previous.is_none(), "a connection's number is used once");
         self.timers.arm(last_seen + self.config.limits.heartbeat_deadline, Timer::Heartbeat(conn));
     }
 
     /// The connection ended; its instance may come back within its grace.
-    pub(super) fn disconnected(&mut self, conn: ConnId) {
-        let Some(gone) = self.conns.remove(&conn) else { return }; // The bus has closed it itself.
+    pub(super) fn on_disconnected(&mut self, conn: ConnId) {
+        let Some(closed) = self.conns.remove(&conn) else { return }; // The bus has closed it itself.
         self.throttled.remove(&conn);
         for request in self.streams_of(conn) {
             self.streams.remove(&(conn, request));
         }
-        let Some((service, name)) = gone.instance else { return };
+        let Some((service, name)) = closed.instance else { return };
         let until = self.now.monotonic + self.config.limits.grace;
         let durable = Some(self.knowledge.durable_sequence);
         let Some(instance) =
@@ -82,7 +81,7 @@ impl Bus {
         instance.grace = Some(until);
         self.timers.arm(until, Timer::Grace(service.clone(), name.clone()));
         self.mark(marks::INSTANCE_AWAY);
-        // What was held back behind a commit will not reach it: nobody's fault.
+        // Deliveries that were held behind a commit will never reach the instance, and are withdrawn without blame.
         for key in self.lanes_of(&service, &name) {
             if self
                 .lane_mut(&service, &key)
@@ -97,11 +96,11 @@ impl Bus {
 
     pub(super) fn close(&mut self, conn: ConnId, reason: &str) {
         self.send(conn, Closing { reason: reason.to_owned() });
-        self.outbox.push(self.gather.barrier(), Output::Close { conn });
-        self.disconnected(conn);
+        self.outbox.push(self.group_commit.barrier(), Output::Close { conn });
+        self.on_disconnected(conn);
     }
 
-    pub(super) fn heartbeat_due(&mut self, conn: ConnId) {
+    pub(super) fn check_heartbeat(&mut self, conn: ConnId) {
         let Some(state) = self.conns.get(&conn) else { return }; // It was closed.
         let deadline = state.last_seen + self.config.limits.heartbeat_deadline;
         if deadline > self.now.monotonic {
@@ -110,43 +109,42 @@ impl Bus {
         }
         self.mark(marks::SILENT_CONNECTION_CLOSED);
         let help = "send any frame, such as ping, at least every third of the heartbeat deadline";
-        self.error(conn, ErrorCode::Silent, "no frame arrived within the heartbeat deadline", help, None);
+        self.send_error(conn, ErrorCode::Silent, "no frame arrived within the heartbeat deadline", help, None);
         self.close(conn, "silent");
     }
 
-    pub(super) fn hello(&mut self, conn: ConnId, hello: Hello) {
+    pub(super) fn handle_hello(&mut self, conn: ConnId, hello: Hello) {
         let Some(state) = self.conns.existing_mut(&conn) else { return };
         if state.instance.is_some() {
             let help = "open a connection for each instance";
-            self.error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
+            self.send_error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
             return;
         }
-        // A `hello` that has waited for a move comes here again, without the entries.
+        // A `hello` that has waited for a move comes here again, without its options.
         state.is_early |= hello.has_early_deliveries();
         state.pauses |= hello.has_pauses();
-        state.is_courier |= hello.is_of_courier();
+        state.is_courier |= hello.is_courier();
         state.retries_parked |= hello.has_retry_parked();
         let Conn { pauses, is_courier, retries_parked, .. } = *state;
         let lists_types = hello.has_list_types();
         let mut hello = hello.without_options();
-        match self.settle_types(conn, &mut hello) {
-            Ok(true) if lists_types => self.list_types(&hello),
+        match self.apply_types(conn, &mut hello) {
+            Ok(true) if lists_types => self.log_types(&hello),
             Ok(true) => {}
             Ok(false) => return,
             Err((code, message, help)) => {
-                self.error(conn, code, &message, &help, None);
+                self.send_error(conn, code, &message, &help, None);
                 return self.close(conn, "the hello was refused");
             }
         }
         let Hello { service: name, instance: instance_name, incarnation, credit, types, .. } = hello;
         let credit = credit.min(self.config.limits.credit_max);
-        self.session += 1;
-        let session = self.session;
+        self.last_session += 1;
+        let session = self.last_session;
         let Some(service) = self.services.existing_mut(&name) else { return };
-        let former =
-            service.instances.get(&instance_name).map(|former| (former.incarnation, former.conn, former.grace));
-        match former {
-            Some((of, former_conn, grace)) if of == incarnation => {
+        let known = service.instances.get(&instance_name).map(|known| (known.incarnation, known.conn, known.grace));
+        match known {
+            Some((old, old_conn, grace)) if old == incarnation => {
                 if let Some(instance) = service.instances.existing_mut(&instance_name) {
                     instance.conn = Some(conn);
                     instance.session = session;
@@ -158,32 +156,32 @@ impl Bus {
                     self.timers.cancel(until, &Timer::Grace(name.clone(), instance_name.clone()));
                     self.mark(marks::RECONNECTED_WITHIN_GRACE);
                 }
-                if let Some(former_conn) = former_conn {
+                if let Some(old_conn) = old_conn {
                     self.mark(marks::SESSION_SUPERSEDED);
                     let help = "if this was not a reconnect, give each instance a name of its own";
                     let message = "a newer connection of the same incarnation has replaced this one";
-                    self.error(former_conn, ErrorCode::Superseded, message, help, None);
-                    self.close(former_conn, "superseded");
+                    self.send_error(old_conn, ErrorCode::Superseded, message, help, None);
+                    self.close(old_conn, "superseded");
                     let data = serde_json::json!({ "instance": instance_name, "incarnation": incarnation, "session": session });
-                    self.system_event(&name, "$Fenced", None, &data);
+                    self.append_system_event(&name, "$Fenced", None, &data);
                 }
-                // The old session's tokens are void: what it has open comes again under the new one.
+                // The old session's tokens are void, so its open deliveries are repeated under the new one.
                 for key in self.lanes_of(&name, &instance_name) {
                     self.withdraw(&name, &key, WithdrawalReason::Disconnected);
                     self.enqueue(&name, &key);
                 }
             }
             Some(_) => {
-                // It is away, or it would have been refused: its former life is over.
+                // The old incarnation is disconnected, or this `hello` would have been refused. So it has ended.
                 self.remove_instance(&name, &instance_name, "another incarnation has replaced it");
-                self.join(&name, &instance_name, incarnation, conn, session, credit);
+                self.add_instance(&name, &instance_name, incarnation, conn, session, credit);
             }
-            None => self.join(&name, &instance_name, incarnation, conn, session, credit),
+            None => self.add_instance(&name, &instance_name, incarnation, conn, session, credit),
         }
         if let Some(instance) =
             self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance_name))
         {
-            instance.types = sorted(types);
+            instance.types = sort_and_dedup(types);
             instance.pauses = pauses;
             instance.is_courier = is_courier;
             instance.retries_parked = retries_parked;
@@ -204,20 +202,20 @@ impl Bus {
         if pauses {
             self.grant_pauses(conn);
         }
-        self.notify(conn);
+        self.send_book_notice(conn);
     }
 
-    /// Makes the service take the types of a `hello`. False while that waits for a move.
-    fn settle_types(&mut self, conn: ConnId, hello: &mut Hello) -> Result<bool, (ErrorCode, String, String)> {
-        let moves = super::moves::asked_in(hello)?;
-        self.admit(hello).map_err(|(code, message, help)| (code, message, help.to_owned()))?;
+    /// Makes the service take the types of a `hello`. Returns false while the `hello` waits for a move.
+    fn apply_types(&mut self, conn: ConnId, hello: &mut Hello) -> Result<bool, (ErrorCode, String, String)> {
+        let moves = super::moves::take_requested(hello)?;
+        self.admit_instance(hello).map_err(|(code, message, help)| (code, message, help.to_owned()))?;
         if self.awaits_move(conn, hello, &moves)? {
             return Ok(false);
         }
-        self.widen(hello).map(|()| true)
+        self.add_new_types(hello).map(|()| true)
     }
 
-    fn join(
+    fn add_instance(
         &mut self,
         service: &ServiceName,
         name: &InstanceName,
@@ -244,20 +242,20 @@ impl Bus {
         };
         if let Some(service) = self.services.existing_mut(service) {
             service.instances.insert(name.clone(), instance);
-            service.wanted.values_mut().for_each(|wanted| wanted.is_reported = false);
+            service.awaiting_type.values_mut().for_each(|wanted| wanted.is_reported = false);
         }
-        self.dirty.insert(service.clone()); // Its window may have widened.
+        self.dirty_services.insert(service.clone()); // Its window may have widened.
     }
 
-    /// Whether this instance may be one; registers its service when it is the first.
-    fn admit(&mut self, hello: &Hello) -> Result<(), (ErrorCode, String, &'static str)> {
+    /// Checks whether this instance may join. Registers its service if that is new.
+    fn admit_instance(&mut self, hello: &Hello) -> Result<(), (ErrorCode, String, &'static str)> {
         let limits = &self.config.limits;
         let name = &hello.service;
         if name.is_reserved() || hello.instance.is_reserved() {
             let message = format!("{name} or {} begins with `$`, which is reserved for the bus", hello.instance);
             return Err((ErrorCode::Reserved, message, "choose another name"));
         }
-        let types = sorted(hello.types.clone());
+        let types = sort_and_dedup(hello.types.clone());
         if types.len() > TYPES_PER_SERVICE_MAX {
             let message = format!("{name} takes {} types, the limit is {TYPES_PER_SERVICE_MAX}", types.len());
             return Err((ErrorCode::LimitReached, message, "split the service"));
@@ -268,11 +266,11 @@ impl Bus {
                     format!("there are {} services, the limit is {}", self.services.len(), limits.services_max);
                 return Err((ErrorCode::LimitReached, message, "raise services_max"));
             }
-            self.register(name, types, hello.start);
+            self.register_service(name, types, hello.start);
             return Ok(());
         };
-        if let Some(former) = service.instances.get(&hello.instance) {
-            if former.incarnation != hello.incarnation && former.conn.is_some() {
+        if let Some(previous) = service.instances.get(&hello.instance) {
+            if previous.incarnation != hello.incarnation && previous.conn.is_some() {
                 let message = format!("{} of {name} is already connected, as another incarnation", hello.instance);
                 return Err((
                     ErrorCode::InstanceAlive,
@@ -287,7 +285,7 @@ impl Bus {
         Ok(())
     }
 
-    fn register(&mut self, name: &ServiceName, types: Vec<crate::names::EventType>, start: Start) {
+    fn register_service(&mut self, name: &ServiceName, types: Vec<crate::names::EventType>, start: Start) {
         let since = match start {
             Start::Beginning => Position::ZERO,
             Start::Now => self.knowledge.position,
@@ -295,18 +293,18 @@ impl Bus {
         let types: Vec<Taken> = types.into_iter().map(|event_type| Taken { event_type, since }).collect();
         let record = ServiceRecord { name: name.clone(), types, frontier: since.min(self.knowledge.durable) };
         self.services.insert(name.clone(), Service::new(record.clone(), KeyHead::default()));
-        self.gather.commit.services.push(record);
+        self.group_commit.commit.services.push(record);
         self.mark(marks::SERVICE_REGISTERED);
         let data = serde_json::json!({ "service": name, "start": start });
-        self.system_event(name, "$ServiceRegistered", None, &data);
-        self.pause_if_in_doubt(name);
-        self.plan_record(name);
-        self.dirty.insert(name.clone());
+        self.append_system_event(name, "$ServiceRegistered", None, &data);
+        self.pause_if_restore_suspected(name);
+        self.schedule_untried_record(name);
+        self.dirty_services.insert(name.clone());
     }
 
-    pub(super) fn ready(&mut self, conn: ConnId) {
-        let Some((name, instance_name)) = self.speaker(conn) else {
-            self.error(conn, ErrorCode::OutOfTurn, "`ready` was sent before `hello`", "send `hello` first", None);
+    pub(super) fn handle_ready(&mut self, conn: ConnId) {
+        let Some((name, instance_name)) = self.instance_on(conn) else {
+            self.send_error(conn, ErrorCode::OutOfTurn, "`ready` was sent before `hello`", "send `hello` first", None);
             return;
         };
         let moved_max = self.config.limits.idle_lanes_moved_max;
@@ -315,7 +313,7 @@ impl Bus {
         let Some(instance) = service.instances.existing_mut(&instance_name) else { return };
         if !std::mem::replace(&mut instance.ready, true) {
             instance.ready_since = now;
-            let ready = service.instances.values().filter(|instance| instance.takes_work()).count();
+            let ready = service.instances.values().filter(|instance| instance.is_available()).count();
             let epoch = &mut service.epoch;
             let next_epoch = || {
                 *epoch += 1;
@@ -326,22 +324,22 @@ impl Bus {
             }
             self.probe_soon(&name);
         }
-        self.dirty.insert(name);
+        self.dirty_services.insert(name);
     }
 
-    /// The service and instance that speak on a connection.
-    pub(super) fn speaker(&self, conn: ConnId) -> Option<(ServiceName, InstanceName)> {
+    /// The service and instance on a connection.
+    pub(super) fn instance_on(&self, conn: ConnId) -> Option<(ServiceName, InstanceName)> {
         self.conns.get(&conn)?.instance.clone()
     }
 
-    /// The lanes with work that stick to an instance.
+    /// The lanes with work that an instance owns.
     pub(super) fn lanes_of(&self, service: &ServiceName, instance: &InstanceName) -> Vec<Key> {
         let Some(service) = self.services.existing(service) else { return Vec::new() };
         let owned = service.lanes.sorted_where(|_, lane| lane.owner.as_ref() == Some(instance));
         owned.into_iter().map(|(key, _)| key.clone()).collect()
     }
 
-    /// An instance is gone for good: its lanes go on with others, in order, under a higher epoch.
+    /// Removes an instance for good. Its lanes continue with other instances, in order, under a higher epoch.
     pub(super) fn remove_instance(&mut self, name: &ServiceName, instance_name: &InstanceName, reason: &str) {
         let lanes = self.lanes_of(name, instance_name);
         for key in &lanes {
@@ -351,9 +349,9 @@ impl Bus {
             self.withdraw(name, key, WithdrawalReason::Disconnected);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
-        let Some(gone) = service.instances.remove_existing(instance_name) else { return };
+        let Some(removed) = service.instances.remove_existing(instance_name) else { return };
         service.idle.forget_owner(instance_name);
-        for key in gone.queue.keys() {
+        for key in removed.queue.keys() {
             if let Some(lane) = service.lanes.get_mut(key) {
                 lane.queued = false;
             }
@@ -364,26 +362,26 @@ impl Bus {
                 lane.owner = None;
             }
         }
-        // Lanes that stood in its queue although it had lost them go on as well.
-        for key in lanes.iter().chain(gone.queue.keys()) {
+        // Lanes that were still in its queue, although it had lost them, are queued again as well.
+        for key in lanes.iter().chain(removed.queue.keys()) {
             self.enqueue(name, key);
         }
         if let Some(service) = self.services.existing_mut(name).filter(|service| service.instances.is_empty()) {
             service.fall_behind(&self.config.limits);
         }
-        if let Some(until) = gone.grace {
+        if let Some(until) = removed.grace {
             self.timers.cancel(until, &Timer::Grace(name.clone(), instance_name.clone()));
         }
         self.mark(marks::OWNER_LEFT);
         let data = serde_json::json!({
-            "instance": instance_name, "incarnation": gone.incarnation, "lanes": lanes.len(), "reason": reason,
+            "instance": instance_name, "incarnation": removed.incarnation, "lanes": lanes.len(), "reason": reason,
         });
-        self.system_event(name, "$OwnerLeft", None, &data);
-        self.dirty.insert(name.clone());
+        self.append_system_event(name, "$OwnerLeft", None, &data);
+        self.dirty_services.insert(name.clone());
     }
 
-    pub(super) fn bye(&mut self, conn: ConnId) {
-        if let Some((service, instance)) = self.speaker(conn) {
+    pub(super) fn handle_bye(&mut self, conn: ConnId) {
+        if let Some((service, instance)) = self.instance_on(conn) {
             self.return_calls(&service, &instance);
             self.remove_instance(&service, &instance, "it sent `bye`");
             if let Some(state) = self.conns.existing_mut(&conn) {
@@ -393,14 +391,14 @@ impl Bus {
         self.close(conn, "bye");
     }
 
-    pub(super) fn credit(&mut self, conn: ConnId, credit: &Credit) {
+    pub(super) fn handle_credit(&mut self, conn: ConnId, credit: &Credit) {
         let credit_max = self.config.limits.credit_max;
         if let Some(request) = credit.request {
-            self.stream_credit(conn, request, credit.credit);
+            self.add_stream_credit(conn, request, credit.credit);
             return;
         }
-        let Some((name, instance)) = self.speaker(conn) else {
-            self.error(
+        let Some((name, instance)) = self.instance_on(conn) else {
+            self.send_error(
                 conn,
                 ErrorCode::OutOfTurn,
                 "`credit` for deliveries was sent before `hello`",
@@ -417,16 +415,15 @@ impl Bus {
         if credit.credit == 0 {
             self.ask_to_give_back(conn);
         }
-        self.dirty.insert(name);
+        self.dirty_services.insert(name);
     }
 
-    pub(super) fn ping(&mut self, conn: ConnId, ping: &Ping) {
+    pub(super) fn handle_ping(&mut self, conn: ConnId, ping: &Ping) {
         let frame = Pong { nonce: ping.nonce }.into();
         self.outbox.push_now(Output::Send { conn, frame });
     }
 
-    /// Publishers that were throttled may go on.
-    pub(super) fn resume(&mut self) {
+    pub(super) fn resume_throttled(&mut self) {
         for conn in std::mem::take(&mut self.throttled) {
             self.mark(marks::RESUMED);
             self.send(conn, Resume {});

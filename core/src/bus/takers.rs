@@ -1,4 +1,4 @@
-//! Instances of several releases side by side: each gets only the types that it has declared.
+//! Lets instances of several releases run side by side. Each gets only the types that it has declared: it is their *taker*.
 //!
 //! A lane whose next event is not for its owner keeps its order. It waits until its open deliveries have ended, and then
 //! moves to an instance that takes the type. While there is none, its events wait in the log, like those of a parked
@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 use super::{Bus, existing::Existing, service::Service};
 use crate::names::{EventType, InstanceName, Key, ServiceName};
 
-/// The lanes that wait for an instance that takes one type, in the order in which they began to.
+/// The lanes that wait for an instance that takes one type, the longest waiting first.
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct WaitingLanes {
     in_log: VecDeque<Key>,
     pub(super) in_memory: VecDeque<Key>,
-    /// A `$TypeNotTaken` has said so, since the last instance joined.
+    /// Whether a `$TypeNotTaken` event has reported this since the last instance joined.
     pub(super) is_reported: bool,
 }
 
@@ -33,44 +33,44 @@ impl Bus {
     /// Gives the lanes that wait for a type to instances that take it.
     pub(super) fn find_takers(&mut self, name: &ServiceName) {
         let Some(service) = self.services.existing(name) else { return };
-        let types: Vec<EventType> = service.wanted.keys().cloned().collect();
+        let types: Vec<EventType> = service.awaiting_type.keys().cloned().collect();
         for event_type in types {
-            self.hand_over(name, &event_type);
-            self.set_aside(name, &event_type);
+            self.assign_to_takers(name, &event_type);
+            self.spill_waiting_lanes(name, &event_type);
         }
     }
 
-    fn hand_over(&mut self, name: &ServiceName, event_type: &EventType) {
+    fn assign_to_takers(&mut self, name: &ServiceName, event_type: &EventType) {
         while let Some(service) = self.services.existing_mut(name) {
             let Some(instance) = service.next_instance(|instance| instance.takes(event_type)) else { return };
-            let Some(wanted) = service.wanted.existing_mut(event_type) else { return };
+            let Some(wanted) = service.awaiting_type.existing_mut(event_type) else { return };
             let Some(key) = wanted.in_log.pop_front().or_else(|| wanted.in_memory.pop_front()) else { return };
             let Some(lane) = service.lanes.existing_mut(&key) else { return };
             service.epoch += 1;
-            (lane.wants, lane.owner, lane.epoch) = (None, Some(instance.clone()), service.epoch);
-            service.turn = Some(instance.clone());
+            (lane.awaited_type, lane.owner, lane.epoch) = (None, Some(instance.clone()), service.epoch);
+            service.last_owner = Some(instance.clone());
             self.enqueue(name, &key);
             self.deliver_to(name, &instance);
         }
     }
 
-    /// Unless an instance that takes the type is merely busy, the lanes may wait for long.
-    fn set_aside(&mut self, name: &ServiceName, event_type: &EventType) {
+    /// Spills the lanes that wait for a type, since they may wait for long. Does nothing if a taker is merely busy.
+    fn spill_waiting_lanes(&mut self, name: &ServiceName, event_type: &EventType) {
         let Some(service) = self.services.existing_mut(name) else { return };
-        let Some(wanted) = service.wanted.existing_mut(event_type) else { return };
+        let Some(wanted) = service.awaiting_type.existing_mut(event_type) else { return };
         if wanted.len() == 0 {
-            service.wanted.remove(event_type);
+            service.awaiting_type.remove(event_type);
             return;
         }
         let takers = || service.instances.values().filter(|instance| instance.takes(event_type));
-        if takers().any(|instance| instance.takes_work() && instance.credit > 0) {
+        if takers().any(|instance| instance.is_available() && instance.credit > 0) {
             return;
         }
         let keys = std::mem::take(&mut wanted.in_memory);
         wanted.in_log.extend(keys.iter().cloned());
         if takers().next().is_none() && !std::mem::replace(&mut wanted.is_reported, true) {
             let data = serde_json::json!({ "service": name, "type": event_type, "key": wanted.in_log.front() });
-            self.system_event(name, "$TypeNotTaken", None, &data);
+            self.append_system_event(name, "$TypeNotTaken", None, &data);
         }
         for key in &keys {
             self.spill(name, key);

@@ -1,4 +1,4 @@
-//! Timers of the bus, in order of time.
+//! The bus's internal timeouts, in order of time. The timers that services set are in `key_timers`.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(super) enum Timer {
     Deadline(ServiceName, Key),
     /// A lane may be delivered again.
     Backoff(ServiceName, Key),
-    /// A suspect has let the others go first.
+    /// A suspect has waited long enough for other work to go first.
     Suspects(ServiceName),
     /// Another bus may have taken over.
     CheckTerm,

@@ -1,8 +1,8 @@
 //! Which types a service takes, and how that changes from release to release.
 //!
 //! A `hello` with a new type adds it, from the end of the log on, and interrupts no other instance. Only an
-//! administrator gives a type up, or has its past handled. A type that was given up is refused in a `hello`: otherwise
-//! a late instance of an old release would bring it back.
+//! administrator can give a type up, or have its past events delivered. A type that was given up is refused in a `hello`:
+//! otherwise a late instance of an old release would bring it back.
 //!
 //! Each change is a `$TypesChanged` event. The last one lists all that was given up, and a bus reads it when it starts.
 
@@ -11,11 +11,11 @@ use serde::Deserialize;
 use super::{
     AdminAnswer, Bus, ConnId, TypeStatus, TypesEdit, TypesStatus,
     admin::{error, no_such_service},
-    audit::say_who,
+    audit::add_actor,
     deliver::WithdrawalReason,
     existing::Existing,
     reads::Purpose,
-    service::{Lane, Service, sorted},
+    service::{Lane, Service, sort_and_dedup},
     takers::WaitingLanes,
 };
 use crate::{
@@ -30,7 +30,7 @@ const TYPES_CHANGED: &str = "$TypesChanged";
 
 pub(super) const TRY_AGAIN: &str = "try again in a moment";
 
-/// What the last `$TypesChanged` of a service says.
+/// The data of a service's last `$TypesChanged` event.
 #[derive(Debug, Clone, Default, Hash, Deserialize)]
 #[serde(default)]
 pub(super) struct LastChange {
@@ -56,8 +56,8 @@ impl Bus {
         }
     }
 
-    /// There is no page if the event is damaged. Then no type counts as given up.
-    pub(super) fn last_change_read(&mut self, name: &ServiceName, page: Option<Page>) {
+    /// Takes the result of that read. `page` is `None` if the event is damaged, and then no type counts as given up.
+    pub(super) fn on_last_change_read(&mut self, name: &ServiceName, page: Option<Page>) {
         let change = page.and_then(|page| {
             let Page::Key { events, .. } = page else { panic!("a key read was answered with {page:?}") };
             events.first()?.data.to().ok()
@@ -67,11 +67,11 @@ impl Bus {
         }
     }
 
-    /// Adds the types of a `hello` that its service does not take yet, or says why not.
-    pub(super) fn widen(&mut self, hello: &Hello) -> Result<(), (ErrorCode, String, String)> {
+    /// Adds the types of a `hello` that its service does not take yet. The error is a code, a message and a help text.
+    pub(super) fn add_new_types(&mut self, hello: &Hello) -> Result<(), (ErrorCode, String, String)> {
         let (name, since) = (&hello.service, self.knowledge.position);
         let Some(service) = self.services.existing_mut(name) else { return Ok(()) };
-        let added = sorted(hello.types.iter().filter(|it| service.since(it).is_none()).cloned().collect());
+        let added = sort_and_dedup(hello.types.iter().filter(|it| service.since(it).is_none()).cloned().collect());
         if added.is_empty() {
             return Ok(());
         }
@@ -98,20 +98,20 @@ impl Bus {
         service.widened_at = since;
         // An open read may reach beyond this position, and would leave the added types out.
         service.reading = None;
-        self.gather.commit.services.push(service.record());
+        self.group_commit.commit.services.push(service.to_record());
         let data = serde_json::json!({
             "service": name, "types": service.type_names(), "start": Start::Now, "given_up": given_up,
             "added": added, "instance": hello.instance,
         });
-        self.system_event(name, TYPES_CHANGED, None, &data);
+        self.append_system_event(name, TYPES_CHANGED, None, &data);
         self.mark(marks::TYPES_CHANGED);
-        self.dirty.insert(name.clone());
+        self.dirty_services.insert(name.clone());
         Ok(())
     }
 
     /// Lists a service's types in the log, so that a release which only takes fewer can learn what it has dropped. A
     /// registration does not list them, and every change does.
-    pub(super) fn list_types(&mut self, hello: &Hello) {
+    pub(super) fn log_types(&mut self, hello: &Hello) {
         let Some(service) = self.services.existing(&hello.service) else { return };
         let is_listed = service.head.by_type.iter().any(|(event_type, _)| event_type.as_str() == TYPES_CHANGED);
         if is_listed || service.types.iter().all(|taken| hello.types.contains(&taken.event_type)) {
@@ -121,19 +121,19 @@ impl Bus {
             "service": hello.service, "types": service.type_names(), "start": Start::Now, "given_up": [],
             "added": [], "instance": hello.instance,
         });
-        self.system_event(&hello.service, TYPES_CHANGED, None, &data);
+        self.append_system_event(&hello.service, TYPES_CHANGED, None, &data);
     }
 
     pub(super) fn types_status(&self, name: &ServiceName) -> AdminAnswer {
         let Some(service) = self.services.get(name) else { return no_such_service(name) };
-        let Some(last) = &service.last_change else { return recovering() };
+        let Some(last) = &service.last_change else { return recovering_error() };
         let types = service.types.iter().map(|Taken { event_type, since }| TypeStatus {
             event_type: event_type.clone(),
             since: *since,
             instances: service.connected_takers(event_type).cloned().collect(),
-            lanes_waiting: service.wanted.get(event_type).map_or(0, WaitingLanes::len),
+            lanes_waiting: service.awaiting_type.get(event_type).map_or(0, WaitingLanes::len),
         });
-        let given_up = sorted(last.given_up.clone());
+        let given_up = sort_and_dedup(last.given_up.clone());
         AdminAnswer::Types(TypesStatus { service: name.clone(), types: types.collect(), given_up })
     }
 
@@ -148,7 +148,7 @@ impl Bus {
         let Some(service) = self.services.get(name) else { return no_such_service(name) };
         let mut added: Vec<EventType> = types.iter().filter(|it| service.since(it).is_none()).cloned().collect();
         if let (true, Some(last)) = (added.is_empty(), &service.last_change) {
-            // The new release may have been faster than its administrator.
+            // The new release may already have added the types by its `hello`.
             added.extend(last.added.iter().filter(|it| types.contains(it)).cloned());
         }
         let from_beginning = if start == Start::Beginning { added } else { Vec::new() };
@@ -158,12 +158,12 @@ impl Bus {
     /// Changes single types, and leaves the others as they are.
     pub(super) fn edit_types(&mut self, name: &ServiceName, edit: &TypesEdit, by: Option<&TokenName>) -> AdminAnswer {
         let Some(service) = self.services.get(name) else { return no_such_service(name) };
-        let Some(last) = &service.last_change else { return recovering() };
-        if let Some(refusal) = refusal_of(service, last, edit) {
+        let Some(last) = &service.last_change else { return recovering_error() };
+        if let Some(refusal) = validate_edit(service, last, edit) {
             return refusal;
         }
-        let kept = service.type_names().into_iter().filter(|it| !edit.give_up.contains(it));
-        let types = kept.chain(&edit.add).cloned().collect();
+        let remaining = service.type_names().into_iter().filter(|it| !edit.give_up.contains(it));
+        let types = remaining.chain(&edit.add).cloned().collect();
         let start = if edit.from_beginning.is_empty() { Start::Now } else { Start::Beginning };
         self.set_types(name, types, &edit.from_beginning, start, by)
     }
@@ -176,13 +176,13 @@ impl Bus {
         start: Start,
         by: Option<&TokenName>,
     ) -> AdminAnswer {
-        let (types, end) = (sorted(types), self.knowledge.position);
+        let (types, end) = (sort_and_dedup(types), self.knowledge.position);
         if types.len() > TYPES_PER_SERVICE_MAX {
             let message = format!("{} types are more than {TYPES_PER_SERVICE_MAX}", types.len());
             return error(ErrorCode::LimitReached, message, "split the service");
         }
         let Some(service) = self.services.existing_mut(name) else { return no_such_service(name) };
-        let Some(LastChange { mut given_up, .. }) = service.last_change.take() else { return recovering() };
+        let Some(LastChange { mut given_up, .. }) = service.last_change.take() else { return recovering_error() };
         given_up.extend(service.type_names().into_iter().cloned());
         given_up.retain(|it| !types.contains(it));
         given_up.drain(..given_up.len().saturating_sub(TYPES_PER_SERVICE_MAX));
@@ -192,22 +192,22 @@ impl Bus {
         let mut data = serde_json::json!({
             "service": name, "types": types, "start": start, "given_up": given_up, "from_beginning": from_beginning,
         });
-        say_who(&mut data, by);
+        add_actor(&mut data, by);
         service.last_change = Some(LastChange { given_up, added: Vec::new() });
-        self.begin_anew(name, taken, rewinds);
+        self.reset_service(name, taken, rewinds);
         self.mark(marks::TYPES_CHANGED);
-        AdminAnswer::Done(self.system_event(name, TYPES_CHANGED, None, &data))
+        AdminAnswer::Done(self.append_system_event(name, TYPES_CHANGED, None, &data))
     }
 
-    /// Forgets what a service has in memory and begins again at its frontier, or at the beginning. What is done stays
-    /// done: the store knows each completion.
-    fn begin_anew(&mut self, name: &ServiceName, types: Vec<Taken>, rewinds: bool) {
+    /// Drops what a service has in memory, and restarts it at its frontier, or with `rewinds` at the beginning of the log.
+    /// Completed events are not delivered again, since the store knows each completion.
+    fn reset_service(&mut self, name: &ServiceName, types: Vec<Taken>, rewinds: bool) {
         let Some(service) = self.services.existing(name) else { return };
         let conns: Vec<ConnId> = service.instances.values().filter_map(|instance| instance.conn).collect();
         for conn in conns {
             self.close(conn, "the types of the service have changed; reconnect");
         }
-        // Only now: a disconnect may be the end of a lane.
+        // The keys are collected after closing, because a disconnect may remove a lane.
         let Some(service) = self.services.existing(name) else { return };
         let keys: Vec<Key> = service.lanes.sorted().map(|(key, _)| key.clone()).collect();
         for key in &keys {
@@ -228,7 +228,7 @@ impl Bus {
             // Another event may be the first now, and it has not failed.
             let failures = if parked.is_some() { lane.failures } else { 0 };
             **lane = Lane { next_version, failures, parked, listed: true, spilled: true, ..Lane::default() };
-            records.push(lane.record(name, key));
+            records.push(lane.to_record(name, key));
         }
         for record in records {
             self.put_lane(record);
@@ -237,7 +237,7 @@ impl Bus {
         service.idle.clear();
         service.unowned.clear();
         service.suspects.clear();
-        service.wanted.clear();
+        service.awaiting_type.clear();
         service.widened_at = Position::ZERO;
         for instance in service.instances.values_mut() {
             instance.queue.clear();
@@ -250,20 +250,20 @@ impl Bus {
             service.frontier = Position::ZERO;
         }
         service.loaded = service.frontier;
-        self.gather.commit.services.push(service.record());
+        self.group_commit.commit.services.push(service.to_record());
         let lanes: Vec<Key> = service.lanes.sorted().map(|(key, _)| key.clone()).collect();
         for key in lanes {
             self.enqueue(name, &key);
         }
-        self.dirty.insert(name.clone());
+        self.dirty_services.insert(name.clone());
     }
 }
 
-fn recovering() -> AdminAnswer {
+fn recovering_error() -> AdminAnswer {
     error(ErrorCode::Unavailable, RECOVERING.to_owned(), TRY_AGAIN)
 }
 
-fn refusal_of(service: &Service, last: &LastChange, edit: &TypesEdit) -> Option<AdminAnswer> {
+fn validate_edit(service: &Service, last: &LastChange, edit: &TypesEdit) -> Option<AdminAnswer> {
     let (name, TypesEdit { add, give_up, from_beginning }) = (&service.name, edit);
     if *edit == TypesEdit::default() {
         return Some(error(ErrorCode::Malformed, "no change is named".to_owned(), "name at least one type"));

@@ -1,7 +1,7 @@
-//! Calls that were never tried stay so for the next bus, by a [record](crate::untried) in the log.
+//! Lets the next bus know which calls were never tried, by a [record](crate::untried) in the log.
 //!
 //! * A call is in doubt from its delivery on, until its courier gives it back as untried.
-//! * A bus that ends asks its couriers to give back what they have not begun.
+//! * A bus that shuts down asks its couriers to give back the calls that they have not begun.
 //! * The record is written when deliveries stop, and again with the next commit after a call was given back.
 //! * A bus that starts delivers no call before it has read its courier's record.
 
@@ -25,11 +25,11 @@ use crate::{
 /// The open calls of a courier that an attempt may have carried out.
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct CallsInDoubt {
-    /// All up to here; none for all that this bus has inherited.
+    /// All calls up to here are in doubt. `None` stands for the end of the log when this bus started.
     through: Option<Position>,
-    /// These later ones.
+    /// The later calls that are in doubt.
     later: BTreeSet<Position>,
-    /// The record of the former bus is being read.
+    /// Whether the record of the previous bus is still being read.
     pub(super) awaits_record: bool,
 }
 
@@ -49,7 +49,7 @@ impl Bus {
                 reads.push((name.clone(), read));
             }
             if service.is_paused {
-                self.records_due.insert(name.clone());
+                self.pending_untried_records.insert(name.clone());
             }
         }
         for (name, read) in reads {
@@ -57,8 +57,8 @@ impl Bus {
         }
     }
 
-    /// There is no page if the event is damaged.
-    pub(super) fn untried_calls_read(&mut self, name: &ServiceName, page: Option<&Page>) {
+    /// Takes the result of that read. `page` is `None` if the event is damaged.
+    pub(super) fn on_untried_calls_read(&mut self, name: &ServiceName, page: Option<&Page>) {
         let record = if self.config.planted.is(Bug::UntriedRecordOutlivesTerm) {
             page.and_then(UntriedCalls::in_page)
         } else {
@@ -69,68 +69,68 @@ impl Bus {
             Some(record) => CallsInDoubt { through: Some(record.after), later: record.except, awaits_record: false },
             None => CallsInDoubt::default(),
         };
-        self.plan_record(name);
-        self.dirty.insert(name.clone());
+        self.schedule_untried_record(name);
+        self.dirty_services.insert(name.clone());
     }
 
-    /// The process is about to end.
+    /// Stops all deliveries, because the process is shutting down.
     pub(super) fn drain(&mut self) {
         self.draining = true;
-        if !self.knows_routines {
+        if !self.has_routines {
             return;
         }
         for name in self.services.keys().cloned().collect::<Vec<_>>() {
             self.recall_calls(&name);
-            self.plan_record(&name);
+            self.schedule_untried_record(&name);
         }
     }
 
-    /// A call has come back, and no attempt can have carried it out.
-    pub(super) fn note_untried(&mut self, name: &ServiceName, call: Position) {
+    /// Records that a call was given back, and that no attempt can have carried it out.
+    pub(super) fn mark_untried(&mut self, name: &ServiceName, call: Position) {
         let Some(service) = self.services.existing_mut(name) else { return };
         service.in_doubt.remove(call);
-        self.plan_record(name);
+        self.schedule_untried_record(name);
     }
 
-    /// Notes the delivery of an event, if it is a call. Returns whether that was untried until now.
-    pub(super) fn hand_out(&mut self, name: &ServiceName, event: &Event) -> bool {
+    /// Marks a call as in doubt when it is delivered. Returns whether it was untried before; false for other events.
+    pub(super) fn mark_in_doubt(&mut self, name: &ServiceName, event: &Event) -> bool {
         if !is_call_of(&event.event_type, name) {
             return false;
         }
         let Some(Service { in_doubt, .. }) = self.services.existing_mut(name) else { return false };
-        event.position > in_doubt.through.unwrap_or(self.inherited) && in_doubt.later.insert(event.position)
+        event.position > in_doubt.through.unwrap_or(self.position_at_start) && in_doubt.later.insert(event.position)
     }
 
-    /// Has the record of a courier written, if nothing is delivered to it.
-    pub(super) fn plan_record(&mut self, name: &ServiceName) {
+    /// Schedules a courier's record of untried calls, if deliveries to it have stopped.
+    pub(super) fn schedule_untried_record(&mut self, name: &ServiceName) {
         if self.draining || self.services.existing(name).is_some_and(|service| service.is_paused) {
-            self.records_due.insert(name.clone());
+            self.pending_untried_records.insert(name.clone());
         }
     }
 
-    /// Waits while a commit is under way, so that each commit has at most one record of a courier.
-    pub(super) fn write_due_records(&mut self) {
-        if self.records_due.is_empty() || self.gather.is_under_way() {
+    /// Writes the scheduled records. Waits while a commit is in flight, so that each commit has at most one for a courier.
+    pub(super) fn write_untried_records(&mut self) {
+        if self.pending_untried_records.is_empty() || self.group_commit.is_in_flight() {
             return;
         }
-        for name in std::mem::take(&mut self.records_due) {
-            if let Some(record) = self.record_of(&name) {
-                self.system_event(&name, CALLS_UNTRIED, None, &serde_json::json!(record));
+        for name in std::mem::take(&mut self.pending_untried_records) {
+            if let Some(record) = self.build_untried_record(&name) {
+                self.append_system_event(&name, CALLS_UNTRIED, None, &serde_json::json!(record));
             }
         }
     }
 
-    fn record_of(&mut self, name: &ServiceName) -> Option<UntriedCalls> {
+    fn build_untried_record(&mut self, name: &ServiceName) -> Option<UntriedCalls> {
         let service = self.services.existing_mut(name)?;
-        let gets_nothing = self.draining || service.is_paused;
-        if !self.knows_routines || !gets_nothing || !makes_calls(service) || service.in_doubt.awaits_record {
+        let is_stopped = self.draining || service.is_paused;
+        if !self.has_routines || !is_stopped || !makes_calls(service) || service.in_doubt.awaits_record {
             return None;
         }
         if service.lanes.is_empty() && service.loaded == self.knowledge.durable {
-            // These have ended after the former bus wrote its record.
+            // No call is left, so these have ended since the previous bus wrote its record.
             service.in_doubt.later.clear();
         }
         let CallsInDoubt { through, later, .. } = &service.in_doubt;
-        Some(UntriedCalls::new(name.clone(), self.term, through.unwrap_or(self.inherited), later))
+        Some(UntriedCalls::new(name.clone(), self.term, through.unwrap_or(self.position_at_start), later))
     }
 }

@@ -1,4 +1,4 @@
-//! What only the bus knows about lanes and services. [`crate::why`] puts it into words.
+//! Collects facts about lanes and services that only the running bus knows. [`crate::why`] puts them into words.
 
 use super::{
     Bus, admin,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Bus {
-    /// The facts; none if there is no such service.
+    /// The facts about one lane; `None` if there is no such service.
     pub(super) fn lane_facts(&self, name: &ServiceName, key: Key) -> Option<LaneFacts> {
         let service = self.services.get(name)?;
         let lane = service.lanes.get(&key);
@@ -26,13 +26,13 @@ impl Bus {
             open: lane.and_then(|lane| self.open_facts(lane)),
             suspect: lane.and_then(|lane| self.suspect_facts(lane)),
             loaded: service.loaded,
-            instances: admin::instances(service),
+            instances: admin::instance_statuses(service),
         };
         Some(LaneFacts {
             service: name.clone(),
             key,
             types: service.types.clone(),
-            frontier: service.frontier_now(),
+            frontier: service.current_frontier(),
             next_version: lane.map(|lane| lane.pending.front().map_or(lane.next_version, |first| first.event.version)),
             failures: lane.map_or(0, |lane| lane.failures),
             parked: lane.and_then(|lane| lane.parked.clone()),
@@ -40,10 +40,10 @@ impl Bus {
         })
     }
 
-    /// What waits for a service. It takes a walk over its lanes.
+    /// The facts about what waits for a service. This scans all of its lanes.
     pub(super) fn service_facts(&self, service: &Service) -> ServiceFacts {
-        let mut facts = ServiceFacts::of_records(service.record(), &[]);
-        facts.instances = Some(admin::instances(service));
+        let mut facts = ServiceFacts::of_records(service.to_record(), &[]);
+        facts.instances = Some(admin::instance_statuses(service));
         facts.loaded = service.loaded;
         facts.pause = crate::pause::of_head(&service.head);
         facts.retries_parked = service.retries_parked();
@@ -58,7 +58,7 @@ impl Bus {
                 facts.conflicts_in_a_row = facts.conflicts_in_a_row.max(open.conflicts);
             }
             if lane.spilled {
-                let has_stopped = lane.is_blocked() || lane.paused.is_some() || lane.wants.is_some();
+                let has_stopped = lane.is_blocked() || lane.paused.is_some() || lane.awaited_type.is_some();
                 facts.add_spilled(key, lane.loaded_version(), has_stopped && lane.pending.is_empty());
             }
             if let Some(reason) = &lane.parked {
@@ -75,9 +75,9 @@ impl Bus {
 
     pub(super) fn outlook(&self, name: &ServiceName, key: &Key) -> Outlook {
         let Some(service) = self.services.get(name) else { return Outlook::default() };
-        let is_probed = service.lanes.get(key).is_some_and(|lane| service.probes(lane, &self.config.limits));
+        let is_probed = service.lanes.get(key).is_some_and(|lane| service.will_probe(lane, &self.config.limits));
         let next_probe_ms = service.probing.next_at.map(|at| self.until_ms(at));
-        let (is_paused, suspects_restore) = (service.is_paused, self.suspects_restore);
+        let (is_paused, suspects_restore) = (service.is_paused, self.is_restore_suspected);
         Outlook { is_paused, retries_parked: service.retries_parked(), is_probed, next_probe_ms, suspects_restore }
     }
 

@@ -40,19 +40,19 @@ pub fn date(day_number: u64) -> (u64, u64, u64) {
 
 /// `2026-11-21T08:15:30.250Z`, to the millisecond.
 pub fn rfc3339_millis(time: WallTime) -> String {
-    format!("{}.{:03}Z", to_the_second(time), time.0 / 1_000 % 1_000)
+    format!("{}.{:03}Z", format_seconds(time), time.0 / 1_000 % 1_000)
 }
 
 /// `2026-11-21T08:15:30.250417Z`, to the microsecond.
 pub fn rfc3339_micros(time: WallTime) -> String {
-    format!("{}.{:06}Z", to_the_second(time), time.0 % MICROS_PER_SECOND)
+    format!("{}.{:06}Z", format_seconds(time), time.0 % MICROS_PER_SECOND)
 }
 
-fn to_the_second(time: WallTime) -> String {
+fn format_seconds(time: WallTime) -> String {
     let seconds = time.0 / MICROS_PER_SECOND;
     let (year, month, day) = date(seconds / DAY_SECONDS);
-    let of_day = seconds % DAY_SECONDS;
-    let (hour, minute, second) = (of_day / 3_600, of_day / 60 % 60, of_day % 60);
+    let second_of_day = seconds % DAY_SECONDS;
+    let (hour, minute, second) = (second_of_day / 3_600, second_of_day / 60 % 60, second_of_day % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
 }
 

@@ -42,15 +42,15 @@ pub fn parse(text: &str) -> Option<ParsedTime> {
     let (clock, fraction) = clock.split_once('.').map_or((clock, None), |(clock, fraction)| (clock, Some(fraction)));
     let (sign, offset) = zone.split_at(1);
 
-    let [year @ ..=9_999, month, day] = numbers(date, '-')?[..] else { return None };
-    let local = day_number(year, month, day)? * DAY_SECONDS + seconds(clock)?;
+    let [year @ ..=9_999, month, day] = parse_numbers(date, '-')?[..] else { return None };
+    let local = day_number(year, month, day)? * DAY_SECONDS + parse_clock(clock)?;
     let utc = match sign {
-        "+" => local.checked_sub(seconds(offset)?)?,
-        "-" => local + seconds(offset)?,
+        "+" => local.checked_sub(parse_clock(offset)?)?,
+        "-" => local + parse_clock(offset)?,
         _ if offset.is_empty() => local,
         _ => return None,
     };
-    let (micros, rounding) = micros(fraction.unwrap_or_default())?;
+    let (micros, rounding) = parse_fraction(fraction.unwrap_or_default())?;
     let time = WallTime(utc * MICROS_PER_SECOND + micros);
 
     let is_rfc3339 = has_widths(date, '-', &[4, 2, 2])
@@ -62,8 +62,8 @@ pub fn parse(text: &str) -> Option<ParsedTime> {
 }
 
 /// Reads `12:00` or `12:00:30`. The second 60 is a leap second, and counts as the first of the next minute.
-fn seconds(clock: &str) -> Option<u64> {
-    match numbers(clock, ':')?[..] {
+fn parse_clock(clock: &str) -> Option<u64> {
+    match parse_numbers(clock, ':')?[..] {
         [hour @ 0..24, minute @ 0..60] => Some(hour * 3_600 + minute * 60),
         [hour @ 0..24, minute @ 0..60, second @ 0..=60] => Some(hour * 3_600 + minute * 60 + second),
         _ => None,
@@ -71,19 +71,19 @@ fn seconds(clock: &str) -> Option<u64> {
 }
 
 /// Returns the microseconds of a fraction, and what nines in its missing digits would add.
-fn micros(fraction: &str) -> Option<(u64, u64)> {
+fn parse_fraction(fraction: &str) -> Option<(u64, u64)> {
     if fraction.is_empty() {
         return Some((0, 0));
     }
     if !is_digits(fraction) {
         return None;
     }
-    let kept = &fraction[..fraction.len().min(FRACTION_DIGITS)];
-    let unit = 10_u64.pow((FRACTION_DIGITS - kept.len()) as u32);
-    Some((kept.parse::<u64>().ok()? * unit, unit - 1))
+    let digits = &fraction[..fraction.len().min(FRACTION_DIGITS)];
+    let unit = 10_u64.pow((FRACTION_DIGITS - digits.len()) as u32);
+    Some((digits.parse::<u64>().ok()? * unit, unit - 1))
 }
 
-fn numbers(text: &str, separator: char) -> Option<Vec<u64>> {
+fn parse_numbers(text: &str, separator: char) -> Option<Vec<u64>> {
     // `parse` alone would take a sign.
     text.split(separator).map(|part| part.parse().ok().filter(|_| is_digits(part))).collect()
 }

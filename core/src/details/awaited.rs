@@ -23,7 +23,7 @@ pub struct AwaitedEvent {
     /// Fields that its data must have. Values are compared as texts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data: BTreeMap<String, String>,
-    /// The request is sent no sooner than so many microseconds after the event.
+    /// The request is sent at least this many microseconds after the event.
     #[serde(default)]
     pub delay_us: u64,
 }
@@ -52,14 +52,14 @@ impl AwaitedEvent {
         self
     }
 
-    /// The request is sent no sooner than so long after the event.
+    /// The request is sent at least `delay` after the event.
     #[must_use]
     pub fn delay(mut self, delay: Duration) -> Self {
         self.delay_us = u64::try_from(delay.as_micros()).unwrap_or(u64::MAX);
         self
     }
 
-    /// A copy in which the key and the value of each field are replaced.
+    /// A copy in which `fill` has replaced the key and the value of each field.
     #[doc(hidden)]
     #[must_use]
     pub fn filled(&self, mut fill: impl FnMut(&str) -> String) -> Self {
@@ -77,8 +77,8 @@ impl fmt::Display for AwaitedEvent {
         if let Some(key) = &self.key {
             write!(f, " of {key}")?;
         }
-        for (place, (name, value)) in self.data.iter().enumerate() {
-            write!(f, " {} {name} = {value}", if place == 0 { "with" } else { "and" })?;
+        for (index, (name, value)) in self.data.iter().enumerate() {
+            write!(f, " {} {name} = {value}", if index == 0 { "with" } else { "and" })?;
         }
         Ok(())
     }
@@ -92,9 +92,9 @@ impl fmt::Display for AwaitedEvent {
 pub struct AwaitedTimers {
     /// A timer counts if its key or its name has one of these as a word.
     pub ids: Vec<String>,
-    /// So many of them fire first.
+    /// How many of them must fire first.
     pub count: usize,
-    /// The request is sent no sooner than so many microseconds after the last of them.
+    /// The request is sent at least this many microseconds after the last of them.
     #[serde(default)]
     pub delay_us: u64,
 }

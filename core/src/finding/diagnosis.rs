@@ -1,4 +1,4 @@
-//! A violation as a bug report: its title, expected beside actual, and the lines to look at.
+//! Presents a violation as a bug report: a title, expected and actual values, and the source lines to look at.
 //!
 //! * The **title** names the mistake if the steps show a pattern. Otherwise it names the harm and its occasion (`title`).
 //! * A **suspect** is a step with a [`Role`] whose source is known. If that is in a helper, its place is the helper's caller.
@@ -17,7 +17,7 @@ use crate::{
     trace::{InProgram, Record, What},
 };
 
-/// A reader tries no more lines than these.
+/// At most this many suspects are listed, since a reader would not try more.
 const SUSPECTS_MAX: usize = 3;
 
 /// What a reader needs to fix a violation.
@@ -35,7 +35,7 @@ pub struct Diagnosis {
     /// The sentences that name the pattern and its remedy.
     pub pattern: Option<String>,
     mistake: Option<String>,
-    /// A step with a role has no source, or it is not known which read a write acts on.
+    /// Whether evidence is missing: a step with a role has no source, or it is unknown which read a write acts on.
     is_partial: bool,
 }
 
@@ -60,7 +60,7 @@ pub struct Suspect {
     pub source: Source,
 }
 
-/// The part that a step has in a mistake. Those at which the usual remedy applies come first.
+/// The part that a step plays in a mistake. The roles at which the usual remedy applies come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -90,12 +90,12 @@ pub enum Role {
 }
 
 impl Diagnosis {
-    /// That of a finding with its own story.
+    /// The diagnosis of a finding, from the finding's own story.
     pub fn of(finding: &Finding) -> Self {
         Self::of_story(&finding.story, Some(finding))
     }
 
-    /// That of the violation of a run with these records.
+    /// The diagnosis of the violation of a run with these records.
     pub fn of_run(records: &[Record], story: &[Line]) -> Self {
         let finding = records.iter().rev().find_map(|record| match &record.what {
             What::Program(InProgram::Found(finding)) if finding.severity == Severity::Violation => Some(&**finding),
@@ -104,11 +104,11 @@ impl Diagnosis {
         Self::of_story(story, finding)
     }
 
-    /// Only a comparison with calm runs has a finding.
+    /// The diagnosis of a story. There is a `finding` only if the violation came from a comparison with calm runs.
     pub fn of_story(story: &[Line], finding: Option<&Finding>) -> Self {
         let mut diagnosis = Self::default();
         for line in story {
-            diagnosis.add(line);
+            diagnosis.add_line(line);
         }
         let mut likeliest_first: Vec<&Line> = story.iter().collect();
         likeliest_first.sort_by_key(|line| (line.rank, line.role));
@@ -120,24 +120,24 @@ impl Diagnosis {
         diagnosis.is_partial |= matches!(diagnosis.suspects[..], [Suspect { role: Role::StaleWrite, .. }]);
         let title = match (&diagnosis.mistake, finding) {
             (Some(mistake), Some(finding)) => Some(format!("{mistake} in {}", finding.route)),
-            (None, Some(finding)) => Some(title::of(finding)),
+            (None, Some(finding)) => Some(title::for_finding(finding)),
             (mistake, None) => mistake.clone(),
         };
         diagnosis.title = title.map(|title| readable(&title).into_owned());
         diagnosis
     }
 
-    /// The one line that stands for it.
+    /// The single source line that best represents the diagnosis.
     pub fn place(&self) -> Option<&Source> {
         self.suspects.first().map(|suspect| &suspect.source).or_else(|| self.sources.last().map(outermost))
     }
 
-    /// Whether both are shown as one.
+    /// Whether both point to the same source lines, and so are shown as one.
     pub fn has_lines_of(&self, other: &Self) -> bool {
         let has_same_mistake = self.mistake.is_some() && self.mistake == other.mistake;
         let is_certain = has_same_mistake || !(self.is_partial || other.is_partial);
         let has_same_suspects = !self.suspects.is_empty() && self.suspects == other.suspects;
-        is_certain && (has_same_suspects || !self.sources.is_empty() && self.places() == other.places())
+        is_certain && (has_same_suspects || !self.sources.is_empty() && self.source_lines() == other.source_lines())
     }
 
     /// Adds a less likely suspect, if it is new and there is room.
@@ -148,11 +148,11 @@ impl Diagnosis {
         }
     }
 
-    fn places(&self) -> BTreeSet<(&str, u32)> {
+    fn source_lines(&self) -> BTreeSet<(&str, u32)> {
         self.sources.iter().map(outermost).map(|source| (source.path.as_str(), source.line)).collect()
     }
 
-    fn add(&mut self, line: &Line) {
+    fn add_line(&mut self, line: &Line) {
         self.comparisons.extend(line.comparison.as_deref().cloned());
         if line.kind == LineKind::Pattern {
             (self.pattern, self.mistake) = (Some(line.text.clone()), line.mistake.clone());
@@ -179,7 +179,7 @@ impl Comparison {
 }
 
 impl Role {
-    /// The rest of a sentence that begins with the line.
+    /// What the step does, as the rest of a sentence whose subject is its source line.
     pub const fn words(self) -> &'static str {
         match self {
             Self::RepeatedCall => "makes the call that is repeated",

@@ -1,7 +1,7 @@
-//! Where a wrong value shows.
+//! The location at which a wrong value shows: in a response, a table, or the calls to a provider.
 //!
-//! A password may be equal to a name of the application. That name is masked, keeps a digest of its true text, and is compared
-//! by that. A secret that the application uses as data, such as a token that is a key of a response, is erased without a digest.
+//! A password may happen to equal a name in the application. That name is then masked, but keeps a digest of its true text for
+//! comparisons. A secret that the application uses as data, such as a token that is a key in a response, gets no digest.
 
 use std::fmt;
 
@@ -33,7 +33,7 @@ pub struct Name {
 }
 
 impl Location {
-    /// These stand in the place of a field's name. Acceptances quote them.
+    /// These are used instead of a field's name. Acceptances quote them.
     pub const BODY: &str = "the body";
     pub const STATUS: &str = "the status";
     pub const ROWS: &str = "rows";
@@ -91,22 +91,22 @@ impl Location {
         }
     }
 
-    /// Masks the name that an application may make of what it is sent: a key in a response, or the path of a call.
+    /// Masks the name that an application may derive from its input: a key in a response, or the path of a call.
     pub fn mask_data(&mut self, masked: &dyn Fn(&str) -> String) {
         if let Self::Response { field: name, .. } | Self::Calls { route: name, .. } = self {
             name.mask(masked);
         }
     }
 
-    /// Like [`mask_data`](Self::mask_data), for secrets that are values. They have no part in what a location is.
+    /// Like [`mask_data`](Self::mask_data), for secrets that are values. They do not identify a location, so no digest is kept.
     pub fn erase_data(&mut self, masked: &dyn Fn(&str) -> String) {
         if let Self::Response { field: name, .. } | Self::Calls { route: name, .. } = self {
             name.text = masked(&name.text);
         }
     }
 
-    /// The field without the read that shows it, so that a finding keeps its id when a read is renamed. Ids are released, and
-    /// those of a route that names its service, as `GET /stats of api`, lack only that service.
+    /// The field without the route that shows it, so that a finding keeps its id when that route is renamed. Released ids must
+    /// not change: if a route names its service, as in `GET /stats of api`, only that service is left out.
     pub(super) fn part_of_id(&self) -> String {
         let mut text = self.to_string();
         text.truncate(text.rfind(" of ").unwrap_or(text.len()));
@@ -136,12 +136,12 @@ impl fmt::Display for Location {
 }
 
 impl Name {
-    /// It loses the signs that stand between the locations of a message.
+    /// Removes or replaces the characters that separate locations in a message.
     pub fn new(text: &str) -> Self {
         Self { text: text.replace(char::is_control, " ").replace('·', ".").replace(" =", "="), digest: None }
     }
 
-    /// Whether both are one name. Equal masked texts count too: an acceptance has only those, and a token may be replaced.
+    /// Whether both are the same name. Equal masked texts count too: an acceptance has only those, and a token may be replaced.
     pub fn is(&self, other: &Self) -> bool {
         let is_masked = self.digest.is_some() || other.digest.is_some();
         self.text == other.text || is_masked && self.true_digest() == other.true_digest()

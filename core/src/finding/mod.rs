@@ -1,7 +1,7 @@
-//! What a trial has found, as plain data. Whatever groups, accepts or shows a finding reads these fields, and never its words.
+//! What a trial has found, as plain data. Code that groups, accepts or shows a finding reads its fields, never its wording.
 //!
-//! The judge of trials makes a finding, and the last record of the run carries it. [Masking](Finding::mask) changes what is
-//! shown and saved, and nothing that a finding is known by.
+//! The judge of trials creates a finding, and the last record of the run carries it. [Masking](Finding::mask) hides secrets
+//! in what is shown and saved, but changes nothing that identifies the finding.
 
 mod diagnosis;
 mod location;
@@ -25,7 +25,7 @@ pub use self::{
 };
 use crate::digest::digest_of;
 
-/// How a trial differs from all calm runs.
+/// How a trial differs from all calm runs, which are those without faults.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Finding {
@@ -33,7 +33,7 @@ pub struct Finding {
     pub id: u32,
     pub verdict: Verdict,
     pub severity: Severity,
-    /// The route whose work was held or struck. Acceptances name it, so it is never masked.
+    /// The route whose work was delayed or interrupted. Acceptances name it, so it is never masked.
     pub route: String,
     pub kind: TrialKind,
     /// The host, if the verdict is about that and not about the route.
@@ -46,7 +46,7 @@ pub struct Finding {
     /// Its worst difference, as the beginning of a title: `Missing row of orders`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub harm: Option<String>,
-    /// What the tried requests have got; 0 for no response.
+    /// The HTTP statuses of the requests under test; 0 for no response.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statuses: Vec<u16>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -80,7 +80,7 @@ pub enum TrialKind {
 }
 
 impl Finding {
-    /// One that has no words yet. The locations must not be masked, since its id is made of them.
+    /// A finding without any text yet. The locations must not be masked, since its id is derived from them.
     pub fn new(
         verdict: Verdict,
         severity: Severity,
@@ -98,7 +98,7 @@ impl Finding {
         Self { id, verdict, severity, route: route.to_owned(), kind, host, differs, summary, harm, statuses, story }
     }
 
-    /// Passes its words, and the names in its locations, through a function that hides secrets.
+    /// Passes its texts, and the names in its locations, through a function that hides secrets.
     pub fn mask(&mut self, masked: &dyn Fn(&str) -> String) {
         self.summary = masked(&self.summary);
         self.harm = self.harm.as_deref().map(masked);
@@ -116,13 +116,13 @@ impl Finding {
         }
     }
 
-    /// Whether a violation of this property is its own. A run may also fail in another way after a warning.
+    /// Whether this finding is the violation of `property`. After a warning, a run may also fail for another reason.
     pub fn violates(&self, property: &str) -> bool {
         self.severity == Severity::Violation && self.verdict.name() == property
     }
 }
 
-/// All of it in one sentence.
+/// The whole finding in one sentence.
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.route, self.summary)
@@ -130,7 +130,7 @@ impl fmt::Display for Finding {
 }
 
 impl TrialKind {
-    /// Whether it only changes when things happen, and nothing fails.
+    /// Whether the trial only changes when things happen, and injects no failure.
     pub const fn is_race(self) -> bool {
         match self {
             Self::Timing | Self::Hold | Self::SlowCall | Self::Delay | Self::Twice | Self::Swapped => true,

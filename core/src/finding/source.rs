@@ -1,4 +1,4 @@
-//! Where in the application's code a step was made.
+//! The line of the application's source code that made a step.
 //!
 //! A source is only shown. It is no part of a finding's id or of a run's fingerprint, so an edit that moves a line changes neither.
 
@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// So many lines are shown on each side of a source.
+/// This many lines are shown on each side of a source.
 const LINES_AROUND: usize = 3;
 
 /// A line of the checkout. Its texts are masked, and have no control characters.
@@ -29,7 +29,7 @@ pub struct Source {
     /// A few lines below it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
-    /// The line that has called it, if this one is in a helper that serves several.
+    /// The calling line, if this line is in a helper that has several callers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<Box<Source>>,
 }

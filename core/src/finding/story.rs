@@ -1,4 +1,4 @@
-//! The lines of a story. The terminal and the pages lay them out by their kinds.
+//! The lines of a story, which explains a violation. The terminal and the viewer's pages lay them out by their kinds.
 
 use std::{
     fmt,
@@ -14,13 +14,13 @@ use super::{Comparison, Role, Source, outermost, reworded};
 pub struct Line {
     pub kind: LineKind,
     pub text: String,
-    /// It tells one of the few steps that decide the outcome.
+    /// Whether it describes one of the few steps that decide the outcome.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deciding: bool,
     /// Where the application has made that step, if that is certain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Box<Source>>,
-    /// The part that its step has in the mistake.
+    /// The part that its step plays in the mistake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// Of two lines with a role, that with the lower rank is the likelier mistake. Equal ranks go by their roles.
@@ -32,7 +32,7 @@ pub struct Line {
     /// The name of a pattern, as the beginning of a title: `Lost update of accounts.balance`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mistake: Option<String>,
-    /// What a campaign's report says in its place. If that is empty, only a replay and a page have the line.
+    /// A shorter text for a campaign's report. If it is empty, only a replay and a page show the line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brief: Option<String>,
 }
@@ -41,18 +41,18 @@ pub struct Line {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum LineKind {
-    /// The tried request. The next line completes its sentence.
+    /// The request under test. The next line completes its sentence.
     Request,
     Sentence,
-    /// It stands above the differences.
+    /// The heading above the differences.
     DifferencesHeading,
     /// A difference from a calm run.
     Difference,
     /// A difference in rows that the summary does not name. It mostly repeats what a response shows.
     FurtherRow,
-    /// It stands above steps or details.
+    /// A heading above steps or details.
     Heading,
-    /// A step of the told requests. A page draws these side by side.
+    /// A step of the requests that the story describes. A page draws these side by side.
     Step,
     /// It belongs to the line above, as the output of a program does.
     Detail,
@@ -77,7 +77,7 @@ impl LineKind {
     }
 }
 
-/// Only its words are part of a fingerprint.
+/// Only its kind and its text are part of a fingerprint.
 impl Hash for Line {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.kind, &self.text).hash(state);
@@ -96,7 +96,7 @@ impl fmt::Display for Line {
     }
 }
 
-/// A story as it is shown: the tried request is joined with what was done to it, and sentences are [`reworded`].
+/// A story as it is shown: the request under test is joined with what was done to it, and sentences are [`reworded`].
 pub fn whole_sentences(story: &[Line]) -> Vec<Line> {
     let mut story = story.to_vec();
     for line in &mut story {
@@ -112,8 +112,8 @@ pub fn whole_sentences(story: &[Line]) -> Vec<Line> {
     }
 }
 
-/// A story as plain text. The source of a deciding step stands below it, with its code. Any other source is only named, and so is
-/// one that was shown before.
+/// A story as plain text. The source of a deciding step is printed below it, with its code. Any other source is only
+/// named, and so is one that was shown before.
 pub fn as_text(story: &[Line]) -> Vec<String> {
     const INDENTATION: &str = "         ";
     let (mut text, mut shown) = (Vec::new(), Vec::new());

@@ -2,7 +2,7 @@
 
 use super::{Finding, TrialKind, Verdict};
 
-pub(super) fn of(finding: &Finding) -> String {
+pub(super) fn for_finding(finding: &Finding) -> String {
     let Finding { verdict, route, kind, .. } = finding;
     let (harm, host) = (harm(finding), finding.host.as_deref().unwrap_or("a host"));
     match verdict {
@@ -27,7 +27,7 @@ pub(super) fn of(finding: &Finding) -> String {
     }
 }
 
-/// The finding of an earlier release knows only where it differs.
+/// The harm for a title. A finding that an earlier release has saved has none, only the locations that differ.
 fn harm(finding: &Finding) -> String {
     match (&finding.harm, finding.differs.iter().flatten().next()) {
         (Some(harm), _) => harm.clone(),
@@ -59,8 +59,8 @@ mod tests {
         let differs = vec![vec![Location::in_table(None, "items")]];
         let mut finding =
             Finding::new(Verdict::AllOrNothing, Severity::Violation, "POST /a", TrialKind::Strike, differs);
-        assert_eq!(of(&finding), "Difference in rows of table items when POST /a is interrupted");
+        assert_eq!(for_finding(&finding), "Difference in rows of table items when POST /a is interrupted");
         finding.harm = Some("Missing row of items".to_owned());
-        assert_eq!(of(&finding), "Missing row of items when POST /a is interrupted");
+        assert_eq!(for_finding(&finding), "Missing row of items when POST /a is interrupted");
     }
 }

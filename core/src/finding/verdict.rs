@@ -157,12 +157,12 @@ impl Verdict {
         )
     }
 
-    /// Whether it says that its trial could not see what it was to test.
+    /// Whether it means that the trial could not observe what it was meant to test.
     pub const fn is_blind(self) -> bool {
         matches!(self, Self::StepIsMissed | Self::RowsUnread)
     }
 
-    /// Whether it says that the state is wrong, which time may mend.
+    /// Whether it means that the state is wrong in a way that may repair itself with time.
     pub const fn may_mend(self) -> bool {
         matches!(
             self,

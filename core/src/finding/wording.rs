@@ -1,10 +1,10 @@
-//! The words in which people read a finding.
+//! Rewords the recorded sentences of a finding for display.
 //!
 //! The sentences of a finding are recorded. They are part of a run's fingerprint, and an acceptance may quote them, so they stay
 //! as they were released. Where the manual has another word, the terminal and the pages replace the phrase when they show it.
 //!
-//! A sentence also quotes the application's data. What stands in double quotes is never changed. For other data, each phrase
-//! here is long enough to be Dacapo's own.
+//! A sentence also quotes the application's data. Text in double quotes is never changed. Other data is safe because each
+//! phrase here is long enough to come only from Dacapo.
 
 use std::ops::Range;
 
@@ -49,16 +49,16 @@ const PHRASES: &[(&str, &str)] = &[
 
 /// A recorded sentence in the words of the manual.
 pub fn reworded(recorded: &str) -> String {
-    let (mut text, mut done) = (String::new(), 0);
-    for quoted in quotations(recorded) {
-        text.push_str(&replace_phrases(&recorded[done..quoted.start]));
-        done = quoted.end;
+    let (mut text, mut copied) = (String::new(), 0);
+    for quoted in quoted_ranges(recorded) {
+        text.push_str(&replace_phrases(&recorded[copied..quoted.start]));
+        copied = quoted.end;
         text.push_str(&recorded[quoted]);
     }
-    text + &replace_phrases(&recorded[done..])
+    text + &replace_phrases(&recorded[copied..])
 }
 
-/// A finding's summary with the differences as its story tells them: `is 1, expected 2` for the recorded `is 1, but 2`.
+/// A finding's summary with the differences worded as in its story: `is 1, expected 2` for the recorded `is 1, but 2`.
 #[doc(hidden)]
 pub fn with_expected(summary: &str, story: &[Line]) -> String {
     let mut summary = summary.to_owned();
@@ -70,8 +70,8 @@ pub fn with_expected(summary: &str, story: &[Line]) -> String {
     summary
 }
 
-/// The strings in double quotes. If one was shortened and has lost its end, none can be told from the text between them.
-fn quotations(text: &str) -> Vec<Range<usize>> {
+/// The ranges of the strings in double quotes. Empty if a quote is unclosed, since inside and outside cannot be told apart.
+fn quoted_ranges(text: &str) -> Vec<Range<usize>> {
     let (mut found, mut start) = (Vec::new(), None);
     let mut bytes = text.bytes().enumerate();
     while let Some((at, byte)) = bytes.next() {
@@ -88,8 +88,8 @@ fn quotations(text: &str) -> Vec<Range<usize>> {
     if start.is_some() { Vec::new() } else { found }
 }
 
-fn replace_phrases(own: &str) -> String {
-    let mut text = own.to_owned();
+fn replace_phrases(unquoted: &str) -> String {
+    let mut text = unquoted.to_owned();
     for (phrase, shown) in PHRASES {
         text = text.replace(phrase, shown);
     }

@@ -1,4 +1,4 @@
-//! JSON texts that are inspected without being changed.
+//! Inspects JSON texts without changing them.
 //!
 //! Every reader must be able to read what is in the log, and valid syntax is not enough for that: `"\ud83d"` is half of
 //! a character, `1e400` does not fit into the numbers of most languages, and readers limit the depth. [`flaw`] finds
@@ -18,11 +18,11 @@ pub use value::{Value, same, unescaped};
 
 use crate::limits::DATA_DEPTH_MAX;
 
-/// What stands for half of a character where a text must be read all the same.
+/// The escape that replaces half of a surrogate pair where a text must be read anyway.
 const REPLACEMENT: &str = "\\ufffd";
 
-/// The number that is read for one that is larger than readers take.
-const LARGEST: &str = "1.7976931348623157e308";
+/// The number that replaces one that is too large for readers.
+const LARGEST_NUMBER: &str = "1.7976931348623157e308";
 
 /// No number with fewer digits than this and without an exponent is too large.
 const DIGITS_SAFE: usize = 300;
@@ -47,7 +47,7 @@ pub struct Unreadable {
     pub line: usize,
     /// The character of the line, from 1.
     pub column: usize,
-    /// What stands there, shortened.
+    /// The text at that place, shortened.
     pub found: String,
 }
 
@@ -74,60 +74,60 @@ impl fmt::Display for Unreadable {
     }
 }
 
-/// How much of what cannot be read is shown.
+/// At most this many bytes of the unreadable text are shown.
 const SHOWN_MAX: usize = 24;
 
 /// The first place of a JSON text that some reader cannot take; none if everyone can read it.
 pub fn flaw(text: &str) -> Option<Unreadable> {
     let mut first = None;
-    walk(text, |at, flaw| {
+    scan_flaws(text, |at, flaw| {
         first = Some((at, flaw));
         ControlFlow::Break(())
     });
     let (at, flaw) = first?;
     let before = &text[..at.start];
-    let line_begins = before.rfind('\n').map_or(0, |end| end + 1);
+    let line_start = before.rfind('\n').map_or(0, |end| end + 1);
     let found = &text[at];
     let found = if found.len() > SHOWN_MAX { format!("{}…", &found[..SHOWN_MAX]) } else { found.to_owned() };
     Some(Unreadable {
         flaw,
         line: before.matches('\n').count() + 1,
-        column: before[line_begins..].chars().count() + 1,
+        column: before[line_start..].chars().count() + 1,
         found,
     })
 }
 
-/// The text as everyone can read it: with U+FFFD for half of a character, and the largest number for a larger one. It
-/// is the text itself if nothing is wrong with it, and in nearly all cases. Depth stays as it is.
+/// The text in a form that everyone can read: U+FFFD replaces half of a character, and the largest number replaces a
+/// larger one. A text without such flaws, as nearly all are, is borrowed unchanged. Excess depth is not repaired.
 pub fn readable(text: &str) -> Cow<'_, str> {
-    let (mut fixed, mut done) = (String::new(), 0);
-    walk(text, |at, flaw| {
-        let instead = match flaw {
+    let (mut fixed, mut copied) = (String::new(), 0);
+    scan_flaws(text, |at, flaw| {
+        let replacement = match flaw {
             Flaw::HalfCharacter => REPLACEMENT.to_owned(),
-            Flaw::HugeNumber if text[at.clone()].starts_with('-') => format!("-{LARGEST}"),
-            Flaw::HugeNumber => LARGEST.to_owned(),
+            Flaw::HugeNumber if text[at.clone()].starts_with('-') => format!("-{LARGEST_NUMBER}"),
+            Flaw::HugeNumber => LARGEST_NUMBER.to_owned(),
             Flaw::TooDeep => return ControlFlow::Continue(()),
         };
-        fixed.push_str(&text[done..at.start]);
-        fixed.push_str(&instead);
-        done = at.end;
+        fixed.push_str(&text[copied..at.start]);
+        fixed.push_str(&replacement);
+        copied = at.end;
         ControlFlow::Continue(())
     });
-    if done == 0 {
+    if copied == 0 {
         return Cow::Borrowed(text);
     }
-    fixed.push_str(&text[done..]);
+    fixed.push_str(&text[copied..]);
     Cow::Owned(fixed)
 }
 
-/// The text on one line, for formats whose lines are values. A payload keeps the text that it came as, line breaks
-/// between its tokens included; within JSON strings there are none.
+/// The text on one line, for formats with one value per line. This is needed because a payload keeps its original
+/// text, including line breaks between tokens. JSON strings contain none, so they are not affected.
 pub fn one_line(text: String) -> String {
     if text.contains('\n') || text.contains('\r') { text.replace(['\r', '\n'], " ") } else { text }
 }
 
-/// Tells of every flaw of a text whose grammar is right. Everything that it tells of is ASCII.
-fn walk(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()>) {
+/// Calls `report` for every flaw of a syntactically valid text. Each reported range is ASCII.
+fn scan_flaws(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()>) {
     let bytes = text.as_bytes();
     let (mut at, mut depth) = (0, 0_usize);
     while let Some(byte) = bytes.get(at) {
@@ -139,7 +139,7 @@ fn walk(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()
                     match byte {
                         b'"' => break,
                         b'\\' => {
-                            let (length, half) = escape(&bytes[at..]);
+                            let (length, half) = measure_escape(&bytes[at..]);
                             if half && report(at..at + length, Flaw::HalfCharacter).is_break() {
                                 return;
                             }
@@ -154,7 +154,7 @@ fn walk(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()
             b'[' | b'{' => {
                 at += 1;
                 depth += 1;
-                // Told once for each place where the limit is passed.
+                // This is reported once for each place where the limit is exceeded.
                 (depth == DATA_DEPTH_MAX + 1).then_some(Flaw::TooDeep)
             }
             b']' | b'}' => {
@@ -178,11 +178,11 @@ fn walk(text: &str, mut report: impl FnMut(Range<usize>, Flaw) -> ControlFlow<()
     }
 }
 
-/// How long the escape sequence is that the bytes begin with, and whether it is half of a character.
-fn escape(bytes: &[u8]) -> (usize, bool) {
-    match unit(bytes) {
+/// The length of the escape sequence at the start of `bytes`, and whether it is an unpaired surrogate.
+fn measure_escape(bytes: &[u8]) -> (usize, bool) {
+    match code_unit(bytes) {
         None => (2, false),
-        Some(0xD800..=0xDBFF) => match bytes.get(6..).and_then(unit) {
+        Some(0xD800..=0xDBFF) => match bytes.get(6..).and_then(code_unit) {
             Some(0xDC00..=0xDFFF) => (12, false),
             _ => (6, true),
         },
@@ -191,15 +191,15 @@ fn escape(bytes: &[u8]) -> (usize, bool) {
     }
 }
 
-/// The number of the escape sequence `\u` with four digits that the bytes begin with.
-fn unit(bytes: &[u8]) -> Option<u16> {
+/// The UTF-16 code unit of the `\uXXXX` escape at the start of `bytes`, if there is one.
+fn code_unit(bytes: &[u8]) -> Option<u16> {
     let digits = bytes.strip_prefix(b"\\u")?.first_chunk::<4>()?;
     digits.iter().try_fold(0, |number, digit| Some(number << 4 | char::from(*digit).to_digit(16)? as u16))
 }
 
 fn is_huge(number: &str) -> bool {
-    let may_be = number.len() > DIGITS_SAFE || number.bytes().any(|byte| matches!(byte, b'e' | b'E'));
-    may_be && serde_json::from_str::<f64>(number).is_err()
+    let may_overflow = number.len() > DIGITS_SAFE || number.bytes().any(|byte| matches!(byte, b'e' | b'E'));
+    may_overflow && serde_json::from_str::<f64>(number).is_err()
 }
 
 #[cfg(test)]
@@ -231,7 +231,7 @@ mod tests {
             assert_eq!(flaw(huge).expect(huge).flaw, Flaw::HugeNumber, "{huge}");
         }
         let fraction = format!("0.{digits}");
-        for right in ["1e308", LARGEST, "1e-400", "0e999", &digits[..300], &fraction, r#""1e400""#] {
+        for right in ["1e308", LARGEST_NUMBER, "1e-400", "0e999", &digits[..300], &fraction, r#""1e400""#] {
             assert_eq!(reported(right), None, "{right}");
         }
         assert!(reported("[1,1e999]").expect("is huge").contains("the number 1e999 at line 1 column 4"));

@@ -1,8 +1,8 @@
-//! Numbers as the decimals that they are written as.
+//! JSON numbers that are compared as exact decimals, without conversion to floating point.
 
 use std::cmp::Ordering;
 
-/// A number of a JSON text, as it stands there. Two are equal if they are the same number, however they are written:
+/// A number of a JSON text, as it is written. Two are equal if they have the same value, however they are written:
 /// `1.0E10` is `10000000000`. Every digit counts.
 #[derive(Debug, Clone, Copy)]
 pub struct Number<'a>(&'a str);
@@ -16,17 +16,17 @@ struct Decimal {
 }
 
 impl<'a> Number<'a> {
-    /// Reads a number: digits with at most one point, perhaps a sign before and an exponent behind them.
+    /// Parses a number: digits with at most one point, an optional sign before them, and an optional exponent after them.
     pub fn of(text: &'a str) -> Option<Self> {
         let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let exponent = exponent.strip_prefix(['-', '+']).unwrap_or(exponent);
-        let is_one = whole.len() + fraction.len() > 0
+        let is_valid = whole.len() + fraction.len() > 0
             && !exponent.is_empty()
             && [whole, fraction, exponent].into_iter().all(all_digits);
-        is_one.then_some(Self(text))
+        is_valid.then_some(Self(text))
     }
 
     /// As it is written.
@@ -34,7 +34,7 @@ impl<'a> Number<'a> {
         self.0
     }
 
-    fn decimal(&self) -> Decimal {
+    fn as_decimal(&self) -> Decimal {
         let is_negative = self.0.starts_with('-');
         let unsigned = self.0.trim_start_matches(['-', '+']);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
@@ -44,7 +44,7 @@ impl<'a> Number<'a> {
         let Some(last) = digits.iter().rposition(|digit| *digit != b'0') else {
             return Decimal { is_negative: false, exponent: 0, digits: Vec::new() };
         };
-        // What has more digits than this is beyond all numbers that anybody writes, and stays there.
+        // An exponent that overflows `i128` is beyond any real number in data, and saturates.
         let written: i128 = exponent.parse().unwrap_or(if exponent.starts_with('-') { i128::MIN } else { i128::MAX });
         let exponent = written.saturating_add(whole.len() as i128 - zeros as i128);
         Decimal { is_negative, exponent, digits: digits[zeros..=last].to_vec() }
@@ -89,7 +89,7 @@ impl PartialOrd for Number<'_> {
 
 impl Ord for Number<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
-        if self.0 == other.0 { Ordering::Equal } else { self.decimal().cmp(&other.decimal()) }
+        if self.0 == other.0 { Ordering::Equal } else { self.as_decimal().cmp(&other.as_decimal()) }
     }
 }
 

@@ -1,54 +1,54 @@
-//! A JSON text with line breaks, for people.
+//! Pretty-prints a JSON text.
 
 /// The text with a line for each field and item, two spaces further in for each level. Everything else stays as it was
 /// written, numbers to the last digit.
 pub fn pretty(text: &str) -> String {
-    let (mut shown, mut depth) = (String::with_capacity(text.len() * 2), 0_usize);
-    let (mut in_text, mut is_escaped) = (false, false);
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        if in_text {
-            shown.push(letter);
-            in_text = is_escaped || letter != '"';
-            is_escaped = letter == '\\' && !is_escaped;
+    let (mut output, mut depth) = (String::with_capacity(text.len() * 2), 0_usize);
+    let (mut in_string, mut is_escaped) = (false, false);
+    let mut chars = text.chars().peekable();
+    while let Some(ch) = chars.next() {
+        if in_string {
+            output.push(ch);
+            in_string = is_escaped || ch != '"';
+            is_escaped = ch == '\\' && !is_escaped;
             continue;
         }
-        match letter {
+        match ch {
             ' ' | '\t' | '\r' | '\n' => {}
             '{' | '[' => {
-                shown.push(letter);
-                while letters.next_if(|next| matches!(next, ' ' | '\t' | '\r' | '\n')).is_some() {}
-                if let Some(end) = letters.next_if(|next| matches!(next, '}' | ']')) {
-                    shown.push(end);
+                output.push(ch);
+                while chars.next_if(|next| matches!(next, ' ' | '\t' | '\r' | '\n')).is_some() {}
+                if let Some(end) = chars.next_if(|next| matches!(next, '}' | ']')) {
+                    output.push(end);
                 } else {
                     depth += 1;
-                    new_line(&mut shown, depth);
+                    new_line(&mut output, depth);
                 }
             }
             '}' | ']' => {
                 depth = depth.saturating_sub(1);
-                new_line(&mut shown, depth);
-                shown.push(letter);
+                new_line(&mut output, depth);
+                output.push(ch);
             }
             ',' => {
-                shown.push(letter);
-                new_line(&mut shown, depth);
+                output.push(ch);
+                new_line(&mut output, depth);
             }
-            ':' => shown.push_str(": "),
+            ':' => output.push_str(": "),
             _ => {
-                in_text = letter == '"';
-                shown.push(letter);
+                in_string = ch == '"';
+                output.push(ch);
             }
         }
     }
-    shown
+    output
 }
 
-/// Beyond what people read, depth is not shown, or a deep text would take the square of its size.
-fn new_line(shown: &mut String, depth: usize) {
+/// The indentation is capped, or the output for a deep text would grow with the square of its size.
+fn new_line(output: &mut String, depth: usize) {
     const DEPTH_SHOWN_MAX: usize = 128;
-    shown.push('\n');
-    shown.extend(std::iter::repeat_n("  ", depth.min(DEPTH_SHOWN_MAX)));
+    output.push('\n');
+    output.extend(std::iter::repeat_n("  ", depth.min(DEPTH_SHOWN_MAX)));
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A JSON text taken apart, with numbers and texts exactly as they are.
+//! A parsed JSON value that keeps numbers and strings exactly as they are.
 
 use std::{
     borrow::{Borrow, Cow},
@@ -6,13 +6,13 @@ use std::{
     fmt,
 };
 
-use super::{Number, escape, unit};
+use super::{Number, code_unit, measure_escape};
 
-/// Deeper texts are not taken apart: no reader takes them either.
+/// Deeper texts are not parsed. No other reader accepts them either.
 const DEPTH_MAX: usize = 127;
 
-/// A value of a JSON text. Equality is that of what it says: the order of an object's fields, spaces, escape sequences
-/// and the way in which a number is written make no difference. Of fields of the same name, the last one counts.
+/// A parsed JSON value. Equality ignores the order of an object's fields, spaces, escape sequences and the way in which a
+/// number is written. Of several fields with the same name, the last one counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value<'a> {
     /// `null`
@@ -29,8 +29,8 @@ pub enum Value<'a> {
     Object(BTreeMap<Text<'a>, Value<'a>>),
 }
 
-/// The characters of a JSON text, halves of characters included: these are written as UTF-8 would write them if it
-/// allowed them, so that two different halves stay different.
+/// The characters of a JSON string. Unpaired surrogates are encoded as UTF-8 would if it allowed them, so that two
+/// different ones stay different.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Text<'a>(Cow<'a, [u8]>);
 
@@ -47,7 +47,7 @@ impl Borrow<[u8]> for Text<'_> {
     }
 }
 
-/// Whether two JSON texts say the same.
+/// Whether two JSON texts have equal values.
 pub fn same(one: &str, other: &str) -> bool {
     one == other
         || match (Value::of(one), Value::of(other)) {
@@ -57,10 +57,10 @@ pub fn same(one: &str, other: &str) -> bool {
 }
 
 impl<'a> Value<'a> {
-    /// Takes a text apart; none if it is no JSON, or too deep.
+    /// Parses a text; `None` if it is not JSON, or too deep.
     pub fn of(text: &'a str) -> Option<Self> {
-        let mut reader = Reader { text, at: 0 };
-        let value = reader.value(0)?;
+        let mut reader = Parser { text, at: 0 };
+        let value = reader.parse_value(0)?;
         reader.peek().is_none().then_some(value)
     }
 
@@ -98,8 +98,7 @@ impl fmt::Display for Value<'_> {
     }
 }
 
-/// The text with the characters for which its escape sequences stand, as people read and search it. It is no JSON any
-/// more.
+/// The text with its escape sequences resolved, as people read and search it. The result is no longer JSON.
 pub fn unescaped(text: &str) -> Cow<'_, str> {
     if !text.contains('\\') {
         return Cow::Borrowed(text);
@@ -109,7 +108,7 @@ pub fn unescaped(text: &str) -> Cow<'_, str> {
     while let Some(byte) = bytes.get(at) {
         if *byte == b'\\' {
             let sequence = &bytes[at..];
-            let (length, _) = escape(sequence);
+            let (length, _) = measure_escape(sequence);
             if unescape(sequence, length, &mut plain).is_none() {
                 return Cow::Borrowed(text);
             }
@@ -122,12 +121,12 @@ pub fn unescaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(String::from_utf8_lossy(&plain).into_owned())
 }
 
-struct Reader<'a> {
+struct Parser<'a> {
     text: &'a str,
     at: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Parser<'a> {
     /// The next byte that is no space.
     fn peek(&mut self) -> Option<u8> {
         let rest = &self.text.as_bytes()[self.at..];
@@ -135,34 +134,34 @@ impl<'a> Reader<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn take(&mut self, expected: &str) -> Option<()> {
+    fn consume(&mut self, expected: &str) -> Option<()> {
         self.text[self.at..].starts_with(expected).then(|| self.at += expected.len())
     }
 
-    fn value(&mut self, depth: usize) -> Option<Value<'a>> {
+    fn parse_value(&mut self, depth: usize) -> Option<Value<'a>> {
         if depth > DEPTH_MAX {
             return None;
         }
         match self.peek()? {
-            b'n' => self.take("null").map(|()| Value::Null),
-            b't' => self.take("true").map(|()| Value::Bool(true)),
-            b'f' => self.take("false").map(|()| Value::Bool(false)),
-            b'"' => self.string().map(Value::Text),
+            b'n' => self.consume("null").map(|()| Value::Null),
+            b't' => self.consume("true").map(|()| Value::Bool(true)),
+            b'f' => self.consume("false").map(|()| Value::Bool(false)),
+            b'"' => self.parse_string().map(Value::Text),
             b'[' => {
                 let mut items = Vec::new();
-                self.items(b']', |reader| {
-                    items.push(reader.value(depth + 1)?);
+                self.parse_items(b']', |reader| {
+                    items.push(reader.parse_value(depth + 1)?);
                     Some(())
                 })?;
                 Some(Value::List(items))
             }
             b'{' => {
                 let mut fields = BTreeMap::new();
-                self.items(b'}', |reader| {
-                    let name = reader.string()?;
+                self.parse_items(b'}', |reader| {
+                    let name = reader.parse_string()?;
                     reader.peek()?;
-                    reader.take(":")?;
-                    fields.insert(name, reader.value(depth + 1)?);
+                    reader.consume(":")?;
+                    fields.insert(name, reader.parse_value(depth + 1)?);
                     Some(())
                 })?;
                 Some(Value::Object(fields))
@@ -176,8 +175,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What stands between brackets, separated by commas.
-    fn items(&mut self, end: u8, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
+    /// Parses a comma-separated list from its opening bracket to `end`, and calls `item` for each element.
+    fn parse_items(&mut self, end: u8, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.at += 1;
         if self.peek()? != end {
             loop {
@@ -196,8 +195,8 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    fn string(&mut self) -> Option<Text<'a>> {
-        self.take("\"")?;
+    fn parse_string(&mut self) -> Option<Text<'a>> {
+        self.consume("\"")?;
         let bytes = self.text.as_bytes();
         let begin = self.at;
         self.at += bytes[begin..].iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
@@ -214,7 +213,7 @@ impl<'a> Reader<'a> {
                 }
                 b'\\' => {
                     let sequence = &bytes[self.at..];
-                    let (length, _) = escape(sequence);
+                    let (length, _) = measure_escape(sequence);
                     self.at += length;
                     unescape(sequence, length, &mut text)?;
                 }
@@ -227,9 +226,9 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Adds what an escape sequence of this length stands for.
+/// Appends the character that an escape sequence of this length stands for.
 fn unescape(sequence: &[u8], length: usize, text: &mut Vec<u8>) -> Option<()> {
-    let Some(first) = unit(sequence) else {
+    let Some(first) = code_unit(sequence) else {
         text.push(match sequence.get(1)? {
             b'b' => 8,
             b'f' => 12,
@@ -241,7 +240,7 @@ fn unescape(sequence: &[u8], length: usize, text: &mut Vec<u8>) -> Option<()> {
         });
         return Some(());
     };
-    let code = match sequence.get(6..).and_then(unit).filter(|_| length == 12) {
+    let code = match sequence.get(6..).and_then(code_unit).filter(|_| length == 12) {
         Some(second) => 0x1_0000 + ((u32::from(first) & 0x3FF) << 10 | u32::from(second) & 0x3FF),
         None => u32::from(first),
     };

@@ -1,6 +1,6 @@
 //! The keys that a forgetting changes, so that instances fold only those again.
 //!
-//! * They stand in an attribute of `$Forgotten`, as a JSON list. Keys are never personal.
+//! * They are in an attribute of `$Forgotten`, as a JSON list. Keys are never personal.
 //! * The list may have more keys than are needed, and never fewer.
 //! * Without the attribute, any key may be changed. It is left out if the keys are unknown or too many.
 
@@ -18,7 +18,7 @@ use crate::{
 
 const ATTRIBUTE: &str = "dacapokeys";
 
-/// What a restore forgets when it does without all values. It has the form of a handle, so no release takes it for a person.
+/// What a restore forgets when it drops all values. It has the form of a handle, so no release mistakes it for a person.
 pub const ALL_VALUES: &str = "$copy/all";
 
 /// The keys whose events have values of some persons.
@@ -32,7 +32,7 @@ pub struct AffectedKeys {
 }
 
 impl AffectedKeys {
-    /// Of a log that ends here.
+    /// `read_at` is where the log ended when the keys were read.
     pub fn new(keys: BTreeSet<Key>, read_at: Position) -> Self {
         Self { keys, read_at }
     }

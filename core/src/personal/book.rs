@@ -1,4 +1,4 @@
-//! The fold over the key `$personal`: which fields are personal, and who is forgotten.
+//! The *book*: the fold of the events on the key `$personal`. It says which fields are personal, and who is forgotten.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,10 +18,10 @@ use crate::{
 /// Which fields are personal, and who is forgotten.
 #[derive(Debug, Clone, Default)]
 pub struct Book {
-    /// Those that added something, with their events.
+    /// The rules that declared something new, each with its event.
     rules: Vec<(Rule, Arc<Event>)>,
     /// Each declared field, and its path in an event that sets a timer.
-    in_timers: BTreeMap<String, String>,
+    timer_paths: BTreeMap<String, String>,
     persons: BTreeMap<Key, Forgotten>,
     last_forgetting: Option<Arc<Event>>,
     version: Version,
@@ -54,19 +54,19 @@ impl Book {
         }
     }
 
-    /// Asks for the events that it is made of.
+    /// The query for the events that it is folded from.
     pub fn query() -> Query {
         Query { key: Some(super::key()), ..Query::default() }
     }
 
-    /// Takes in the next event, and returns what that says.
+    /// Applies the next event, and returns the change that it holds, if any.
     pub fn apply(&mut self, event: &Arc<Event>) -> Option<Change> {
         let change = Change::of(event)?;
         self.version = event.version;
         match &change {
             Change::Declared(rule) if self.covers(rule) => {}
             Change::Declared(rule) => {
-                self.in_timers.extend(rule.fields.iter().map(|field| (field.clone(), format!("data.{field}"))));
+                self.timer_paths.extend(rule.fields.iter().map(|field| (field.clone(), format!("data.{field}"))));
                 self.rules.push((rule.clone(), Arc::clone(event)));
             }
             Change::Forgotten(persons) => {
@@ -83,7 +83,7 @@ impl Book {
         Some(change)
     }
 
-    /// Says in a sentence why this cannot come next.
+    /// Checks whether this change may come next. The error is a sentence that says why not.
     pub fn check(&self, change: &Change) -> Result<(), String> {
         change.check()?;
         match change {
@@ -92,7 +92,7 @@ impl Book {
                 Err(format!("the log has {PERSONAL_RULES_MAX} declarations, which is the limit; use a declared type"))
             }
             Change::Declared(rule) => {
-                self.rules().try_for_each(|other| rule.leaves_person_of(other).and(other.leaves_person_of(rule)))
+                self.rules().try_for_each(|other| rule.spares_about_of(other).and(other.spares_about_of(rule)))
             }
             Change::Forgotten(_) if self.is_empty() => Err("no field of this log is personal; name them with \
                  `dacapo personal`, and move those of earlier events out with `dacapo fork --personal`"
@@ -113,7 +113,7 @@ impl Book {
         self.rules.is_empty()
     }
 
-    /// The version of the last event that was taken in.
+    /// The version of the last event that was applied.
     pub fn version(&self) -> Version {
         self.version
     }
@@ -135,10 +135,10 @@ impl Book {
 
     /// Whether all that a rule says is declared.
     pub fn covers(&self, rule: &Rule) -> bool {
-        let alike = || {
+        let similar = || {
             self.rules().filter(|other| other.applies_to(&rule.event_type, &rule.prefix) && other.about == rule.about)
         };
-        rule.fields.iter().all(|field| alike().any(|other| other.fields.contains(field)))
+        rule.fields.iter().all(|field| similar().any(|other| other.fields.contains(field)))
     }
 
     /// The persons whose new values are not stored.
@@ -172,8 +172,8 @@ impl Book {
         }
     }
 
-    /// Separates one batch, which may come of handling an event. A kept answer is about all persons of its batch, and
-    /// about these; another copy is about those whose values it has from the batch or that event.
+    /// Moves the personal values out of one batch, which may result from handling the event `handled`. A cached response is
+    /// about `persons` and all persons of its batch. Any other copy is about those whose values it has from the batch or event.
     pub(crate) fn separate<'a>(
         &self,
         batch: impl IntoIterator<Item = &'a mut Arc<Event>>,
@@ -183,20 +183,20 @@ impl Book {
     ) {
         let mut sources = Vec::from_iter(handled.cloned());
         for event in batch {
-            let mut wanted = self.fields_of(event);
-            persons.extend(wanted.iter().flat_map(|(_, about)| about).cloned());
+            let mut to_separate = self.fields_of(event);
+            persons.extend(to_separate.iter().flat_map(|(_, about)| about).cloned());
             persons.extend(self.is_person(&event.key).then(|| event.key.clone()));
-            for (fields, handle) in copies::of(event) {
+            for (fields, handle) in copies::in_event(event) {
                 let mut about = if event.event_type.as_str() == REQUEST_ANSWERED {
                     &persons | &self.persons_of_request(event)
                 } else {
                     copies::persons_in(event, fields[0], sources.iter().map(|source| &**source))
                 };
                 about.insert(handle);
-                wanted.extend(fields.iter().map(|field| (*field, about.iter().cloned().collect())));
+                to_separate.extend(fields.iter().map(|field| (*field, about.iter().cloned().collect())));
             }
-            if !wanted.is_empty()
-                && let Some(separated) = parts::separated(event, &wanted, salts)
+            if !to_separate.is_empty()
+                && let Some(separated) = parts::separated(event, &to_separate, salts)
             {
                 let separated =
                     handled.and_then(|request| self.hidden_as_in_timer(&separated, request)).unwrap_or(separated);
@@ -206,7 +206,7 @@ impl Book {
         }
     }
 
-    /// A timer's event without the values that its request has lost. They stay forgotten when their person is lifted.
+    /// A timer's event without the values that its request has lost. They stay forgotten even if the forgetting is lifted.
     fn hidden_as_in_timer(&self, event: &Event, request: &Event) -> Option<Event> {
         if !event.id.as_str().starts_with(timer::ID_PREFIX) {
             return None;
@@ -214,20 +214,20 @@ impl Book {
         let hidden = self.hidden(request);
         let held = parts::parts(hidden.as_ref().unwrap_or(request));
         let lost: Vec<&String> = held.iter().filter(|part| part.value().is_none()).map(|part| &part.field).collect();
-        parts::without_parts(event, |part| self.in_timers.get(&part.field).is_some_and(|field| lost.contains(&field)))
+        parts::without_parts(event, |part| self.timer_paths.get(&part.field).is_some_and(|field| lost.contains(&field)))
     }
 
-    /// Those whom a kept request names, who sent it, or whose keys it has read. Any key that it has read may be a person
-    /// if it has a personal field and names nobody for it.
+    /// The persons whom a cached request names, who sent it, or whose keys it has read. If it has a personal field but names
+    /// nobody for it, every key that it has read counts as a person.
     pub(super) fn persons_of_request(&self, answer: &Event) -> BTreeSet<Key> {
-        let likenesses = copies::likenesses(answer, self.rules());
-        let is_unnamed = likenesses.iter().any(|it| it.persons.is_empty() && !it.fields.is_empty());
+        let matches = copies::match_rules(answer, self.rules());
+        let is_unnamed = matches.iter().any(|it| it.persons.is_empty() && !it.fields.is_empty());
         let caller = fields::get(answer.data.as_str(), "request.caller").and_then(|it| serde_json::from_str(it).ok());
         let read = keys_read(answer).chain(caller).filter(|key| is_unnamed || self.is_person(key));
-        likenesses.into_iter().flat_map(|it| it.persons).chain(read).collect()
+        matches.into_iter().flat_map(|it| it.persons).chain(read).collect()
     }
 
-    /// Says why an event cannot be stored: it has personal fields, and who they are about cannot be read.
+    /// Why an event cannot be stored, if it has personal fields but the person whom they are about cannot be read.
     pub(crate) fn flaw_of(&self, event: &NewEvent) -> Option<String> {
         if self.is_empty() {
             return None;
@@ -243,11 +243,11 @@ impl Book {
 
     /// Whether a key is named like the persons of some rule.
     pub(crate) fn is_person(&self, key: &Key) -> bool {
-        let mut kinds = self.rules().flat_map(Rule::kinds);
+        let mut kinds = self.rules().flat_map(Rule::person_kinds);
         kinds.any(|kind| key.as_str().strip_prefix(kind).is_some_and(|rest| rest.starts_with('-')))
     }
 
-    /// What instances are told, in the order of the log.
+    /// The events that are sent to instances, in the order of the log: the declarations and the latest forgetting.
     pub(crate) fn notice(&self) -> Vec<Arc<Event>> {
         let mut events: Vec<_> =
             self.rules.iter().map(|(_, event)| event).chain(&self.last_forgetting).cloned().collect();
@@ -260,19 +260,19 @@ impl Book {
         let Some(SetTimer { event_type, data, .. }) = SetTimer::read(&event.event_type, &event.data) else {
             return self.own_fields_of(event);
         };
-        let held = self.own_fields_of(&Event { event_type, data, ..event.clone() });
-        held.into_iter().map(|(field, persons)| (self.in_timers[field].as_str(), persons)).collect()
+        let inner = self.own_fields_of(&Event { event_type, data, ..event.clone() });
+        inner.into_iter().map(|(field, persons)| (self.timer_paths[field].as_str(), persons)).collect()
     }
 
     /// The fields that are declared for an event's type, but only on other keys. A timer has those of the event that it holds.
     pub(super) fn uncovered_fields_of(&self, event: &Event) -> Vec<UncoveredField<'_>> {
         let timer = SetTimer::read(&event.event_type, &event.data);
-        let timed = timer.map(|SetTimer { event_type, data, .. }| Event { event_type, data, ..event.clone() });
-        let own = timed.as_ref().unwrap_or(event);
+        let inner = timer.map(|SetTimer { event_type, data, .. }| Event { event_type, data, ..event.clone() });
+        let own = inner.as_ref().unwrap_or(event);
         let mut uncovered = Vec::new();
         for rule in self.rules().filter(|rule| rule.event_type == own.event_type) {
-            for field in rule.fields.iter().filter(|field| !self.holds_on(own, field)) {
-                let path = if timed.is_some() { &self.in_timers[field] } else { field };
+            for field in rule.fields.iter().filter(|field| !self.is_declared(own, field)) {
+                let path = if inner.is_some() { &self.timer_paths[field] } else { field };
                 uncovered.push(UncoveredField { rule, path, persons: rule.persons(own) });
             }
         }
@@ -280,7 +280,7 @@ impl Book {
     }
 
     /// Whether a field is declared for an event's type on its key.
-    fn holds_on(&self, event: &Event, field: &String) -> bool {
+    fn is_declared(&self, event: &Event, field: &String) -> bool {
         self.rules().any(|rule| rule.applies_to(&event.event_type, event.key.as_str()) && rule.fields.contains(field))
     }
 

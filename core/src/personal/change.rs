@@ -38,8 +38,8 @@ pub struct Rule {
     /// The field that names the person. Without it, and in events that lack it, the person is the event's key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
-    /// It holds only for keys that begin so. In an event this stands beside the rule, where older releases ignore it.
-    /// Whoever lacks it applies the rule to all keys, so no value stays in clear.
+    /// The rule applies only to keys with this prefix. In an event it is stored beside the rule, where older releases ignore
+    /// it. They then apply the rule to all keys, so no value stays in clear text.
     #[serde(skip)]
     pub(super) prefix: String,
 }
@@ -71,14 +71,14 @@ impl Rule {
         Self { about: Some(field.into()), ..self }
     }
 
-    /// Limits it to the keys that begin so.
+    /// Limits it to the keys with this prefix.
     #[doc(hidden)]
     #[must_use]
     pub fn on_prefix(self, prefix: &str) -> Self {
         Self { prefix: prefix.to_owned(), ..self }
     }
 
-    /// How the keys begin on which it holds. It is empty if the rule holds on all.
+    /// The prefix of the keys to which it applies. It is empty if the rule applies to all.
     #[doc(hidden)]
     pub fn prefix(&self) -> &str {
         &self.prefix
@@ -90,7 +90,7 @@ impl Rule {
         self.event_type == *event_type && key.starts_with(&self.prefix)
     }
 
-    /// Says in a sentence why it cannot be declared.
+    /// Checks whether it can be declared. The error is a sentence that says why not.
     pub fn check(&self) -> Result<(), String> {
         let Self { event_type, fields, about, .. } = self;
         if event_type.is_reserved() || event_type.as_str() == REQUEST_ANSWERED {
@@ -109,15 +109,15 @@ impl Rule {
                 "{field:?} is not a field; name each by itself, such as email or address.street, in at most \
                  {PERSONAL_FIELD_BYTES_MAX} bytes"
             )),
-            None => self.leaves_person_of(self),
+            None => self.spares_about_of(self),
         }
     }
 
-    /// The name of a person stays in clear, so the field that it is taken from cannot be personal.
-    pub(super) fn leaves_person_of(&self, other: &Self) -> Result<(), String> {
-        let may_meet =
+    /// Fails if this rule covers the `about` field of `other`. A person's name stays in clear text, so it cannot be personal.
+    pub(super) fn spares_about_of(&self, other: &Self) -> Result<(), String> {
+        let may_overlap =
             self.applies_to(&other.event_type, &other.prefix) || other.applies_to(&self.event_type, &self.prefix);
-        let Some(about) = other.about.as_ref().filter(|_| may_meet) else { return Ok(()) };
+        let Some(about) = other.about.as_ref().filter(|_| may_overlap) else { return Ok(()) };
         if self.fields.iter().any(|field| format!("{about}.").starts_with(&format!("{field}."))) {
             return Err(format!(
                 "{about} names the person, so it cannot be forgotten itself; name the person by an id"
@@ -134,9 +134,9 @@ impl Rule {
         }
     }
 
-    /// How the keys of its persons begin: `user` for the fields `user`, `users`, `user_id`, `userIds`, `user.id` and
-    /// `order.user`; and what is left of the field without such an ending.
-    pub(super) fn kinds(&self) -> Vec<&str> {
+    /// The possible prefixes of its persons' keys: `user` for the fields `user`, `users`, `user_id`, `userIds`, `user.id` and
+    /// `order.user`. The whole field without its id suffix is one too.
+    pub(super) fn person_kinds(&self) -> Vec<&str> {
         let Some(about) = self.about.as_deref() else { return Vec::new() };
         let endings = ["_id", "Id", ".id", "_ids", "Ids"];
         let whole = endings.into_iter().find_map(|ending| about.strip_suffix(ending)).unwrap_or(about);
@@ -155,21 +155,21 @@ impl Rule {
     /// The names of the persons in the field `about` of some data. The error says why its value names nobody.
     pub(super) fn named_in(&self, data: &str) -> Result<Vec<Key>, String> {
         let Some(about) = self.about.as_ref().filter(|_| data.starts_with(['{', '['])) else { return Ok(Vec::new()) };
-        let wrong = || {
+        let invalid = || {
             format!(
                 "its field {about} has to name whose personal fields it has; give a text or a number that can be a key, \
                  an object with such an id, or a list of up to {PERSONS_OF_EVENT_MAX} of them"
             )
         };
-        let (values, kinds, mut names) = (fields::all(data, about), self.kinds(), Vec::new());
+        let (values, kinds, mut names) = (fields::get_all(data, about), self.person_kinds(), Vec::new());
         if values.len() > PERSONS_OF_EVENT_MAX {
-            return Err(wrong());
+            return Err(invalid());
         }
         for value in values {
-            let value = if value.starts_with('{') { fields::get(value, "id").ok_or_else(wrong)? } else { value };
+            let value = if value.starts_with('{') { fields::get(value, "id").ok_or_else(invalid)? } else { value };
             let is_number = value.starts_with(|first: char| first.is_ascii_digit() || first == '-');
             let id = if is_number { Ok(value.trim_end_matches(".0").to_owned()) } else { serde_json::from_str(value) };
-            let id: String = id.map_err(|_| wrong())?;
+            let id: String = id.map_err(|_| invalid())?;
             if id.is_empty() {
                 continue;
             }
@@ -177,7 +177,7 @@ impl Rule {
             if !prefixes().any(|prefix| id.starts_with(&prefix)) {
                 names.extend(prefixes().filter_map(|prefix| Key::new(prefix + &id).ok()));
             }
-            names.push(Key::new(id).map_err(|_| wrong())?);
+            names.push(Key::new(id).map_err(|_| invalid())?);
         }
         let mut seen = std::collections::BTreeSet::new();
         names.retain(|name| seen.insert(name.clone()));
@@ -218,7 +218,7 @@ impl Change {
         (change.event_type() == event_type.as_str()).then_some(change)
     }
 
-    /// The event that says it, and who did it.
+    /// The event for this change. `by` names who made it.
     pub fn event(&self, by: Option<&str>) -> SystemEvent {
         let mut data = serde_json::json!(self);
         if let Self::Declared(Rule { prefix, .. }) = self
@@ -233,7 +233,7 @@ impl Change {
         SystemEvent { key: super::key(), event_type, expectation: Expectation::Any, data: Data::of(&data) }
     }
 
-    /// Says in a sentence why no log takes it.
+    /// Checks what is invalid in any log. The error is a sentence that says why.
     pub fn check(&self) -> Result<(), String> {
         match self {
             Self::Declared(rule) => rule.check(),

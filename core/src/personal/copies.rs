@@ -1,15 +1,15 @@
-//! The copies that Dacapo itself makes of what a service has in its hands: kept requests, calls and their answers, and
-//! the reasons of parked keys.
+//! The copies that Dacapo itself makes of a service's data: cached requests, calls and their responses, and the reasons of
+//! parked keys.
 //!
-//! A handler may have a value from anywhere, so nobody can tell whose a copy is when it is written. Each is therefore
-//! stored beside the log, about a *handle* of its own. A [`Search`](super::Search) finds the handles of those that hold a
-//! person's values, and they are forgotten as a person is.
+//! A handler may have a value from anywhere, so nobody can tell whose a copy is when it is written. Each is therefore stored
+//! beside the log under a *handle*: a key of its own that acts as its person. A [`Search`](super::Search) finds the handles of
+//! the copies that hold a person's values, and they are forgotten as a person is.
 
 use std::collections::BTreeSet;
 
 use super::{
     Rule, fields, parts,
-    words::{Readings, Words},
+    words::{Decodings, Words},
 };
 use crate::{
     bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
@@ -18,11 +18,11 @@ use crate::{
     names::Key,
 };
 
-/// How a handle begins.
+/// The prefix of a handle.
 const HANDLE: &str = "$copy/";
 
-/// The fields of a kept answer that may repeat personal values, or are a digest of them.
-pub(super) const OF_ANSWERS: &[&str] =
+/// The fields of a cached response that may repeat personal values, or are a digest of them.
+pub(super) const RESPONSE_FIELDS: &[&str] =
     &["hash", "body", "request.parameters", "request.body", "request.caller", "request.key"];
 
 /// Whether this is the handle of a copy, and no person.
@@ -31,51 +31,51 @@ pub fn is_handle(key: &Key) -> bool {
 }
 
 /// The copies in an event: the fields of each, which are forgotten together, and its handle.
-pub(super) fn of(event: &Event) -> impl Iterator<Item = (&'static [&'static str], Key)> {
+pub(super) fn in_event(event: &Event) -> impl Iterator<Item = (&'static [&'static str], Key)> {
     let copies: &[&[&str]] = match event.event_type.as_str() {
-        REQUEST_ANSWERED => &[OF_ANSWERS],
+        REQUEST_ANSWERED => &[RESPONSE_FIELDS],
         "$Parked" => &[&["reason"]],
         "$Retried" | "$Skipped" => &[&["parked_because"]],
         name if name.starts_with(CALL_REQUESTED) => &[&["call.request"], &["call.about"]],
-        _ if is_outcome(event) => &[&["body"], &["about"]],
+        _ if is_call_response(event) => &[&["body"], &["about"]],
         _ => &[],
     };
     copies.iter().map(|fields| (*fields, Key::of(format!("{HANDLE}{:016x}", digest_of(0, &(&event.id, fields[0]))))))
 }
 
-/// The answer to a call has a type that its service chose. Its source is a courier, whose name has a dot.
-fn is_outcome(event: &Event) -> bool {
+/// Whether this is the response to a call. Its service chose the type, but its source is a courier, whose name has a dot.
+fn is_call_response(event: &Event) -> bool {
     let has = |field| fields::get(event.data.as_str(), field).is_some();
     event.causation.is_some() && event.source.as_str().contains('.') && has("body") && (has("status") || has("error"))
 }
 
-/// The persons of those values of the `sources` that stand in a field of an event.
+/// The persons whose values from `sources` occur in a field of an event.
 pub(super) fn persons_in<'a>(event: &Event, field: &str, sources: impl Iterator<Item = &'a Event>) -> BTreeSet<Key> {
     let mut parts = sources.flat_map(parts::parts).peekable();
     let Some(text) = parts.peek().and_then(|_| fields::get(event.data.as_str(), field)) else { return BTreeSet::new() };
-    let readings = Readings::of(text);
-    let stands = |value: &str| fields::leaves(value).iter().any(|leaf| readings.contain(&Words::of(leaf)));
-    let about = parts.filter(|part| part.value().is_some_and(stands)).flat_map(|part| &part.about);
+    let readings = Decodings::of(text);
+    let occurs = |value: &str| fields::leaves(value).iter().any(|leaf| readings.contain(&Words::of(leaf)));
+    let about = parts.filter(|part| part.value().is_some_and(occurs)).flat_map(|part| &part.about);
     about.filter(|person| !is_handle(person)).cloned().collect()
 }
 
-/// What a kept request has that the events of a rule have, too.
-pub(super) struct Likeness<'a> {
+/// What a cached request has in common with the events of a rule.
+pub(super) struct RuleMatch<'a> {
     /// The persons whom it names as those events do.
     pub(super) persons: Vec<Key>,
     /// The rule's fields that it has a member for.
     pub(super) fields: Vec<&'a str>,
 }
 
-/// Compares a kept request with each rule. One that was refused has made no event that would tell whose it is.
-pub(super) fn likenesses<'a>(answer: &Event, rules: impl Iterator<Item = &'a Rule>) -> Vec<Likeness<'a>> {
-    let asked = ["request.body", "request.parameters"].map(|field| fields::get(answer.data.as_str(), field));
-    let objects: Vec<&str> = asked.into_iter().flatten().flat_map(fields::objects).collect();
+/// Compares a cached request with each rule. This is needed because a refused request has no event that names its person.
+pub(super) fn match_rules<'a>(answer: &Event, rules: impl Iterator<Item = &'a Rule>) -> Vec<RuleMatch<'a>> {
+    let inputs = ["request.body", "request.parameters"].map(|field| fields::get(answer.data.as_str(), field));
+    let objects: Vec<&str> = inputs.into_iter().flatten().flat_map(fields::objects).collect();
     let has =
         |field: &&str| objects.iter().any(|it| fields::get(it, field.rsplit('.').next().unwrap_or(field)).is_some());
-    let likeness = |rule: &'a Rule| Likeness {
+    let match_rule = |rule: &'a Rule| RuleMatch {
         persons: objects.iter().filter_map(|object| rule.named_in(object).ok()).flatten().collect(),
         fields: rule.fields.iter().map(String::as_str).filter(has).collect(),
     };
-    rules.map(likeness).collect()
+    rules.map(match_rule).collect()
 }

@@ -8,7 +8,7 @@ use serde::{
 };
 use serde_json::value::RawValue;
 
-/// The JSON type of a personal value. `null` tells nothing, and is never one.
+/// The JSON type of a personal value. `null` reveals nothing, and so is never personal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Kind {
@@ -30,7 +30,7 @@ impl Kind {
         }
     }
 
-    pub(super) fn stand_in(self) -> &'static str {
+    pub(super) fn placeholder(self) -> &'static str {
         match self {
             Self::String => "\"(forgotten)\"",
             Self::Number => "0",
@@ -41,32 +41,32 @@ impl Kind {
     }
 }
 
-/// Where the value of a field stands. A path that meets something else than an object ends there: all of it counts.
+/// The byte range of a field's value. If the path meets a value that is not an object, that whole value counts.
 pub(super) fn find(text: &str, field: &str) -> Option<Range<usize>> {
-    descend(text, field, &mut |_| ()).map(|(value, _)| range(text, value))
+    descend(text, field, &mut |_| ()).map(|(value, _)| range_of(text, value))
 }
 
-/// The value at the very end of a path.
+/// The value of a field, only if the whole path exists.
 pub(super) fn get<'a>(text: &'a str, field: &str) -> Option<&'a str> {
     descend(text, field, &mut |_| ()).and_then(|(value, is_end)| is_end.then_some(value))
 }
 
 /// The values at the end of a path that may lead through lists. A list at its end counts as its items.
-pub(super) fn all<'a>(text: &'a str, path: &str) -> Vec<&'a str> {
+pub(super) fn get_all<'a>(text: &'a str, path: &str) -> Vec<&'a str> {
     if let Some(items) = items(text) {
-        return items.into_iter().flat_map(|item| all(item, path)).collect();
+        return items.into_iter().flat_map(|item| get_all(item, path)).collect();
     }
     if path.is_empty() {
         return Vec::from_iter((text != "null").then_some(text));
     }
     let members = members(text);
-    let last = |wanted: &str| members.iter().rfind(|(name, _)| name == wanted).map(|(_, value)| value.get());
+    let last_named = |wanted: &str| members.iter().rfind(|(name, _)| name == wanted).map(|(_, value)| value.get());
     // A member's own name may have a dot.
-    let (value, rest) = match (last(path), path.split_once('.')) {
-        (None, Some((first, rest))) => (last(first), rest),
+    let (value, rest) = match (last_named(path), path.split_once('.')) {
+        (None, Some((first, rest))) => (last_named(first), rest),
         (value, _) => (value, ""),
     };
-    value.map(|value| all(value, rest)).unwrap_or_default()
+    value.map(|value| get_all(value, rest)).unwrap_or_default()
 }
 
 /// The objects in a value, at any depth.
@@ -84,11 +84,11 @@ fn members(value: &str) -> Vec<(String, &RawValue)> {
     serde_json::Deserializer::from_str(value).deserialize_map(Members).unwrap_or_default()
 }
 
-/// The text with `null` in those members on the way to a field that a later member of the same name overrides. No reader
-/// sees them, and they would stay in clear.
+/// Replaces with `null` each member along a field's path that a later member of the same name overrides. No reader sees
+/// such members, so they would otherwise stay in clear text.
 pub(super) fn without_overridden(text: String, field: &str) -> String {
     let mut overridden = Vec::new();
-    descend(&text, field, &mut |value| overridden.push(range(&text, value)));
+    descend(&text, field, &mut |value| overridden.push(range_of(&text, value)));
     if overridden.is_empty() {
         return text;
     }
@@ -96,7 +96,7 @@ pub(super) fn without_overridden(text: String, field: &str) -> String {
     spliced(&text, overridden.into_iter().map(|range| (range, "null")))
 }
 
-/// The text with something else in a field, if it has the field.
+/// Replaces a field's value by the result of `with`, if the text has the field.
 pub(super) fn replaced(text: String, field: &str, with: impl FnOnce(&str) -> &'static str) -> String {
     match find(&text, field) {
         Some(range) => spliced(&text, [(range.clone(), with(&text[range]))]),
@@ -104,7 +104,7 @@ pub(super) fn replaced(text: String, field: &str, with: impl FnOnce(&str) -> &'s
     }
 }
 
-/// The text with other pieces in these places, which ascend.
+/// Replaces these ranges of the text, which must be in ascending order.
 pub(super) fn spliced<'a>(text: &str, pieces: impl IntoIterator<Item = (Range<usize>, &'a str)>) -> String {
     let (mut whole, mut end) = (String::with_capacity(text.len()), 0);
     for (range, piece) in pieces {
@@ -119,20 +119,20 @@ pub(super) fn leaves(value: &str) -> Vec<String> {
     use serde_json::Value;
     const TEXT_BYTES_MIN: usize = 3;
     const DIGITS_MIN: usize = 6;
-    let (mut open, mut leaves) = (vec![serde_json::from_str(value).unwrap_or(Value::Null)], Vec::new());
-    while let Some(value) = open.pop() {
+    let (mut stack, mut leaves) = (vec![serde_json::from_str(value).unwrap_or(Value::Null)], Vec::new());
+    while let Some(value) = stack.pop() {
         match value {
             Value::String(text) if text.len() >= TEXT_BYTES_MIN && text != super::STAND_IN => leaves.push(text),
             Value::Number(number) => leaves.extend(Some(number.to_string()).filter(|it| it.len() >= DIGITS_MIN)),
-            Value::Array(items) => open.extend(items),
-            Value::Object(members) => open.extend(members.into_iter().map(|(_, value)| value)),
+            Value::Array(items) => stack.extend(items),
+            Value::Object(members) => stack.extend(members.into_iter().map(|(_, value)| value)),
             _ => {}
         }
     }
     leaves
 }
 
-/// Where a path leads, and whether that is its end.
+/// Follows a path. Returns the value reached, and whether the whole path was used. Reports overridden members on the way.
 fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) -> Option<(&'a str, bool)> {
     let Ok(members) = serde_json::Deserializer::from_str(value).deserialize_map(Members) else {
         return (value != "null").then_some((value, false));
@@ -149,7 +149,8 @@ fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) 
     }
 }
 
-fn range(text: &str, slice: &str) -> Range<usize> {
+/// The range of `slice` within `text`, of which it must be a part.
+fn range_of(text: &str, slice: &str) -> Range<usize> {
     let start = slice.as_ptr().addr() - text.as_ptr().addr();
     start..start + slice.len()
 }

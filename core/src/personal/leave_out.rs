@@ -1,4 +1,4 @@
-//! A log without its personal values, for simulations that begin with it.
+//! Strips the personal values from a log, for simulations that begin with it.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     Book, STAND_IN,
-    copies::OF_ANSWERS,
+    copies::RESPONSE_FIELDS,
     fields::{self, Kind},
 };
 use crate::{
@@ -15,15 +15,15 @@ use crate::{
     names::CorrelationId,
 };
 
-/// Puts stand-ins in the place of everybody's personal values, also in events that are older than their declaration.
+/// Replaces everybody's personal values with placeholders, also in events that are older than their declaration.
 ///
 /// A recorded request keeps its shape, so that it can be sent again. It loses the members that are named like a personal
-/// field, and the personal values of the events that it made.
+/// field, and the personal values of the events that it produced.
 #[derive(Debug, Clone)]
 pub struct LeaveOut {
     book: Book,
     correlation: Option<CorrelationId>,
-    /// Of that correlation.
+    /// The personal values seen so far in that correlation.
     values: BTreeSet<String>,
 }
 
@@ -33,7 +33,7 @@ impl LeaveOut {
         Self { book, correlation: None, values: BTreeSet::new() }
     }
 
-    /// The next event of the log.
+    /// Strips the next event of the log.
     pub fn event(&mut self, event: &Event) -> Event {
         if self.correlation.replace(event.correlation.clone()).as_ref() != Some(&event.correlation) {
             self.values.clear();
@@ -42,44 +42,44 @@ impl LeaveOut {
         for (field, _) in self.book.fields_of(event) {
             text = fields::replaced(fields::without_overridden(text, field), field, |value| {
                 self.values.extend(fields::leaves(value));
-                Kind::of(value).stand_in()
+                Kind::of(value).placeholder()
             });
         }
         if event.event_type.as_str() == REQUEST_ANSWERED && !self.book.is_empty() {
-            for field in OF_ANSWERS {
+            for field in RESPONSE_FIELDS {
                 let Some(range) = fields::find(&text, field) else { continue };
-                let value = self.text(&text[range.clone()]);
+                let value = self.strip_text(&text[range.clone()]);
                 text = fields::spliced(&text, [(range, value.as_str())]);
             }
             if text != event.data.as_str() {
-                text = fields::replaced(text, "hash", |_| Kind::String.stand_in());
+                text = fields::replaced(text, "hash", |_| Kind::String.placeholder());
             }
         }
         Event { data: Data::from_text(text).expect("values took the places of values"), ..event.clone() }
     }
 
-    /// JSON stays JSON.
-    fn text(&self, text: &str) -> String {
+    /// Strips a text. If it is JSON, the result is JSON too.
+    fn strip_text(&self, text: &str) -> String {
         let Ok(before) = serde_json::from_str::<Value>(text) else {
-            let has = self.values.iter().any(|value| text.contains(value));
-            return if has { STAND_IN } else { text }.to_owned();
+            let is_personal = self.values.iter().any(|value| text.contains(value));
+            return if is_personal { STAND_IN } else { text }.to_owned();
         };
         let mut value = before.clone();
-        self.value(&mut value, false);
+        self.strip(&mut value, false);
         if value == before { text.to_owned() } else { value.to_string() }
     }
 
-    fn value(&self, value: &mut Value, is_personal: bool) {
+    fn strip(&self, value: &mut Value, is_personal: bool) {
         match value {
             Value::String(text) if is_personal || self.values.contains(text) => STAND_IN.clone_into(text),
-            Value::String(text) => *text = self.text(text),
+            Value::String(text) => *text = self.strip_text(text),
             Value::Number(number) if is_personal || self.values.contains(&number.to_string()) => *number = 0.into(),
             Value::Bool(truth) if is_personal => *truth = false,
-            Value::Array(items) => items.iter_mut().for_each(|item| self.value(item, is_personal)),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.strip(item, is_personal)),
             Value::Object(members) => {
                 for (name, member) in members {
                     let mut declared = self.book.rules().flat_map(|rule| &rule.fields);
-                    self.value(member, is_personal || declared.any(|field| field.rsplit('.').next() == Some(name)));
+                    self.strip(member, is_personal || declared.any(|field| field.rsplit('.').next() == Some(name)));
                 }
             }
             _ => {}

@@ -1,16 +1,16 @@
 //! Personal values, and forgetting them: everything that does not depend on a store.
 //!
-//! An event with personal fields has two forms. The *stored* one has a salted hash in the place of each value, and never
-//! changes: checksums and the hash chain cover it. The *shown* one has the values, or stand-ins for those that are
-//! forgotten. Everybody but a store works with the shown form. Its [`Data`](crate::Data) carries the rest along unseen,
-//! so an event that is read from one store can be committed to another.
+//! An event with personal fields has two forms. The *stored* one has a salted hash instead of each value, and never changes:
+//! checksums and the hash chain cover it. The *shown* one has the values, or placeholders for those that are forgotten.
+//! Everything but a store works with the shown form. Its [`Data`](crate::Data) also carries the stored form, hidden, so an
+//! event that is read from one store can be committed to another.
 //!
 //! | a store that can forget | with |
 //! |---|---|
 //! | writes an event's row, and its values into a table beside it | [`stored`], [`values`] |
 //! | reads them | [`stored_attributes`], [`has_parts`], [`shown`] |
 //! | deletes the earlier values of the persons that an event forgets, in its commit | [`Change::of`] |
-//! | tells a bus that there is something to know | the head of [`key`] among the heads that it recovers |
+//! | tells a bus that there are declarations or forgettings | the head of [`key`] among the heads that it recovers |
 //! | removes what is left of deleted values | [`Store::clean`](crate::store::Store::clean) |
 
 mod affected;
@@ -37,16 +37,16 @@ pub use search::{Findings, Place, Search};
 
 use crate::names::Key;
 
-/// The key on which declarations and forgettings stand.
+/// The key of the events that declare personal fields and forget persons.
 pub const KEY: &str = "$personal";
 
 /// The attribute that lists the forgotten fields of an event, with commas between them.
 pub const FORGOTTEN: &str = "forgotten";
 
-/// What a forgotten text reads.
+/// The placeholder for a forgotten text.
 pub const STAND_IN: &str = "(forgotten)";
 
-/// The `request` of the `events` frame by which a bus tells instances, unasked, of the declarations and of the latest
+/// The `request` of the `events` frame in which a bus, unasked, sends instances the declarations and the latest
 /// forgetting. It is the largest number that JavaScript reads exactly.
 pub const NOTICE: u64 = (1 << 53) - 1;
 

@@ -1,4 +1,4 @@
-//! The two forms of an event with personal values, and the way from each to the other.
+//! Converts between the two forms of an event with personal values: *stored*, with salted hashes, and *shown*, with values.
 
 use std::{borrow::Cow, cmp::Reverse, collections::BTreeMap, fmt, ops::Range};
 
@@ -25,19 +25,20 @@ const PARTS: &str = "$personal";
 /// Hexadecimal digits of a salt.
 const SALT_DIGITS: usize = 32;
 
-/// Bytes of `"personal:…"`, which stands in the place of a value.
+/// The length of `"personal:…"`, which replaces a value in the stored form.
 const HASH_BYTES: usize = 75;
 
 /// A personal field of one event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// As it was declared.
+    /// The field's path, as it was declared.
     pub field: String,
-    /// It is forgotten with any of these.
+    /// It is forgotten when any of these persons is.
     pub about: Vec<Key>,
     /// Where its hash begins in the stored text.
     at: usize,
     kind: Kind,
+    /// The salt, then the value's JSON text. `None` if the value is forgotten.
     #[serde(skip)]
     salted: Option<String>,
 }
@@ -72,12 +73,12 @@ pub(crate) struct SplitData {
     parts: Vec<Part>,
 }
 
-/// Where salts come from. Its state does not tell the earlier ones. The default is predictable: for simulations.
+/// The generator of salts. Its state does not reveal earlier salts. The default is predictable, for simulations.
 #[derive(Clone, Default)]
 pub struct Salts([u8; 32]);
 
 impl Salts {
-    /// Of random bytes, which must come from an unpredictable source, and be kept nowhere.
+    /// Seeds it with random bytes, which must come from an unpredictable source and be stored nowhere.
     pub fn of(random: [u8; 32]) -> Self {
         Self(random)
     }
@@ -95,12 +96,12 @@ impl fmt::Debug for Salts {
     }
 }
 
-/// The personal fields of an event that was read from a store; none of one that came over the wire.
+/// The personal fields of an event that was read from a store. An event that came over the wire has none.
 pub fn parts(event: &Event) -> &[Part] {
     event.data.separated().map_or(&[], |separated| &separated.parts)
 }
 
-/// The event as its row has it, and as checksum and chain cover it.
+/// The stored form: the event as its row has it, and as the checksum and the hash chain cover it.
 pub fn stored(event: &Event) -> Cow<'_, Event> {
     let Some(SplitData { stored, parts, .. }) = event.data.separated() else { return Cow::Borrowed(event) };
     let attributes = event.attributes.set(FORGOTTEN, None).set(PARTS, Some(Data::of(parts).as_str()));
@@ -125,7 +126,7 @@ pub fn has_parts(stored: &Event) -> bool {
     stored.attributes.get(PARTS).is_some()
 }
 
-/// The event of a row with those of its values that are there, by [`Value::part`].
+/// Builds the shown form from a row's event and the values that still exist, each with its [`Value::part`].
 ///
 /// # Errors
 /// [`StoreError::Damaged`] if a value does not match its hash.
@@ -144,7 +145,7 @@ pub fn shown(stored: Event, values: impl IntoIterator<Item = (u16, String)>) -> 
         let part = parts.get_mut(usize::from(number)).filter(|part| text[part.range()] == hash(&salted));
         part.ok_or_else(|| damaged("has a personal value that does not match its hash"))?.salted = Some(salted);
     }
-    assembled(&stored, stored.data.clone(), parts).ok_or_else(unreadable)
+    assemble(&stored, stored.data.clone(), parts).ok_or_else(unreadable)
 }
 
 /// The event without the values of some persons; none if it has none of them.
@@ -154,19 +155,19 @@ pub fn without(event: &Event, is_forgotten: impl Fn(&Key) -> bool) -> Option<Eve
 
 /// The event without the values of some parts; none if it has none of them.
 pub(super) fn without_parts(event: &Event, is_forgotten: impl Fn(&Part) -> bool) -> Option<Event> {
-    let goes = |part: &Part| part.salted.is_some() && is_forgotten(part);
-    let SplitData { stored, parts, .. } = event.data.separated().filter(|it| it.parts.iter().any(goes))?;
+    let is_dropped = |part: &Part| part.salted.is_some() && is_forgotten(part);
+    let SplitData { stored, parts, .. } = event.data.separated().filter(|it| it.parts.iter().any(is_dropped))?;
     let mut parts = parts.clone();
-    parts.iter_mut().filter(|part| goes(part)).for_each(|part| part.salted = None);
-    Some(assembled(event, stored.clone(), parts).expect("a value took the place of a value"))
+    parts.iter_mut().filter(|part| is_dropped(part)).for_each(|part| part.salted = None);
+    Some(assemble(event, stored.clone(), parts).expect("a value took the place of a value"))
 }
 
-/// The event with these fields moved out, besides those that are already; none if it has none of them.
+/// Moves these fields out of the event, in addition to those that already are. `None` if it has none of them.
 pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut Salts) -> Option<Event> {
     let text = event.data.as_str().to_owned();
     let text = wanted.iter().fold(text, |text, (field, _)| fields::without_overridden(text, field));
-    let former = parts(event).iter().map(|part| (part.field.as_str(), &part.about, part.salted.is_some()));
-    let all = former.chain(wanted.iter().map(|(field, about)| (*field, about, true)));
+    let existing = parts(event).iter().map(|part| (part.field.as_str(), &part.about, part.salted.is_some()));
+    let all = existing.chain(wanted.iter().map(|(field, about)| (*field, about, true)));
     let mut found: Vec<_> = all.filter_map(|it| Some((fields::find(&text, it.0)?, it))).collect();
     if found.is_empty() && text == event.data.as_str() {
         return None;
@@ -174,7 +175,7 @@ pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut 
     found.sort_by_key(|(range, _)| (range.start, Reverse(range.end)));
 
     let (mut stored, mut end, mut parts) = (String::new(), 0, Vec::<Part>::new());
-    for (range, (field, about, is_kept)) in found {
+    for (range, (field, about, has_value)) in found {
         if let Some(outer) = parts.last_mut().filter(|_| range.start < end) {
             outer.about.extend_from_slice(about);
             outer.about.sort_unstable();
@@ -187,36 +188,36 @@ pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut 
         let salted = salts.draw() + value;
         stored.push_str(&hash(&salted));
         let (field, about) = (field.to_owned(), about.clone());
-        parts.push(Part { field, about, at, kind: Kind::of(value), salted: is_kept.then_some(salted) });
+        parts.push(Part { field, about, at, kind: Kind::of(value), salted: has_value.then_some(salted) });
     }
-    let made = Data::from_text(stored + &text[end..]).ok().and_then(|stored| assembled(event, stored, parts));
-    Some(made.expect("values took the places of values"))
+    let result = Data::from_text(stored + &text[end..]).ok().and_then(|stored| assemble(event, stored, parts));
+    Some(result.expect("values took the places of values"))
 }
 
 /// Whether data that is sent again is that of this event. Forgotten fields are left out of the comparison.
 pub(crate) fn is_repeated(known: &Event, sent: &Data) -> bool {
     let mut text = Cow::Borrowed(sent.as_str());
     for part in parts(known).iter().filter(|part| part.salted.is_none()) {
-        text = fields::replaced(text.into_owned(), &part.field, |_| part.kind.stand_in()).into();
+        text = fields::replaced(text.into_owned(), &part.field, |_| part.kind.placeholder()).into();
     }
     json::same(&text, known.data.as_str())
 }
 
-/// Whether an event has this data, but for the values that it says are forgotten. It needs no parts.
+/// Whether an event has this data, apart from the values that it lists as forgotten. It needs no parts.
 pub fn has_data(event: &Event, data: &Data) -> bool {
     let Some(forgotten) = event.attributes.get(FORGOTTEN) else { return event.data == *data };
-    let hide = |text, field| fields::replaced(text, field, |value| Kind::of(value).stand_in());
+    let hide = |text, field| fields::replaced(text, field, |value| Kind::of(value).placeholder());
     json::same(&forgotten.split(',').fold(data.as_str().to_owned(), hide), event.data.as_str())
 }
 
-/// Whether two events are the same, but for the values that the second says are forgotten.
+/// Whether two events are the same, apart from the values that the second lists as forgotten.
 pub fn is_shown_by(known: &Event, shown: &Event) -> bool {
     let Some(forgotten) = shown.attributes.get(FORGOTTEN) else { return known == shown };
     let attributes = known.attributes.set(FORGOTTEN, Some(forgotten));
     has_data(shown, &known.data) && *shown == Event { data: shown.data.clone(), attributes, ..known.clone() }
 }
 
-/// A text about an event, such as a handler's error, with the names of its personal fields in the place of their values.
+/// Replaces an event's personal values in a text, such as a handler's error, with the names of their fields.
 pub(crate) fn redacted(text: &str, event: &Event) -> String {
     let mut leaves = Vec::new();
     for part in parts(event) {
@@ -241,15 +242,15 @@ fn hash(salted: &str) -> String {
     format!("\"personal:{}\"", hex(&Sha256::digest(salted)))
 }
 
-/// The shown form; none if it would not be JSON.
-fn assembled(event: &Event, stored: Data, parts: Vec<Part>) -> Option<Event> {
-    let pieces = parts.iter().map(|part| (part.range(), part.value().unwrap_or(part.kind.stand_in())));
+/// Builds the shown form; `None` if it would not be JSON.
+fn assemble(event: &Event, stored: Data, parts: Vec<Part>) -> Option<Event> {
+    let pieces = parts.iter().map(|part| (part.range(), part.value().unwrap_or(part.kind.placeholder())));
     let shown = RawValue::from_string(fields::spliced(stored.as_str(), pieces)).ok()?;
-    let gone: Vec<&str> = parts.iter().filter(|part| part.salted.is_none()).map(|part| part.field.as_str()).collect();
+    let lost: Vec<&str> = parts.iter().filter(|part| part.salted.is_none()).map(|part| part.field.as_str()).collect();
     let mut attributes = event.attributes.set(PARTS, None).set(FORGOTTEN, None);
-    if !gone.is_empty() {
-        // Beyond the limit of attributes no client could read the event.
-        attributes = attributes.clone().with(FORGOTTEN, &gone.join(",")).unwrap_or(attributes);
+    if !lost.is_empty() {
+        // If the attribute exceeds the limit, it is left out, because no client could read the event otherwise.
+        attributes = attributes.clone().with(FORGOTTEN, &lost.join(",")).unwrap_or(attributes);
     }
     Some(Event { data: Data::of_separated(SplitData { shown, stored, parts }), attributes, ..event.clone() })
 }

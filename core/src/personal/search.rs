@@ -1,5 +1,5 @@
-//! Searching a log for the values of some persons: for Dacapo's own copies of them, which are forgotten with them, and for
-//! the places where they stand in clear, which forgetting does not reach.
+//! Searches a log for the values of some persons. It finds Dacapo's own copies of them, which are forgotten with the persons,
+//! and the places where they occur in clear text, which a forgetting does not reach.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::{
     Book, Change, KEY, Rule,
     book::UncoveredField,
     copies, fields, parts,
-    words::{Readings, Words},
+    words::{Decodings, Words},
 };
 use crate::{
     bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
@@ -19,26 +19,26 @@ use crate::{
     store::{Query, QueryPage},
 };
 
-/// A shorter value may stand in a stranger's copy as a word of another meaning.
+/// A value that is shorter than this may occur in a stranger's copy as a word with another meaning.
 const DISTINCTIVE_BYTES: usize = 6;
 
-/// Copies whose fate waits for the end of a search. Further ones stay, and are named.
+/// At most this many doubtful copies are decided at the end of a search. Further ones are not deleted, only reported.
 const DOUBTFUL_MAX: usize = 100_000;
 
-/// A search in two passes: one gathers the values, one looks for them. Answer [`query`](Self::query) with
-/// [`take`](Self::take) until there is none.
+/// A search in two passes: the first collects the values, the second looks for them. Pass the result of each
+/// [`query`](Self::query) to [`take`](Self::take), until there is no query left.
 #[derive(Debug)]
 pub struct Search {
     book: Book,
     persons: BTreeSet<Key>,
-    next: Option<Query>,
-    /// Each with its person and field.
+    next_query: Option<Query>,
+    /// The values to look for, each with its person and field.
     values: BTreeSet<(Words, Key, String)>,
-    /// Values of fields that no declaration covers. They may be a namesake's, so copies are named, not deleted.
+    /// Values of fields that no declaration covers. They may be a namesake's, so their copies are reported, not deleted.
     uncovered: BTreeSet<(Words, Key, String)>,
-    /// Those that others have in their declared fields as well, such as the name of a town.
+    /// The values that other persons have in their declared fields as well, such as the name of a town.
     shared: BTreeSet<String>,
-    /// Of the events about the persons.
+    /// The correlations of the events about the persons.
     correlations: BTreeSet<CorrelationId>,
     /// Copies that have a value and may be a namesake's: the handle, the value, and the place.
     doubtful: Vec<(Key, String, Place)>,
@@ -67,7 +67,7 @@ pub struct Findings {
     pub needed_on_all_keys: Vec<Rule>,
 }
 
-/// A place where a personal value stands in clear. The value itself is not told.
+/// A place where a personal value occurs in clear text. The value itself is not included.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Place {
@@ -89,31 +89,31 @@ impl Search {
     pub fn new(book: Book, persons: &[Key]) -> Self {
         let persons: BTreeSet<Key> = persons.iter().cloned().collect();
         let types: BTreeSet<EventType> = book.types();
-        let next = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
+        let next_query = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
         let (values, uncovered, shared, correlations, doubtful) = Default::default();
-        Self { book, persons, next, values, uncovered, shared, correlations, doubtful, findings }
+        Self { book, persons, next_query, values, uncovered, shared, correlations, doubtful, findings }
     }
 
     /// What to ask the store next.
     pub fn query(&self) -> Option<Query> {
-        self.next.clone()
+        self.next_query.clone()
     }
 
     /// Takes the store's answer.
     pub fn take(&mut self, page: &QueryPage) {
-        let Some(query) = self.next.take() else { return };
-        let gathers = !query.types.is_empty();
+        let Some(query) = self.next_query.take() else { return };
+        let is_first_pass = !query.types.is_empty();
         for event in &page.events {
-            if gathers { self.gather(event) } else { self.look_into(event) }
+            if is_first_pass { self.collect_values(event) } else { self.scan_event(event) }
         }
-        if gathers && page.next.is_none() {
+        if is_first_pass && page.next.is_none() {
             let declared: BTreeSet<&Words> = self.values.iter().map(|(words, ..)| words).collect();
             self.uncovered.retain(|(words, ..)| !declared.contains(words));
         }
-        self.next = match page.next {
+        self.next_query = match page.next {
             Some(_) => Some(Query { cursor: page.next, ..query }),
-            None => gathers.then(Query::default),
+            None => is_first_pass.then(Query::default),
         };
     }
 
@@ -124,21 +124,21 @@ impl Search {
         self.findings.copies.extend(theirs.map(|(handle, ..)| handle.clone()));
         for (handle, _, place) in self.doubtful {
             if !self.findings.copies.contains(&handle) {
-                self.findings.note(place);
+                self.findings.report(place);
             }
         }
         self.findings
     }
 
-    fn note_uncovered(&mut self, event: &Event) {
+    fn collect_uncovered(&mut self, event: &Event) {
         for UncoveredField { rule, path, persons } in self.book.uncovered_fields_of(event) {
             let Some(person) = persons.iter().find(|person| self.persons.contains(*person)) else { continue };
-            if !stands_in_clear(event, path) {
+            if !is_in_clear(event, path) {
                 continue;
             }
             self.findings.unknown.retain(|unknown| !persons.contains(unknown));
             let within = format!("the data on the key {}, which no declaration covers", event.key);
-            self.findings.note(Place::of(event, &within, person, path));
+            self.findings.report(Place::of(event, &within, person, path));
             let text = event.data.as_str();
             for leaf in fields::find(text, path).into_iter().flat_map(|range| fields::leaves(&text[range])) {
                 self.findings.keep_for_search(&mut self.uncovered, (Words::of(&leaf), person.clone(), path.to_owned()));
@@ -149,8 +149,8 @@ impl Search {
         }
     }
 
-    fn gather(&mut self, event: &Event) {
-        self.note_uncovered(event);
+    fn collect_values(&mut self, event: &Event) {
+        self.collect_uncovered(event);
         let is_theirs = |about: &[Key]| about.iter().any(|person| self.persons.contains(person));
         self.findings.values += parts::values(event).filter(|value| is_theirs(value.about)).count() as u64;
         let text = event.data.as_str();
@@ -160,11 +160,11 @@ impl Search {
             self.findings.unknown.retain(|unknown| !about.contains(unknown));
             self.correlations.insert(event.correlation.clone());
             let stays = |part: &parts::Part| part.field == field && part.value().is_some() && !is_theirs(&part.about);
-            if stands_in_clear(event, field) {
-                self.findings.note(Place::of(event, "the data, which is older than the declaration", person, field));
+            if is_in_clear(event, field) {
+                self.findings.report(Place::of(event, "the data, which is older than the declaration", person, field));
             } else if parts::parts(event).iter().any(stays) {
                 let within = format!("a field that was stored as that of {}; forget that, too", event.key);
-                self.findings.note(Place::of(event, &within, person, field));
+                self.findings.report(Place::of(event, &within, person, field));
             }
             for leaf in fields::leaves(&text[range]) {
                 self.findings.keep_for_search(&mut self.values, (Words::of(&leaf), person.clone(), field.to_owned()));
@@ -172,22 +172,22 @@ impl Search {
         }
     }
 
-    fn look_into(&mut self, whole: &Event) {
-        if whole.key.as_str() == KEY {
+    fn scan_event(&mut self, original: &Event) {
+        if original.key.as_str() == KEY {
             return;
         }
-        let left = parts::without(whole, |person| self.persons.contains(person));
-        if left.is_some() {
-            self.findings.unknown.retain(|person| parts::values(whole).all(|value| !value.about.contains(person)));
+        let stripped = parts::without(original, |person| self.persons.contains(person));
+        if stripped.is_some() {
+            self.findings.unknown.retain(|person| parts::values(original).all(|value| !value.about.contains(person)));
         }
-        let event = left.as_ref().unwrap_or(whole);
+        let event = stripped.as_ref().unwrap_or(original);
         let within = match event.event_type.as_str() {
             REQUEST_ANSWERED => "a kept request or response, and the digest and ids that were derived from it",
             "$Parked" | "$Retried" | "$Skipped" => "an error text",
             name if name.starts_with(CALL_REQUESTED) => "a call to another system",
             _ => "the data, in a field that is not declared",
         };
-        self.look_into_request(event, within);
+        self.scan_request(event, within);
         if self.values.is_empty() && self.uncovered.is_empty() {
             return;
         }
@@ -201,16 +201,16 @@ impl Search {
             ("the source", event.source.as_str()),
         ];
         for (within, text) in names.into_iter().chain(event.attributes.iter().map(|(_, text)| ("an attribute", text))) {
-            let readings = Readings::of(text);
+            let readings = Decodings::of(text);
             let sought = self.values.iter().chain(&self.uncovered);
             for (_, person, field) in sought.filter(|(value, ..)| readings.contain(value)) {
-                self.findings.note(Place::of(event, within, person, field));
+                self.findings.report(Place::of(event, within, person, field));
             }
         }
     }
 
     /// A refused request may hold values that no declared field ever had.
-    fn look_into_request(&mut self, event: &Event, within: &str) {
+    fn scan_request(&mut self, event: &Event, within: &str) {
         if event.event_type.as_str() != REQUEST_ANSWERED {
             return;
         }
@@ -218,16 +218,16 @@ impl Search {
             return;
         };
         let handle = parts::values(event).flat_map(|value| value.about).find(|key| copies::is_handle(key));
-        for field in copies::likenesses(event, self.book.rules()).into_iter().flat_map(|it| it.fields) {
+        for field in copies::match_rules(event, self.book.rules()).into_iter().flat_map(|it| it.fields) {
             self.findings.unknown.remove(&person);
             match handle {
                 Some(handle) => drop(self.findings.copies.insert(handle.clone())),
-                None => self.findings.note(Place::of(event, within, &person, field)),
+                None => self.findings.report(Place::of(event, within, &person, field)),
             }
         }
     }
 
-    /// The first pass has seen their declared fields, and those of others belong to namesakes.
+    /// The event's data without declared fields. The first pass has seen the persons' own, and the rest belong to others.
     fn without_declared(&mut self, event: &Event) -> String {
         let mut data = event.data.as_str().to_owned();
         for (field, about) in self.book.fields_of(event) {
@@ -247,12 +247,12 @@ impl Search {
         data
     }
 
-    /// Looks into the copies that can be forgotten by their handles.
+    /// Scans the copies that can be forgotten by their handles, and returns the data without them.
     fn without_copies(&mut self, event: &Event, mut data: String, within: &str) -> String {
         let is_theirs = self.correlations.contains(&event.correlation) || self.persons.contains(&event.key);
         for part in parts::parts(event) {
             let Some(handle) = part.about.iter().find(|key| copies::is_handle(key)) else { continue };
-            let readings = Readings::of(part.value().unwrap_or_default());
+            let readings = Decodings::of(part.value().unwrap_or_default());
             for (value, person, field) in self.values.iter().filter(|(value, ..)| readings.contain(value)) {
                 let place = Place::of(event, &format!("{within}; it may be a namesake's"), person, field);
                 if is_theirs {
@@ -260,11 +260,11 @@ impl Search {
                 } else if self.doubtful.len() < DOUBTFUL_MAX {
                     self.doubtful.push((handle.clone(), value.joined.clone(), place));
                 } else {
-                    self.findings.note(place);
+                    self.findings.report(place);
                 }
             }
             for (_, person, field) in self.uncovered.iter().filter(|(value, ..)| readings.contain(value)) {
-                self.findings.note(Place::of(event, within, person, field));
+                self.findings.report(Place::of(event, within, person, field));
             }
             data = fields::replaced(data, &part.field, |_| "0");
         }
@@ -273,21 +273,21 @@ impl Search {
 }
 
 impl Findings {
-    /// What forgets the copies. Commit it before the persons are forgotten, since a search needs their values.
+    /// The changes that forget the copies. Commit them before the persons are forgotten, since a search needs their values.
     pub fn forgetting_copies(&self) -> Vec<Change> {
         let handles: Vec<Key> = self.copies.iter().cloned().collect();
         handles.chunks(PERSONS_AT_ONCE_MAX).map(|some| Change::Forgotten(some.to_vec())).collect()
     }
 
-    fn keep_for_search(&mut self, kept: &mut BTreeSet<(Words, Key, String)>, value: (Words, Key, String)) {
-        if kept.len() >= VALUES_SEARCHED_MAX {
+    fn keep_for_search(&mut self, sought: &mut BTreeSet<(Words, Key, String)>, value: (Words, Key, String)) {
+        if sought.len() >= VALUES_SEARCHED_MAX {
             self.unsearched += 1;
         } else if !value.0.joined.is_empty() {
-            kept.insert(value);
+            sought.insert(value);
         }
     }
 
-    fn note(&mut self, place: Place) {
+    fn report(&mut self, place: Place) {
         if self.places.len() >= PLACES_NAMED_MAX {
             self.more_places += 1;
         } else if !self.places.iter().rev().take_while(|known| known.position == place.position).any(|it| *it == place)
@@ -304,7 +304,7 @@ impl Place {
     }
 }
 
-fn stands_in_clear(event: &Event, field: &str) -> bool {
+fn is_in_clear(event: &Event, field: &str) -> bool {
     let stored = parts::stored(event);
     let text = stored.data.as_str();
     fields::find(text, field).is_some_and(|range| !text[range].starts_with("\"personal:"))

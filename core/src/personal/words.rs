@@ -1,12 +1,12 @@
-//! Finding a value in a text, whatever its capitals, its punctuation and its escapes.
+//! Finds a value in a text, whatever its letter case, its punctuation and its escapes.
 
 /// Scripts from here on (Thai, Chinese, …) may put no space between words.
 const UNSPACED_FROM: char = '\u{e00}';
 
-/// A value of so many bytes is also found with digits right beside it; a shorter one would be found in ids by chance.
+/// A value of this many bytes is also found with digits right beside it. A shorter one would be found in ids by chance.
 const DISTINCT_BYTES: usize = 8;
 
-/// How often escapes may lie within each other: a form in a message, in JSON, in JSON.
+/// How deeply escapes may be nested, as with a form in a message, in JSON, in JSON.
 const LAYERS_MAX: usize = 5;
 
 /// A text without capitals and punctuation, so that `Ada Lovelace` is found in `user-ada-lovelace`.
@@ -44,10 +44,10 @@ impl Words {
     }
 }
 
-/// A text as it stands, and with one layer of escapes after the other taken off.
-pub(super) struct Readings(Vec<Words>);
+/// A text as it is written, and again after each layer of escapes is removed.
+pub(super) struct Decodings(Vec<Words>);
 
-impl Readings {
+impl Decodings {
     pub(super) fn of(text: &str) -> Self {
         let next =
             |text: &String| text.contains(['\\', '%', '&']).then(|| unescaped(text)).filter(|plain| plain != text);
@@ -69,7 +69,7 @@ enum EscapeValue {
 fn unescaped(mut text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     while let Some(first) = text.chars().next() {
-        let (value, rest) = escape(text).unwrap_or((EscapeValue::Letter(first), &text[first.len_utf8()..]));
+        let (value, rest) = parse_escape(text).unwrap_or((EscapeValue::Letter(first), &text[first.len_utf8()..]));
         match value {
             EscapeValue::Byte(byte) => bytes.push(byte),
             EscapeValue::Letter(letter) => bytes.extend(letter.encode_utf8(&mut [0; 4]).bytes()),
@@ -81,8 +81,8 @@ fn unescaped(mut text: &str) -> String {
     chunks.flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().copied().map(char::from))).collect()
 }
 
-/// The escape with which a text begins, and what follows it.
-fn escape(text: &str) -> Option<(EscapeValue, &str)> {
+/// Parses the escape at the start of a text. Returns its value and the rest of the text.
+fn parse_escape(text: &str) -> Option<(EscapeValue, &str)> {
     let byte = |(number, rest)| Some((EscapeValue::Byte(u8::try_from(number).ok()?), rest));
     let letter = |number, rest| Some((EscapeValue::Letter(char::from_u32(number)?), rest));
     let enclosed = |text, radix, end| {
@@ -115,7 +115,7 @@ fn escape(text: &str) -> Option<(EscapeValue, &str)> {
     }
 }
 
-/// The number with which a text begins, if it has so many digits, and what follows it.
+/// Parses the number at the start of a text, if its digit count is within `count`. Returns it and the rest of the text.
 fn digits(text: &str, radix: u32, count: std::ops::RangeInclusive<usize>) -> Option<(u32, &str)> {
     let length = text.chars().take(*count.end()).take_while(|digit| digit.is_digit(radix)).count();
     let number = u32::from_str_radix(&text[..length], radix).ok().filter(|_| count.contains(&length))?;
@@ -138,9 +138,9 @@ mod tests {
             "to=Zo%C3%AB+O%2527Neil%0A𠮷田",
             "<b>Zo&#235; O&amp;#x27;Neil&nbsp;𠮷田</b>",
         ] {
-            assert!(Readings::of(text).contain(&value), "{text}");
+            assert!(Decodings::of(text).contain(&value), "{text}");
         }
-        assert!(!Readings::of(r"Zoe O'Neil 𠮷田 \u12 % &#; \ \999 &").contain(&value));
-        assert!(Readings::of(r#""C:\\new 100%25""#).contain(&Words::of(r"C:\new 100%25")));
+        assert!(!Decodings::of(r"Zoe O'Neil 𠮷田 \u12 % &#; \ \999 &").contain(&value));
+        assert!(Decodings::of(r#""C:\\new 100%25""#).contain(&Words::of(r"C:\new 100%25")));
     }
 }

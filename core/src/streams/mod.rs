@@ -22,8 +22,8 @@ const KEY: &str = "$streams";
 
 /// A name without its version: `orders.v1.Placed` is `orders.Placed`, `shop-v2` is `shop`.
 pub fn without_version(name: &str) -> String {
-    let kept: Vec<&str> = parts(name).filter(|part| !is_version(part)).collect();
-    kept.join(".")
+    let remaining: Vec<&str> = parts(name).filter(|part| !is_version(part)).collect();
+    remaining.join(".")
 }
 
 /// Whether a part of the name is a version, such as `v1`.

@@ -7,10 +7,10 @@ use crate::{EventType, NameError, Position, ServiceName};
 /// The type of the event that records a move, on the service's own key.
 pub const MOVED: &str = "$Moved";
 
-/// Stands in a completion in the place of an instance: the service had ended the event's former version.
+/// The name that a completion has as its instance if the service had already ended the event's old-type version.
 pub const MOVED_BY: &str = "$move";
 
-const BETWEEN: &str = " instead of ";
+const SEPARATOR: &str = " instead of ";
 
 /// A service takes one type instead of another.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,14 +18,14 @@ const BETWEEN: &str = " instead of ";
 pub struct Instead {
     /// What it takes.
     pub new: EventType,
-    /// What its former releases took.
+    /// What its earlier releases took.
     pub old: EventType,
 }
 
 impl Instead {
     /// Fails if the two names do not fit into one [`entry`](Self::entry).
     pub fn new(new: EventType, old: EventType) -> Result<Self, NameError> {
-        EventType::new(format!("${new}{BETWEEN}{old}")).map(|_| Self { new, old })
+        EventType::new(format!("${new}{SEPARATOR}{old}")).map(|_| Self { new, old })
     }
 
     /// For literals: takes `new` instead of `old`.
@@ -37,14 +37,14 @@ impl Instead {
         Self::new(EventType::of(new), EventType::of(old)).unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// How it stands among the types of a `hello`: `$orders.v2.Placed instead of orders.v1.Placed`.
+    /// Its form among the types of a `hello`: `$orders.v2.Placed instead of orders.v1.Placed`.
     pub fn entry(&self) -> EventType {
-        EventType::of(format!("${}{BETWEEN}{}", self.new, self.old))
+        EventType::of(format!("${}{SEPARATOR}{}", self.new, self.old))
     }
 
     /// None for an ordinary type.
     pub fn from_entry(entry: &EventType) -> Option<Self> {
-        let (new, old) = entry.as_str().strip_prefix('$')?.split_once(BETWEEN)?;
+        let (new, old) = entry.as_str().strip_prefix('$')?.split_once(SEPARATOR)?;
         Some(Self { new: new.parse().ok()?, old: old.parse().ok()? })
     }
 }
@@ -69,6 +69,6 @@ pub struct Move {
 pub struct Moved {
     /// The service.
     pub service: ServiceName,
-    /// All that count from here on. After two moves in a row, the newest type stands instead of both former ones.
+    /// All moves that apply from here on. After two moves in a row, the newest type replaces both earlier ones.
     pub moves: Vec<Move>,
 }

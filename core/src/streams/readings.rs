@@ -1,4 +1,4 @@
-//! Who has read which type last. A server keeps this in memory, and notes the public part in the log now and then.
+//! Tracks who last read each event type. A server keeps this in memory, and now and then writes the public part to the log.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use crate::{Data, Event, EventType, Expectation, Key, Position, WallTime, limits
 /// The type of the event that lists the readings. The newest one has all.
 pub const READINGS_NOTED: &str = "$ReadingsNoted";
 
-/// A reader that is known adds an event to the log at most so often: 15 minutes.
-const NOTE_EVERY_US: u64 = 15 * 60 * 1_000_000;
+/// A known reader causes at most one event in the log in this time: 15 minutes.
+const WRITE_INTERVAL_US: u64 = 15 * 60 * 1_000_000;
 
 /// How far a reader has come in one type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,10 +31,10 @@ pub struct Reading {
 }
 
 impl Reading {
-    fn renew(&mut self, time: WallTime, due: &mut Option<WallTime>) {
+    fn renew(&mut self, time: WallTime, write_at: &mut Option<WallTime>) {
         self.time = time;
         if !self.is_private {
-            due.get_or_insert(WallTime(time.0.saturating_add(NOTE_EVERY_US)));
+            write_at.get_or_insert(WallTime(time.0.saturating_add(WRITE_INTERVAL_US)));
         }
     }
 }
@@ -44,12 +44,12 @@ struct ReadingList {
     readings: Vec<Reading>,
 }
 
-/// At most [`READINGS_MAX`]. Beyond that the oldest are forgotten, those of private types first.
+/// The latest reading of each reader and type, at most [`READINGS_MAX`]. The oldest are evicted, private types first.
 #[derive(Debug, Clone, Default)]
 pub struct Readings {
     all: BTreeMap<(String, EventType), Reading>,
-    /// When they are to be noted; none if the log has them.
-    due: Option<WallTime>,
+    /// When they are next written to the log; `None` if the log is up to date.
+    write_at: Option<WallTime>,
 }
 
 impl Readings {
@@ -59,30 +59,30 @@ impl Readings {
             let known = self.all.entry((reading.reader.clone(), reading.event_type.clone())).or_insert(reading.clone());
             (known.position, known.time) = (known.position.max(reading.position), known.time.max(reading.time));
         }
-        self.forget_the_oldest();
+        self.evict_oldest();
     }
 
     /// A reader was shown an event.
     pub fn shown(&mut self, reader: &str, event: &Event, time: WallTime, is_public: bool) {
         let (has_room, position) = (self.all.len() < READINGS_MAX, event.position);
         let reading = self.all.entry((reader.to_owned(), event.event_type.clone())).or_insert_with(|| {
-            // A new reader is noted at once.
+            // A new reader is written to the log at once.
             if is_public && has_room {
-                self.due = Some(WallTime(0));
+                self.write_at = Some(WallTime(0));
             }
             let (reader, event_type) = (reader.to_owned(), event.event_type.clone());
             Reading { reader, event_type, position, time, is_private: !is_public }
         });
         reading.position = reading.position.max(position);
-        reading.renew(time, &mut self.due);
-        self.forget_the_oldest();
+        reading.renew(time, &mut self.write_at);
+        self.evict_oldest();
     }
 
     /// A reader has asked for these types, or for all. That counts as reading also if there was nothing new.
     pub fn asked(&mut self, reader: &str, types: &[EventType], time: WallTime) {
         let is_asked = |it: &&mut Reading| it.reader == reader && (types.is_empty() || types.contains(&it.event_type));
         for reading in self.all.values_mut().filter(is_asked) {
-            reading.renew(time, &mut self.due);
+            reading.renew(time, &mut self.write_at);
         }
     }
 
@@ -91,9 +91,9 @@ impl Readings {
         self.all.values()
     }
 
-    /// The event that notes them, if it is time for one.
+    /// The event that writes them to the log, if it is time for one.
     pub fn note(&mut self, now: WallTime) -> Option<SystemEvent> {
-        self.due.take_if(|due| *due <= now)?;
+        self.write_at.take_if(|due| *due <= now)?;
         Some(SystemEvent {
             key: Key::of(super::KEY),
             event_type: EventType::of(READINGS_NOTED),
@@ -102,7 +102,7 @@ impl Readings {
         })
     }
 
-    fn forget_the_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         while self.all.len() > READINGS_MAX
             && let Some((oldest, _)) = self.all.iter().min_by_key(|(_, it)| (!it.is_private, it.time))
         {

@@ -13,33 +13,33 @@ use crate::{
 const RETIRED: &str = "$Retired";
 const CANCELLED: &str = "$RetirementCancelled";
 
-/// Types that are deprecated.
+/// The deprecation of some event types, with the date on which they end.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Retirement {
-    /// Which.
+    /// The pattern of the types.
     pub types: Glob,
     /// Since when they are deprecated.
     #[serde(default)]
     pub from: WallTime,
-    /// From when on they are not read any more.
+    /// The time from which they can no longer be read.
     pub on: WallTime,
     /// The address of a page that tells consumers what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<String>,
 }
 
-/// All of them.
+/// All retirements, by their patterns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Retirements(BTreeMap<Glob, Retirement>);
 
 impl Retirements {
-    /// The types of the events that it is made of.
+    /// The types of the events that it is folded from.
     pub fn types() -> Vec<EventType> {
         vec![EventType::of(RETIRED), EventType::of(CANCELLED)]
     }
 
-    /// The event that retires types on a date, or without one takes that back.
+    /// The event that retires types on a date. Without a date, it cancels their retirement.
     pub fn change(types: &Glob, on: Option<WallTime>, migration: Option<&str>, by: Option<&TokenName>) -> SystemEvent {
         SystemEvent {
             key: Key::of(super::KEY),
@@ -63,7 +63,7 @@ impl Retirements {
         if event.event_type.as_str() == RETIRED
             && let Ok(mut retirement) = event.data.to::<Retirement>()
         {
-            // CloudEvents wants a beginning that stays, and that is not after the end.
+            // CloudEvents demands that the start of a deprecation never changes, and is not after its end.
             retirement.from = self.0.get(&retirement.types).map_or(event.time, |it| it.from).min(retirement.on);
             self.0.insert(retirement.types.clone(), retirement);
         } else if event.event_type.as_str() == CANCELLED

@@ -1,15 +1,15 @@
-//! What counts of a key in the names that the versions of a public event share.
+//! Normalises keys for the names that all versions of a public event share: what differs by version is replaced by a mark.
 
 use super::has_version;
 use crate::{event::Event, names::EventType};
 
-/// Stands for the key of the handled event. No key has such a character, so a step's keys stay apart.
+/// The mark for the key of the handled event. No key has such a character, so a step's keys stay distinct.
 const OWN_KEY: &str = "\n";
 
-/// Stands for the version of the handled event.
+/// The mark for the version of the handled event.
 pub const OWN_VERSION: &str = "\t";
 
-/// What stands between the parts of a type or key.
+/// The characters between the parts of a type or key.
 pub const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
 
 /// A call's key, with marks in the place of what differs between the versions of the public event that causes it.

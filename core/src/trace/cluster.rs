@@ -1,4 +1,4 @@
-//! The records of several buses on a replicated database. The simulator writes them; no bus is taken at its word.
+//! The trace records of several buses on a replicated database. The simulator writes them, and trusts no bus's own claims.
 
 use std::{fmt, sync::Arc};
 
@@ -20,7 +20,7 @@ pub enum InCluster {
         /// The term that its writer named.
         term: Term,
     },
-    /// This node has heard that its commit or takeover is durable.
+    /// This node has learnt that its commit or takeover is durable.
     Acknowledged {
         /// Which write.
         number: u64,
@@ -69,7 +69,7 @@ pub enum WriteKind {
     Commit,
     /// The leader shows that it is alive.
     Beat,
-    /// The leader frees the lead.
+    /// The leader gives up the lead.
     Handover,
     /// A bus has noticed a loss, and stops all.
     Halt,

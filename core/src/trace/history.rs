@@ -1,4 +1,4 @@
-//! The history that clients print: its entries, and the operations that they make up.
+//! The Jepsen-style history that test clients print: its entries, and the operations that they make up.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -8,10 +8,10 @@ use serde_json::json;
 use super::{InProgram, Record, What};
 use crate::{names::NodeName, time::Timestamp};
 
-/// A value in JSON that says nothing.
+/// The JSON text for a missing value.
 pub const NULL: &str = "null";
 
-/// Longer values are cut where they are told.
+/// Longer values are truncated for display.
 const SHOWN_CHARS_MAX: usize = 60;
 
 /// What an entry says of its operation.
@@ -65,7 +65,7 @@ impl fmt::Display for Entry {
             EntryType::Fail => "failed",
             EntryType::Info => "unknown",
         };
-        write!(f, "{stage}: {}", asked(&self.f, self.key.as_deref(), &self.value))?;
+        write!(f, "{stage}: {}", describe_call(&self.f, self.key.as_deref(), &self.value))?;
         self.error.iter().try_for_each(|error| write!(f, " ({})", told(error)))
     }
 }
@@ -130,7 +130,7 @@ impl Operation {
 impl fmt::Display for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Entry { f: function, key, value, .. } = &self.invoked;
-        write!(f, "{} → ", asked(function, key.as_deref(), value))?;
+        write!(f, "{} → ", describe_call(function, key.as_deref(), value))?;
         let Some((ended, _)) = &self.ended else { return f.write_str("no answer") };
         match ended.entry_type {
             EntryType::Ok if value == NULL || ![NULL, value].contains(&&*ended.value) => {
@@ -144,12 +144,12 @@ impl fmt::Display for Operation {
     }
 }
 
-fn asked(f: &str, key: Option<&str>, value: &str) -> String {
+fn describe_call(f: &str, key: Option<&str>, value: &str) -> String {
     let value = if value == NULL { String::new() } else { format!(" {}", told(value)) };
     format!("{f}{value}{}", key.map(|key| format!(" of {}", told(key))).unwrap_or_default())
 }
 
-/// A value as people are told it: cut, if it is long.
+/// A value for display, truncated if it is long.
 pub fn told(value: &str) -> String {
     match value.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &value[..end]),
@@ -165,12 +165,12 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// The step at which the faults were over.
     pub healed: Option<u64>,
-    /// The place of each operation that is under way, by client and process.
+    /// The index of each operation in flight, by client and process.
     open: BTreeMap<(NodeName, String), usize>,
 }
 
 impl History {
-    /// That of these records.
+    /// The history of these records.
     pub fn of(records: &[Record]) -> Self {
         let mut history = Self::default();
         for record in records {
@@ -191,8 +191,8 @@ impl History {
                     self.open.insert(process, self.operations.len());
                     let (client, invoked) = (record.node.clone(), entry.clone());
                     self.operations.push(Operation { client, invoked, began: moment, ended: None });
-                } else if let Some(place) = self.open.remove(&process) {
-                    self.operations[place].ended = Some((entry.clone(), moment));
+                } else if let Some(index) = self.open.remove(&process) {
+                    self.operations[index].ended = Some((entry.clone(), moment));
                 }
             }
             _ => {}
@@ -204,8 +204,8 @@ impl History {
         self.operations.iter().filter(|operation| operation.steps().any(|step| steps.contains(&step)))
     }
 
-    /// Its files for `elle-cli`, each with the end of its name: all of it, and the key of the operations at these steps if
-    /// there are others, since the models there know no keys.
+    /// Its files for `elle-cli`, each as the suffix of its name and its content. One has the whole history. If there are several
+    /// keys, another has only the key of the operations at these steps, since the models there know no keys.
     pub fn files(&self, steps: &[u64]) -> Vec<(&'static str, String)> {
         let mut files = Vec::new();
         if !self.operations.is_empty() {
@@ -220,7 +220,7 @@ impl History {
     }
 }
 
-/// A JSON array of entries, as Jepsen has them: processes are numbers, and none goes on after an unknown outcome.
+/// A JSON array of entries in Jepsen's format: processes are numbers, and a number is not reused after an unknown outcome.
 fn export<'a>(operations: impl Iterator<Item = &'a Operation>) -> String {
     let (mut numbers, mut count, mut entries) = (BTreeMap::new(), 0_u64, Vec::new());
     for operation in operations {

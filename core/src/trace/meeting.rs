@@ -1,4 +1,4 @@
-//! Whether the two requests of a race have met.
+//! Whether the two requests of a race have *met*, that is, really overlapped in a service.
 
 use std::fmt;
 
@@ -12,9 +12,9 @@ pub struct Meeting {
     pub overlap: Overlap,
     /// The service at which they met, or did not.
     pub service: String,
-    /// A step was held, so chance had no part in it.
+    /// Whether a step was paused on purpose, so that chance had no part in the result.
     pub is_held: bool,
-    /// The user has said that this service is deployed to take one request at a time.
+    /// Whether the user has declared that this service is deployed to take one request at a time.
     pub is_deployed_so: bool,
 }
 
@@ -24,7 +24,7 @@ pub struct Meeting {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Overlap {
-    /// The service has read one while it worked on the other.
+    /// The service has read one request while it worked on the other.
     Met,
     /// Its only worker took one after the other.
     OneAtATime,
@@ -47,7 +47,7 @@ impl fmt::Display for Meeting {
 }
 
 impl Overlap {
-    /// Says it of a service.
+    /// Describes the overlap at this service.
     pub fn at(self, service: &str) -> String {
         match self {
             Self::Met => format!("the requests met in {service}"),

@@ -1,4 +1,4 @@
-//! What only happens where finished programs are simulated.
+//! The trace records that occur only when unmodified programs are simulated.
 
 use std::fmt;
 
@@ -19,14 +19,14 @@ pub enum InProgram {
         /// The hosts that were not ready when the limit was reached.
         not_ready: Vec<String>,
     },
-    /// The headers of the answer that this customer's next record tells of.
+    /// The headers of the response that this customer's next record describes.
     Headers {
         /// The operation's id.
         operation: u64,
-        /// Names in small letters, and values.
+        /// Lower-case names, and their values.
         headers: Vec<(String, String)>,
     },
-    /// The simulator has refused a call.
+    /// The simulator has refused a system call.
     Refused {
         /// Which, such as `io_uring_setup`.
         call: String,
@@ -35,7 +35,7 @@ pub enum InProgram {
     Exited {
         /// Its exit code.
         code: i32,
-        /// The line of its last output that says most.
+        /// The most informative line of its last output.
         said: String,
     },
     /// A power cut has changed a file.
@@ -53,7 +53,7 @@ pub enum InProgram {
         /// What happened, as a sentence.
         text: String,
     },
-    /// A folder has appeared, since a program has used it without making it.
+    /// A folder was created, because a program has used it without creating it.
     Appeared {
         /// Its path on the simulated machine.
         folder: String,
@@ -73,9 +73,9 @@ pub enum InProgram {
     NoServerReached,
     /// This run is a trial of a recorded test.
     Trial {
-        /// The route of the request that is tried.
+        /// The route of the request under test.
         route: String,
-        /// Whether it races with another. Otherwise a fault strikes it.
+        /// Whether it races with another request. Otherwise a fault interrupts it.
         is_race: bool,
         /// Why the trial can show little, if that is so.
         untested: Option<String>,
@@ -124,14 +124,14 @@ pub struct Assertion {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Evaluation {
-    /// It is only said to exist.
+    /// It was only declared, not evaluated.
     #[default]
     Declared,
     /// It is true, or was reached as it should be.
     Met,
-    /// It is false, and may be.
+    /// It is false, which is allowed.
     Unmet,
-    /// It is false or was reached, and must not be.
+    /// It is false or was reached, which is not allowed.
     Violated,
 }
 

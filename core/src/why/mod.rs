@@ -1,9 +1,8 @@
-//! Why a lane does not go on: one paragraph with the reason and what to do, for the person on call.
+//! Explains why a lane is not making progress: one paragraph with the reason and what to do, for the person on call.
 //!
-//! A running bus tells what only it knows ([`LaneFacts`]: owner, back-off, open delivery, instances), a store what is
-//! durable ([`Ground`]: the key's head, the events that are not done); [`explain`] puts both into words. From a file
-//! alone it also says what a file cannot know. Nothing is decided here: the causes are checked in the order in which
-//! the bus would meet them.
+//! A running bus supplies what only it knows ([`LaneFacts`]: owner, back-off, open delivery, instances). A store supplies what
+//! is durable ([`Ground`]: the key's head, the events that are not done). [`explain`] puts both into words. Given only a store's
+//! file, it also says what cannot be known. Nothing is decided here: causes are checked in the order in which the bus meets them.
 
 mod service;
 mod words;
@@ -23,10 +22,10 @@ use crate::{
 pub use service::{OpenCall, ServiceFacts, SpilledLane, WaitingEvent};
 pub use words::{explain, explain_call, explain_outlook, explain_with_types};
 
-/// Events of a lane that are looked at: enough to tell a few from many.
+/// At most this many waiting events of a lane are read. That is enough to tell a few from many.
 pub const WAITING_EVENTS_MAX: usize = 100;
 
-/// How far back one read looks in a lane without a record. So a question about a hot key costs little unless much waits.
+/// How far back one read reaches in a lane without a record. This keeps a question about a hot key cheap, unless much waits.
 pub const VERSIONS_LOOKED_AT_MAX: u64 = 10_000;
 
 /// What is known of a lane apart from the log.
@@ -40,7 +39,7 @@ pub struct LaneFacts {
     pub types: Vec<Taken>,
     /// Everything that it takes up to here is done, or in a lane behind.
     pub frontier: Position,
-    /// The first version that is not done; none if the lane has nothing to do, as far as this teller knows.
+    /// The first version that is not done; `None` if the lane has nothing to do, as far as the source of these facts knows.
     pub next_version: Option<Version>,
     /// Failures of that event.
     pub failures: u32,
@@ -63,20 +62,20 @@ pub struct Live {
     pub failures_max: u32,
     /// Its first open delivery.
     pub open: Option<OpenFacts>,
-    /// What counts if its first event may be what ends the service's instances.
+    /// Set if its first event may be what crashes the service's instances.
     pub suspect: Option<SuspectFacts>,
-    /// The service has looked at the log up to here.
+    /// The service has scanned the log up to here.
     pub loaded: Position,
     /// The service's instances.
     pub instances: Vec<InstanceStatus>,
 }
 
-/// An event that was open whenever an instance went away, and is handed out apart from others of its kind.
+/// A *suspect*: an event that was open at several disconnects in a row. An instance gets only one suspect at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
 pub struct SuspectFacts {
-    /// How often in a row.
+    /// The number of disconnects in a row.
     pub disconnects: u32,
-    /// After so many its lane is parked.
+    /// After this many, its lane is parked.
     pub disconnects_max: u32,
 }
 
@@ -93,11 +92,11 @@ pub struct OpenFacts {
     pub count: usize,
     /// Its completion has come and is being judged, or it is held back behind a commit.
     pub in_the_bus: bool,
-    /// What the last conflict told; empty if there was none.
+    /// The heads that the last conflict reported; empty if there was none.
     pub conflict: Vec<Head>,
 }
 
-/// Whether a lane goes on by itself.
+/// Whether a lane will continue by itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize)]
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
@@ -115,7 +114,7 @@ pub struct Outlook {
     pub(crate) suspects_restore: bool,
 }
 
-/// What a store tells of a lane.
+/// The durable facts about a lane, as read from a store.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Ground {
     /// The key's head.
@@ -124,11 +123,11 @@ pub struct Ground {
     pub end: Position,
     /// The first events of the lane that are not done, in order.
     pub waiting: Vec<Arc<Event>>,
-    /// There are more than were looked at.
+    /// Whether more events wait than were read.
     pub more: bool,
 }
 
-/// Why a lane stands where it stands.
+/// The reason for a lane's current state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
@@ -140,14 +139,14 @@ pub enum Cause {
     Idle,
     /// Its first event failed too often.
     Parked,
-    /// Its first event failed, was paused, or may be what ends the service's instances, and comes again after a while. Or an
-    /// operator has paused the service.
+    /// Its first event failed, was paused, or may be crashing the service's instances, and is delivered again after a while.
+    /// Or an operator has paused the service.
     BackingOff,
     /// An instance has its first event, and has not answered.
     Delivered,
     /// An instance has its first event, and its last completion met another version than it expected.
     Conflict,
-    /// The bus itself has it in hand: it waits for a commit.
+    /// The delivery or its completion is inside the bus, and waits for a commit.
     Committing,
     /// No instance of the service is connected, or none that takes the type of the lane's first event.
     NoInstance,
@@ -155,15 +154,15 @@ pub enum Cause {
     Rebuilding,
     /// The instance that would get it has as many open deliveries as its credit allows.
     NoCredit,
-    /// The service has not come so far in the log.
+    /// The service has not read this far in the log yet.
     CatchingUp,
     /// Nothing stands in its way: it is delivered as soon as it is read.
     OnItsWay,
-    /// A file alone does not tell.
+    /// The store's file alone does not show the cause.
     NotInTheFile,
 }
 
-/// The answer.
+/// The explanation of a lane's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Why {
     /// The service.
@@ -179,7 +178,7 @@ pub struct Why {
     /// The first version that is not done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_version: Option<Version>,
-    /// Events that are not done, as far as was looked.
+    /// The number of events that are not done, among those that were read.
     pub waiting: usize,
     /// There are more of them.
     pub more: bool,
@@ -188,7 +187,7 @@ pub struct Why {
 }
 
 impl LaneFacts {
-    /// What a file tells of a lane: its record, if it is on the list of lanes behind.
+    /// The facts from a store's records. `lane` is the lane's record, if it is on the list of lanes that are behind.
     pub fn of_records(service: ServiceRecord, key: Key, lane: Option<LaneRecord>) -> Self {
         Self {
             service: service.name,
@@ -210,7 +209,7 @@ impl LaneFacts {
         }
     }
 
-    /// The read to make instead, if the lane's first waiting event may be before those that this one has looked at.
+    /// The read to make instead, if the lane's first waiting event may lie before the range that `read` has covered.
     #[doc(hidden)]
     pub fn read_earlier(&self, read: &Read, page: &Page) -> Option<Read> {
         let (Read::Lane { after, .. }, Page::Undone { events, .. }) = (read, page) else { return None };
@@ -232,7 +231,7 @@ impl LaneFacts {
         }
     }
 
-    /// Asks a store for the ground.
+    /// Reads the durable facts about the lane from a store.
     pub fn ground(&self, store: &mut dyn Reader) -> Result<Ground, StoreError> {
         let look_up = crate::store::LookUp { heads: vec![self.key.clone()], ..Default::default() };
         let mut found = store.look_up(&look_up)?;

@@ -15,7 +15,7 @@ use crate::{
     time::WallTime,
 };
 
-/// The facts. Each list of lanes has the first [`PAGE_EVENTS_MAX`], by key.
+/// The facts about a service's waiting work. Each list of lanes has only the first [`PAGE_EVENTS_MAX`], by key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 #[non_exhaustive]
 pub struct ServiceFacts {
@@ -23,7 +23,7 @@ pub struct ServiceFacts {
     pub name: ServiceName,
     /// What it takes, sorted by type.
     pub types: Vec<Taken>,
-    /// Its instances; none if a store tells.
+    /// Its instances; `None` if the facts come from a store.
     pub instances: Option<Vec<InstanceStatus>>,
     /// Events past this position are not counted here.
     pub loaded: Position,
@@ -45,9 +45,9 @@ pub struct ServiceFacts {
     pub calls: Vec<OpenCall>,
     /// How many calls have paused and have no response.
     pub paused_count: usize,
-    /// The most conflicts that one open delivery has met; 0 if a store tells.
+    /// The most conflicts that one open delivery has met; 0 if the facts come from a store.
     pub conflicts_in_a_row: u32,
-    /// If an operator has paused it: the version of that `$Paused` on its reserved key. The records of a store do not tell.
+    /// If an operator has paused it: the version of that `$Paused` on its reserved key. A store's records lack this.
     pub pause: Option<Version>,
     /// An instance has asked the bus to retry parked keys.
     pub retries_parked: bool,
@@ -74,7 +74,7 @@ pub struct WaitingEvent {
 pub struct SpilledLane {
     /// Its key.
     pub key: Key,
-    /// They follow this version.
+    /// Those events come after this version.
     pub after: Version,
     /// It has stopped at an event that is not in memory, so there is at least one.
     pub is_stopped: bool,
@@ -95,7 +95,7 @@ pub struct OpenCall {
 }
 
 impl ServiceFacts {
-    /// What a store tells, given its list of lanes behind.
+    /// The facts from a store's records, given its list of lanes that are behind.
     pub fn of_records(service: ServiceRecord, lanes: &[LaneRecord]) -> Self {
         let mut facts = Self {
             name: service.name,
@@ -150,7 +150,7 @@ impl ServiceFacts {
 }
 
 impl WaitingEvent {
-    /// Puts this event in the place of `oldest` if it stands earlier in the log.
+    /// Replaces `oldest` with this event, if that is earlier in the log.
     pub fn keep_oldest(oldest: &mut Option<Self>, event: &Event) {
         if oldest.as_ref().is_none_or(|oldest| event.position < oldest.position) {
             let (key, event_type) = (event.key.clone(), event.event_type.clone());
@@ -160,7 +160,7 @@ impl WaitingEvent {
 }
 
 impl OpenCall {
-    /// A call as the log tells it.
+    /// A call of which only the log's record is known.
     pub fn requested(key: Key, since: WallTime) -> Self {
         Self { key, since: Some(since), last_status: None, pause_ms: None }
     }

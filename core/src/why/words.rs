@@ -1,4 +1,4 @@
-//! The sentences: one for what waits, one for the reason, one for what to do.
+//! Turns the facts about a lane into sentences: the reason for its state, what waits in it, and what to do.
 
 use std::time::Duration;
 
@@ -9,12 +9,12 @@ use crate::{
     names::Version,
 };
 
-/// Says why.
+/// Explains the state of a lane.
 pub fn explain(facts: &LaneFacts, ground: &Ground) -> Why {
-    put_together(facts, ground, cause(facts, ground))
+    build_why(facts, ground, diagnose(facts, ground))
 }
 
-/// Says why, knowing which instances take which type: only those count that could get the lane's first event.
+/// Like `explain`, but considers only the instances that take the type of the lane's first event.
 pub fn explain_with_types(facts: &LaneFacts, ground: &Ground, types: &TypesStatus) -> Why {
     let mut facts = facts.clone();
     let first = ground.waiting.first();
@@ -22,7 +22,7 @@ pub fn explain_with_types(facts: &LaneFacts, ground: &Ground, types: &TypesStatu
     let (Some(taken), Some(live)) = (taken, &mut facts.live) else { return explain(&facts, ground) };
     let some_are_connected = live.instances.iter().any(|instance| instance.connected);
     live.instances.retain(|instance| !instance.connected || taken.instances.contains(&instance.name));
-    let (cause, mut why, mut help) = cause(&facts, ground);
+    let (cause, mut why, mut help) = diagnose(&facts, ground);
     if cause == Cause::NoInstance && some_are_connected {
         let (LaneFacts { service, key, .. }, event_type) = (&facts, &taken.event_type);
         why = format!(
@@ -33,7 +33,7 @@ pub fn explain_with_types(facts: &LaneFacts, ground: &Ground, types: &TypesStatu
              --give-up {event_type}"
         );
     }
-    put_together(&facts, ground, (cause, why, help))
+    build_why(&facts, ground, (cause, why, help))
 }
 
 /// Adds to an explanation what the bus knows of the lane's call.
@@ -46,10 +46,10 @@ pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &Ope
             let sentence = format!(
                 "The lane {key} of {service} pauses: the last attempt of its call ended with {status}. The next one is in {}. \
                  No other lane is held up by it.",
-                millis(left_ms)
+                format_ms(left_ms)
             );
             let help = "See why the other system fails; the call goes on by itself once it does not.".to_owned();
-            why = put_together(facts, ground, (Cause::BackingOff, sentence, help));
+            why = build_why(facts, ground, (Cause::BackingOff, sentence, help));
         }
         (Some(status), None) => why.why = format!("{} The last attempt of that call ended with {status}.", why.why),
         (None, _) => {}
@@ -64,7 +64,7 @@ pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &Ope
 pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook: Outlook) -> Why {
     let LaneFacts { service, key, .. } = facts;
     if why.cause == Cause::Parked && outlook.is_probed {
-        let next = outlook.next_probe_ms.map(|ms| format!(", the next in {}", millis(ms))).unwrap_or_default();
+        let next = outlook.next_probe_ms.map(|ms| format!(", the next in {}", format_ms(ms))).unwrap_or_default();
         why.help = format!(
             "The bus retries the parked keys of {service} by itself, one at a time{next}. When one works, it tries all others. \
              `dacapo retry` does so now, and `dacapo skip` passes the event over for ever."
@@ -83,10 +83,10 @@ pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook
     }
     if outlook.suspects_restore {
         let sentence = format!("The log may have been restored, so nothing of the lane {key} is delivered.");
-        return put_together(
+        return build_why(
             facts,
             ground,
-            (Cause::BackingOff, sentence, format!("{}.", crate::notice::how_to_decide(service.as_str()))),
+            (Cause::BackingOff, sentence, format!("{}.", crate::notice::restore_advice(service.as_str()))),
         );
     }
     let sentence = format!("An operator has paused {service}, so nothing of the lane {key} is delivered.");
@@ -94,11 +94,11 @@ pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook
     if ground.waiting.first().is_some_and(|first| is_call_of(service, &first.event_type)) {
         help += " Until then, `dacapo skip` can give the call up; its response is then an error.";
     }
-    put_together(facts, ground, (Cause::BackingOff, sentence, help))
+    build_why(facts, ground, (Cause::BackingOff, sentence, help))
 }
 
-fn put_together(facts: &LaneFacts, ground: &Ground, (cause, sentence, help): (Cause, String, String)) -> Why {
-    let why = match waiting(ground) {
+fn build_why(facts: &LaneFacts, ground: &Ground, (cause, sentence, help): (Cause, String, String)) -> Why {
+    let why = match describe_waiting(ground) {
         Some(waiting) => format!("{sentence} {waiting}"),
         None => sentence,
     };
@@ -115,8 +115,8 @@ fn put_together(facts: &LaneFacts, ground: &Ground, (cause, sentence, help): (Ca
     }
 }
 
-/// What waits: the event that the lane stands at, and how many stand behind it.
-fn waiting(ground: &Ground) -> Option<String> {
+/// A sentence about the lane's first event that is not done, and how many wait behind it.
+fn describe_waiting(ground: &Ground) -> Option<String> {
     let first = ground.waiting.first()?;
     let behind = match (ground.waiting.len() - 1, ground.more) {
         (0, false) => "No later event waits behind it.".to_owned(),
@@ -131,7 +131,8 @@ fn waiting(ground: &Ground) -> Option<String> {
     ))
 }
 
-fn cause(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
+/// The cause of a lane's state, a sentence that explains it, and a sentence of help.
+fn diagnose(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
     let LaneFacts { service, key, .. } = facts;
     if ground.head.version == Version::ZERO {
         let why = format!("The key {key} has no event, so {service} has nothing to do on it.");
@@ -153,15 +154,15 @@ fn cause(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
         return (Cause::Parked, why, help);
     }
     if ground.waiting.is_empty() {
-        return nothing_waits(facts, ground);
+        return diagnose_idle(facts, ground);
     }
     match &facts.live {
-        Some(live) => of_live(facts, live, ground),
-        None => of_file(facts),
+        Some(live) => diagnose_live(facts, live, ground),
+        None => diagnose_from_file(facts),
     }
 }
 
-fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
+fn diagnose_idle(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
     let LaneFacts { service, key, types, .. } = facts;
     let on_key: Vec<&str> = ground.head.by_type.iter().map(|(event_type, _)| event_type.as_str()).collect();
     let taken = types
@@ -172,8 +173,8 @@ fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) 
         let takes: Vec<&str> = types.iter().map(|taken| taken.event_type.as_str()).collect();
         let why = format!(
             "{service} takes no type that the key {key} has events of: the key has {}, the service takes {}.",
-            list(&on_key),
-            list(&takes)
+            format_list(&on_key),
+            format_list(&takes)
         );
         let help =
             "If it should take them, start a release that does. For the events that are there already: dacapo types \
@@ -197,16 +198,16 @@ fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) 
     (Cause::Idle, why, help.to_owned())
 }
 
-fn of_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, String, String) {
+fn diagnose_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, String, String) {
     let LaneFacts { service, key, .. } = facts;
     if let Some(open) = &live.open {
-        return of_open(facts, live, open);
+        return diagnose_open(facts, live, open);
     }
     if let Some(left_ms) = live.backoff_ms {
         let why = format!(
             "The lane {key} of {service} backs off after {}: it is delivered again in {}. After {} failures it is parked.",
             failures(facts.failures),
-            millis(left_ms),
+            format_ms(left_ms),
             live.failures_max
         );
         let help = "See in the service's log why its handler fails; the lane goes on by itself once it does not.";
@@ -227,7 +228,7 @@ fn of_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, String, S
         let names: Vec<&str> = connected.iter().map(|instance| instance.name.as_str()).collect();
         let why = format!(
             "{} of {service} {} connected and {} not said `ready`: an instance that rebuilds its state takes no delivery.",
-            list(&names),
+            format_list(&names),
             if names.len() == 1 { "is" } else { "are" },
             if names.len() == 1 { "has" } else { "have" },
         );
@@ -247,7 +248,7 @@ fn of_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, String, S
         let why = format!(
             "The lane {key} of {service} waits for its turn among the suspects. {} Each instance has one of them at a time, so \
              that the next disconnect tells which one it is.",
-            suspicion(*suspect)
+            describe_suspect(*suspect)
         );
         return (Cause::BackingOff, why, SUSPECT_HELP.to_owned());
     }
@@ -276,18 +277,18 @@ fn of_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, String, S
     (Cause::OnItsWay, why, "Ask again in a moment.".to_owned())
 }
 
-fn of_open(facts: &LaneFacts, live: &Live, open: &OpenFacts) -> (Cause, String, String) {
+fn diagnose_open(facts: &LaneFacts, live: &Live, open: &OpenFacts) -> (Cause, String, String) {
     let LaneFacts { service, key, .. } = facts;
     let owner = live.owner.as_ref().map_or("an instance that has left", |owner| owner.as_str());
     if open.in_the_bus {
         let why = format!(
             "The lane {key} of {service} waits for a commit: {owner} has its first event since {}, and the bus has it in hand.",
-            millis(open.since_ms)
+            format_ms(open.since_ms)
         );
         return (Cause::Committing, why, "Ask again in a moment; if it stays, see the disk's latency.".to_owned());
     }
     let deadline = match open.deadline_ms {
-        Some(left_ms) => format!(" If it neither answers nor extends, it loses the lane in {}.", millis(left_ms)),
+        Some(left_ms) => format!(" If it neither answers nor extends, it loses the lane in {}.", format_ms(left_ms)),
         None => String::new(),
     };
     if !open.conflict.is_empty() {
@@ -295,7 +296,7 @@ fn of_open(facts: &LaneFacts, live: &Live, open: &OpenFacts) -> (Cause, String, 
         let why = format!(
             "{owner} has the first event of the lane {key} of {service} since {}, and its last completion met other versions \
              than it expected ({}): it is to read up to them and handle the event again.{deadline}",
-            millis(open.since_ms),
+            format_ms(open.since_ms),
             heads.join(", ")
         );
         let help = "Others write what this handler reads. If it happens all the time, let it read less, or let one key \
@@ -305,16 +306,16 @@ fn of_open(facts: &LaneFacts, live: &Live, open: &OpenFacts) -> (Cause, String, 
     if let Some(suspect) = &live.suspect {
         let why = format!(
             "{owner} has the first event of the lane {key} of {service} since {}, attempt {}. {}{deadline}",
-            millis(open.since_ms),
+            format_ms(open.since_ms),
             open.attempt,
-            suspicion(*suspect)
+            describe_suspect(*suspect)
         );
         return (Cause::Delivered, why, SUSPECT_HELP.to_owned());
     }
     let count = if open.count > 1 { format!(" ({} in a row)", deliveries(open.count)) } else { String::new() };
     let why = format!(
         "The lane {key} of {service} is delivered to {owner} since {}{count}, attempt {}, and not answered yet.{deadline}",
-        millis(open.since_ms),
+        format_ms(open.since_ms),
         open.attempt
     );
     (Cause::Delivered, why, format!("If it takes too long, see what {owner} is doing."))
@@ -323,7 +324,7 @@ fn of_open(facts: &LaneFacts, live: &Live, open: &OpenFacts) -> (Cause, String, 
 const SUSPECT_HELP: &str = "See in the service's log how its instances ended: a handler that ends its process, or uses up its \
                             memory, does so again.";
 
-fn suspicion(suspect: SuspectFacts) -> String {
+fn describe_suspect(suspect: SuspectFacts) -> String {
     let SuspectFacts { disconnects, disconnects_max } = suspect;
     format!(
         "That event was open when an instance disconnected, {} in a row, so it may be what ends them; after {disconnects_max} \
@@ -332,7 +333,7 @@ fn suspicion(suspect: SuspectFacts) -> String {
     )
 }
 
-fn of_file(facts: &LaneFacts) -> (Cause, String, String) {
+fn diagnose_from_file(facts: &LaneFacts) -> (Cause, String, String) {
     let LaneFacts { service, key, .. } = facts;
     let failed = match facts.failures {
         0 => String::new(),
@@ -345,7 +346,7 @@ fn of_file(facts: &LaneFacts) -> (Cause, String, String) {
     (Cause::NotInTheFile, why, "Ask the running bus: dacapo why --bus URL.".to_owned())
 }
 
-fn list(names: &[&str]) -> String {
+fn format_list(names: &[&str]) -> String {
     match names {
         [] => "none".to_owned(),
         names => names.join(", "),
@@ -373,6 +374,6 @@ fn deliveries(count: usize) -> String {
     }
 }
 
-fn millis(ms: u64) -> String {
+fn format_ms(ms: u64) -> String {
     duration::show(Duration::from_millis(ms))
 }

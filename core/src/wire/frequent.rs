@@ -1,5 +1,5 @@
-//! The two frames that the bus sends for every event of a backlog. They are written byte for byte as serde writes them, but
-//! without looking for something to escape in the name of each field.
+//! Fast encoders for the two frames that the bus sends for every event of a backlog. They write the same bytes as serde, but
+//! do not scan the names of fields for characters to escape.
 
 use serde::Serialize;
 
@@ -10,52 +10,52 @@ pub(super) fn deliver(Deliver { token, previous, event }: &Deliver, out: &mut Ve
     let Token { term, session, epoch, attempt } = token;
     let Event { position, id, event_type, key, version, correlation, causation, time, source, data, attributes } =
         &**event;
-    value(out, r#"{"kind":"deliver","token":{"term":"#, term);
-    value(out, r#","session":"#, session);
-    value(out, r#","epoch":"#, epoch);
-    value(out, r#","attempt":"#, attempt);
-    value(out, r#"},"previous":"#, previous);
-    value(out, r#","event":{"position":"#, position);
-    text(out, r#","id":"#, id.as_str());
-    text(out, r#","type":"#, event_type.as_str());
-    text(out, r#","key":"#, key.as_str());
-    value(out, r#","version":"#, version);
-    text(out, r#","correlation":"#, correlation.as_str());
+    write_value(out, r#"{"kind":"deliver","token":{"term":"#, term);
+    write_value(out, r#","session":"#, session);
+    write_value(out, r#","epoch":"#, epoch);
+    write_value(out, r#","attempt":"#, attempt);
+    write_value(out, r#"},"previous":"#, previous);
+    write_value(out, r#","event":{"position":"#, position);
+    write_text(out, r#","id":"#, id.as_str());
+    write_text(out, r#","type":"#, event_type.as_str());
+    write_text(out, r#","key":"#, key.as_str());
+    write_value(out, r#","version":"#, version);
+    write_text(out, r#","correlation":"#, correlation.as_str());
     if let Some(causation) = causation {
-        text(out, r#","causation":"#, causation.as_str());
+        write_text(out, r#","causation":"#, causation.as_str());
     }
-    value(out, r#","time":"#, time);
-    text(out, r#","source":"#, source.as_str());
-    value(out, r#","data":"#, data);
+    write_value(out, r#","time":"#, time);
+    write_text(out, r#","source":"#, source.as_str());
+    write_value(out, r#","data":"#, data);
     if !attributes.is_empty() {
-        value(out, r#","attributes":"#, attributes);
+        write_value(out, r#","attributes":"#, attributes);
     }
     out.extend_from_slice(b"}}");
 }
 
 pub(super) fn completed(Completed { position, already, produced }: &Completed, out: &mut Vec<u8>) {
-    value(out, r#"{"kind":"completed","position":"#, position);
-    value(out, r#","already":"#, already);
+    write_value(out, r#"{"kind":"completed","position":"#, position);
+    write_value(out, r#","already":"#, already);
     if !produced.is_empty() {
-        value(out, r#","produced":"#, produced);
+        write_value(out, r#","produced":"#, produced);
     }
     out.push(b'}');
 }
 
 #[inline]
-fn value(out: &mut Vec<u8>, before: &str, value: &impl Serialize) {
-    out.extend_from_slice(before.as_bytes());
+fn write_value(out: &mut Vec<u8>, prefix: &str, value: &impl Serialize) {
+    out.extend_from_slice(prefix.as_bytes());
     let result = serde_json::to_writer(out, value);
     debug_assert!(result.is_ok(), "frames are plain data: {result:?}");
 }
 
 #[inline]
-fn text(out: &mut Vec<u8>, before: &str, text: &str) {
-    // Without an early exit, the compiler looks at many bytes at once.
+fn write_text(out: &mut Vec<u8>, prefix: &str, text: &str) {
+    // Without an early exit, the compiler can vectorise this check.
     if text.bytes().fold(false, |any, byte| any | matches!(byte, ..b' ' | b'"' | b'\\')) {
-        return value(out, before, &text);
+        return write_value(out, prefix, &text);
     }
-    out.extend_from_slice(before.as_bytes());
+    out.extend_from_slice(prefix.as_bytes());
     out.push(b'"');
     out.extend_from_slice(text.as_bytes());
     out.push(b'"');

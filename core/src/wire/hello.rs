@@ -8,16 +8,16 @@ use crate::{
     names::{EventType, InstanceName, ServiceName},
 };
 
-/// Stands among the types for `"early": true`, since a released struct cannot get a field. It is never written.
+/// The entry in `types` that stands for `"early": true`, since a released struct cannot get a field. It is never sent.
 const EARLY: &str = "$early";
 
-/// Stands there for `"pauses": true`.
+/// The entry for `"pauses": true`.
 const PAUSES: &str = "$pauses";
-/// Stands there for `"courier": true`.
+/// The entry for `"courier": true`.
 const COURIER: &str = "$courier";
-/// Stands there for `"retry_parked": true`.
+/// The entry for `"retry_parked": true`.
 const RETRY_PARKED: &str = "$retry_parked";
-/// Stands there for `"list_types": true`.
+/// The entry for `"list_types": true`.
 const LIST_TYPES: &str = "$list_types";
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
@@ -28,7 +28,7 @@ pub struct Hello {
     pub service: ServiceName,
     /// Its name, unique within the service.
     pub instance: InstanceName,
-    /// One life of it: drawn anew at each start, kept over reconnects.
+    /// Identifies this run of the instance: it is drawn at each start, and kept across reconnects.
     pub incarnation: u64,
     /// The types that this instance takes. Those that are new to its service are added, from now on.
     /// [`Hello::with_early_deliveries`] and [`Hello::with_pauses`] add entries that are no types.
@@ -66,14 +66,14 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == PAUSES)
     }
 
-    /// Asks the bus to deliver calls with its time, and to note those that end as unknown.
+    /// Asks the bus to deliver calls with its time, and to record those whose effect is unknown.
     #[doc(hidden)]
     #[must_use]
     pub fn of_courier(self, is_courier: bool) -> Self {
         self.with_entry(COURIER, is_courier)
     }
 
-    pub(crate) fn is_of_courier(&self) -> bool {
+    pub(crate) fn is_courier(&self) -> bool {
         self.types.iter().any(|entry| entry.as_str() == COURIER)
     }
 
@@ -163,7 +163,7 @@ impl From<WireHello> for Hello {
 
 impl From<Hello> for WireHello {
     fn from(hello: Hello) -> Self {
-        let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_of_courier());
+        let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_courier());
         let (retry_parked, list_types) = (hello.has_retry_parked(), hello.has_list_types());
         let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.without_options();
         Self {

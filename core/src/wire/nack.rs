@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use super::Token;
 use crate::names::Position;
 
-/// Stands between the reason and the milliseconds of a pause, since a released struct cannot get a field. It is never
-/// written.
+/// In memory, this separates the reason from the milliseconds of a pause, since a released struct cannot get a field.
+/// It is never sent.
 const PAUSE: &str = "\u{1e}pause_ms=";
 
-/// Follows those milliseconds for `"untried": true`. It is never written.
+/// In memory, this follows those milliseconds for `"untried": true`. It is never sent.
 const UNTRIED: &str = ",untried";
 
-/// The `request` of the empty `events` frame by which a bus says that it takes [pauses](Nack::pausing). It follows the
-/// `welcome` of an instance that has [asked](super::Hello::with_pauses). No former bus has delivered an event behind
-/// its `position`, so for those [`Token::attempt`] counts all deliveries.
+/// The `request` of the empty `events` frame by which a bus says that it supports [pauses](Nack::pausing). It follows the
+/// `welcome` of an instance that has [asked](super::Hello::with_pauses). No earlier bus has delivered an event after
+/// its `position`, so for those events [`Token::attempt`] counts all deliveries.
 pub const PAUSES_GRANTED: u64 = crate::personal::NOTICE - 1;
 
 /// The `request` of the empty `events` frame by which a bus asks a courier to give back the calls that it is not attempting.
@@ -31,7 +31,7 @@ pub struct Nack {
     pub position: Position,
     /// As it was delivered.
     pub token: Token,
-    /// For people. [`Nack::pausing`] appends to it; [`Nack::text`] is without that.
+    /// A human-readable reason. [`Nack::pausing`] appends to it; [`Nack::text`] returns it without that suffix.
     pub reason: String,
 }
 
@@ -44,7 +44,7 @@ impl Nack {
         Self { reason: format!("{}{PAUSE}{pause_ms}", self.text()), ..self }
     }
 
-    /// Says of a pause that no attempt of its call can have taken effect so far. The bus tells the next courier.
+    /// Marks a pause: no attempt of its call can have taken effect so far. The bus passes that on to the next courier.
     #[must_use]
     pub fn untried(self) -> Self {
         if self.pause().is_none() || self.is_untried() { self } else { Self { reason: self.reason + UNTRIED, ..self } }
@@ -52,25 +52,25 @@ impl Nack {
 
     /// Whether it is a pause of an [untried](Self::untried) call.
     pub fn is_untried(&self) -> bool {
-        self.parts().is_some() && self.reason.ends_with(UNTRIED)
+        self.split_pause().is_some() && self.reason.ends_with(UNTRIED)
     }
 
     /// Whether it only gives the delivery back: a pause of 0 ms without a reason.
     pub fn gives_back(&self) -> bool {
-        self.parts() == Some(("", 0))
+        self.split_pause() == Some(("", 0))
     }
 
     /// How long it pauses; none for a failure.
     pub fn pause(&self) -> Option<Duration> {
-        self.parts().map(|(_, pause_ms)| Duration::from_millis(pause_ms))
+        self.split_pause().map(|(_, pause_ms)| Duration::from_millis(pause_ms))
     }
 
     /// The reason, for people.
     pub fn text(&self) -> &str {
-        self.parts().map_or(&self.reason, |(text, _)| text)
+        self.split_pause().map_or(&self.reason, |(text, _)| text)
     }
 
-    fn parts(&self) -> Option<(&str, u64)> {
+    fn split_pause(&self) -> Option<(&str, u64)> {
         let (text, pause_ms) = self.reason.rsplit_once(PAUSE)?;
         Some((text, pause_ms.strip_suffix(UNTRIED).unwrap_or(pause_ms).parse().ok()?))
     }
@@ -103,7 +103,7 @@ impl From<WireNack> for Nack {
 
 impl From<Nack> for WireNack {
     fn from(nack: Nack) -> Self {
-        let (pause_ms, untried) = (nack.parts().map(|(_, pause_ms)| pause_ms), nack.is_untried());
+        let (pause_ms, untried) = (nack.split_pause().map(|(_, pause_ms)| pause_ms), nack.is_untried());
         Self { position: nack.position, token: nack.token, reason: nack.text().to_owned(), pause_ms, untried }
     }
 }

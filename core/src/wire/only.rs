@@ -1,10 +1,10 @@
 //! The field `only` of a batch, which limits its expectations and guards to types.
 //!
-//! A demand on one of its keys holds if the key has reached the demanded version, and has no later event of its types. All
-//! else in the batch is as without the field. So a bus that does not know it demands more, and never less.
+//! An expectation or guard on one of its keys holds if the key has reached that version, and has no later event of its types.
+//! The rest of the batch is unaffected. So a bus that does not know the field is stricter, and never more lenient.
 //!
 //! A released struct cannot get a field. In memory it is therefore the first entry of `guards`, with its names in a key
-//! that no client can send. That entry is never written, and the bus reads it only when a key has moved.
+//! that no client can send. That entry is never sent, and the bus reads it only when a key's head has advanced.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::{
     store::EVERY_TYPE,
 };
 
-/// Names have no control characters. One stands before each of the two lists, the other between their names.
+/// Separators that no name can contain. `LIST` precedes each of the two lists, and `BETWEEN` separates their names.
 const LIST: char = '\u{1e}';
 const BETWEEN: &str = "\u{1f}";
 
@@ -54,8 +54,8 @@ impl Only {
 
     /// The `guards` of a frame that has these guards, and this field unless it limits nothing.
     pub fn with_guards(&self, mut guards: Vec<Guard>) -> Vec<Guard> {
-        let former = guards.len() - Self::guards(&guards).len();
-        guards.drain(..former);
+        let old_entries = guards.len() - Self::guards(&guards).len();
+        guards.drain(..old_entries);
         if self.keys.is_empty() || self.types.is_empty() || self.types.contains(EVERY_TYPE) {
             return guards;
         }
@@ -79,7 +79,7 @@ impl Only {
     }
 }
 
-fn joined(guards: Vec<Guard>, only: Option<Only>) -> Vec<Guard> {
+fn merge_only(guards: Vec<Guard>, only: Option<Only>) -> Vec<Guard> {
     match only {
         Some(only) => only.with_guards(guards),
         None => guards,
@@ -100,7 +100,7 @@ pub(super) struct WrittenPublish {
 
 impl From<WrittenPublish> for Publish {
     fn from(WrittenPublish { request, events, guards, only }: WrittenPublish) -> Self {
-        Self { request, events, guards: joined(guards, only) }
+        Self { request, events, guards: merge_only(guards, only) }
     }
 }
 
@@ -120,7 +120,7 @@ pub(super) struct WrittenComplete {
 
 impl From<WrittenComplete> for Complete {
     fn from(WrittenComplete { position, token, events, guards, only }: WrittenComplete) -> Self {
-        Self { position, token, events, guards: joined(guards, only) }
+        Self { position, token, events, guards: merge_only(guards, only) }
     }
 }
 

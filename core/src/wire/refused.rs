@@ -15,7 +15,7 @@ use crate::names::Position;
 pub struct Refused {
     /// The error.
     pub error: Error,
-    /// The delivered event whose answer could not be taken.
+    /// The position of the delivery whose answer was not accepted.
     pub position: Option<Position>,
 }
 
@@ -43,7 +43,7 @@ impl Refused {
 }
 
 impl ToBus {
-    /// The numbers that a frame is answered by.
+    /// The request number or position by which a response refers to this frame.
     pub fn asked(&self) -> Asked {
         let request = |request| Asked { request: Some(request), position: None };
         let position = |position| Asked { request: None, position: Some(position) };
@@ -59,29 +59,29 @@ impl ToBus {
         }
     }
 
-    /// What to answer to a message that [`decode`](Self::decode) refused with this error: one error at least, and one
-    /// by each number in it. A message is taken whole or not at all, so that a frame that is right hears of it, too.
+    /// The errors for a message that [`decode`](Self::decode) refused: at least one, and one for each request number or position
+    /// in it. A message is accepted as a whole or not at all, so its valid frames get an error too.
     pub fn refuse(text: &str, why: &DecodeError) -> Vec<Refused> {
         let is_array = text.trim_start().starts_with('[') && !matches!(why, DecodeError::TooLarge { .. });
         let parts = if is_array { serde_json::from_str::<Vec<&RawValue>>(text).ok() } else { None };
         let mut refused = Vec::new();
-        let mut nameless = false;
+        let mut has_unnumbered = false;
         let mut refuse = |error: Error, asked: Asked| {
-            if asked != Asked::default() || !std::mem::replace(&mut nameless, true) {
+            if asked != Asked::default() || !std::mem::replace(&mut has_unnumbered, true) {
                 refused.push(asked.answer(error));
             }
         };
         if let Some(parts) = parts {
             for part in parts {
-                let asked = numbers(part.get()).first().copied().unwrap_or_default();
+                let asked = scan_numbers(part.get()).first().copied().unwrap_or_default();
                 match Self::decode_one(part.get()) {
                     Err(error) => refuse(error.to_frame(), asked),
                     Ok(_) if asked == Asked::default() => {}
-                    Ok(_) => refuse(beside(why), asked),
+                    Ok(_) => refuse(sibling_error(why), asked),
                 }
             }
         } else {
-            for asked in numbers(text).into_iter().filter(|asked| *asked != Asked::default()) {
+            for asked in scan_numbers(text).into_iter().filter(|asked| *asked != Asked::default()) {
                 refuse(why.to_frame(), asked);
             }
             if refused.is_empty() {
@@ -92,8 +92,8 @@ impl ToBus {
     }
 }
 
-/// To a frame that is right, in a message that is not.
-fn beside(why: &DecodeError) -> Error {
+/// The error for a valid frame in a message that has an invalid one.
+fn sibling_error(why: &DecodeError) -> Error {
     Error {
         code: ErrorCode::Malformed,
         message: format!("another frame of this message cannot be decoded, so the whole message was ignored: {why}"),
@@ -102,12 +102,12 @@ fn beside(why: &DecodeError) -> Error {
     }
 }
 
-/// The numbers that a frame is answered by; none if no client waits for an answer.
+/// The numbers by which a response refers to a frame. Both are `None` if no client waits for a response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Asked {
-    /// Of a publish, a read or a stream.
+    /// The `request` of a publish, a read or a stream.
     pub request: Option<u64>,
-    /// Of a delivery.
+    /// The position of a delivery.
     pub position: Option<Position>,
 }
 
@@ -119,8 +119,8 @@ impl Asked {
     }
 }
 
-/// The numbers of each object that stands where a frame does, as far as brackets and strings can be told apart.
-fn numbers(text: &str) -> Vec<Asked> {
+/// Scans a possibly invalid message for the `request` and `position` of each frame, going only by brackets and strings.
+fn scan_numbers(text: &str) -> Vec<Asked> {
     let bytes = text.as_bytes();
     let frame_depth = if text.trim_start().starts_with('[') { 2 } else { 1 };
     let (mut at, mut depth, mut found) = (0, 0_usize, Vec::new());
@@ -166,9 +166,9 @@ fn end_of_string(bytes: &[u8], mut at: usize) -> usize {
     bytes.len()
 }
 
-/// The whole number behind a field's name.
-fn number_of_field(behind: &str) -> Option<u64> {
-    let value = behind.trim_start().strip_prefix(':')?.trim_start();
+/// The integer value of a field, given the text after its name.
+fn number_of_field(after_name: &str) -> Option<u64> {
+    let value = after_name.trim_start().strip_prefix(':')?.trim_start();
     let end = value.find(|it: char| !it.is_ascii_digit()).unwrap_or(value.len());
     let (digits, rest) = value.split_at(end);
     let ends = rest.trim_start().starts_with([',', '}']) || rest.trim_start().is_empty();

@@ -1,4 +1,4 @@
-//! Which steps are one workflow. Only causes, correlations and whole keys are evidence; no name is interpreted.
+//! Groups steps into workflows. Only causes, correlations and whole keys are evidence; no name is interpreted.
 //!
 //! * A key is *shared*, as an account or a product is, if three correlations write one type on it, or two that
 //!   [may be about](super::main_key) different keys. If that happens on many keys of a type, every key with that type is shared.
@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{StepKind, Steps, Variant, main_key::RequestKeys};
 use crate::{EventType, Key, unordered::Unordered};
 
-/// Two correlations with one type on a key may be a request and its repetition.
+/// A key is shared from this many correlations on. Two with one type on a key may be a request and its repetition.
 const SHARING_WRITERS_MIN: usize = 3;
 
-/// A type is one of shared keys if one in so many of its keys shows that. Fewer are mishaps.
+/// All keys with a type count as shared if at least one in this many is. Fewer are treated as accidents.
 const SHARED_ONE_IN: usize = 10;
 
 /// The requests of one order or sign-up, and all that they caused.
@@ -30,12 +30,12 @@ pub struct Workflow {
     pub is_partial: bool,
 }
 
-/// Disjoint sets of the numbers below a bound. Each set is known by its lowest member.
+/// A union-find structure: disjoint sets of the numbers below a bound. Each set is identified by its lowest member.
 #[derive(Debug)]
 pub struct Partition(Vec<usize>);
 
 impl Partition {
-    /// Each number is alone.
+    /// Puts each number in a set of its own.
     pub fn new(bound: usize) -> Self {
         Self((0..bound).collect())
     }
@@ -60,7 +60,7 @@ impl Partition {
 #[derive(Default)]
 struct Writers {
     roots: Vec<usize>,
-    share_it: bool,
+    is_shared: bool,
 }
 
 impl Steps {
@@ -77,8 +77,8 @@ impl Steps {
         let mut workflows: BTreeMap<usize, Workflow> = BTreeMap::new();
         for (index, step) in self.all().iter().enumerate() {
             let workflow = workflows.entry(sets.find(index)).or_default();
-            let continues_key = !shared.contains_key(&&step.key) && self.whole_keys.get(&step.key) == Some(&false);
-            workflow.is_partial |= step.lacks_cause || (continues_key && workflow.steps.is_empty());
+            let began_earlier = !shared.contains_key(&&step.key) && self.read_from_start.get(&step.key) == Some(&false);
+            workflow.is_partial |= step.lacks_cause || (began_earlier && workflow.steps.is_empty());
             workflow.steps.push(index);
             if step.kind == StepKind::Call && !is_answered[index] {
                 workflow.waits_for.insert(step.event_type.clone());
@@ -100,7 +100,7 @@ impl Steps {
     /// The key that one of its workflows is about. Of other workflows only the timers count, so that alike workflows agree.
     pub fn key_of(&self, workflow: &Workflow) -> &Key {
         let all = self.all();
-        RequestKeys::among(self, workflow.steps.iter().map(|index| &all[*index])).main(workflow.steps[0])
+        RequestKeys::among(self, workflow.steps.iter().map(|index| &all[*index])).main_key(workflow.steps[0])
     }
 
     /// The steps of each workflow, and the first step of each key that is not shared.
@@ -132,20 +132,20 @@ impl Steps {
         let differ =
             |one: usize, other: usize| one != other && requests.may_be_about(one).ne(requests.may_be_about(other));
         let mut all_writers: Unordered<(&Key, &EventType), Writers> = Unordered::default();
-        // For each type: the keys that have it, and those of them whose writers share it.
+        // For each type: the number of keys that have it, and how many of those are shared.
         let mut keys_of_type: Unordered<&EventType, (usize, usize)> = Unordered::default();
         let mut shared = Unordered::default();
-        // All calls to one external service have one type, so it says nothing.
+        // All calls to one external service have one type, so that type is no evidence.
         for step in steps.iter().filter(|step| step.kind != StepKind::Call) {
             let writers = all_writers.entry((&step.key, &step.event_type)).or_default();
-            if writers.share_it || writers.roots.contains(&step.root) {
+            if writers.is_shared || writers.roots.contains(&step.root) {
                 continue;
             }
             let (keys, sharing) = keys_of_type.entry(&step.event_type).or_default();
             *keys += usize::from(writers.roots.is_empty());
             writers.roots.push(step.root);
             if writers.roots.len() >= SHARING_WRITERS_MIN || differ(writers.roots[0], step.root) {
-                writers.share_it = true;
+                writers.is_shared = true;
                 *sharing += 1;
                 shared.insert(&step.key, ());
             }

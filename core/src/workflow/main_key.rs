@@ -6,32 +6,32 @@
 //! * The *main key* of a request is its first, if it begins with a leading type. Otherwise it is its heaviest, and among equals
 //!   the first.
 //! * It *may be about* all its keys if the first has no weight. Unless it begins with a leading type, it may also be about those
-//!   that are heavier or have had a timer. Taking two bookings for one accuses correct code, so that suffices to keep them apart.
+//!   that are heavier or have had a timer. That is enough to keep two workflows apart, since merging two would blame correct code.
 
 use super::{Step, StepKind, Steps};
 use crate::{EventType, Key, unordered::Unordered};
 
-/// A job may write on thousands of keys, and is looked at for each.
+/// Only this many further keys of a request count. A job may write on thousands of keys, and is examined for each.
 const LATER_KEYS_MAX: usize = 16;
 
-/// The keys of requests, judged by some steps of a log. A request is known by its first step.
+/// The keys of requests, as seen in some steps of a log. A request is identified by the index of its first step.
 pub(super) struct RequestKeys<'a> {
     log: &'a Steps,
     /// The keys of each request besides its first.
-    later: Unordered<usize, Vec<&'a Key>>,
-    lone_types: Unordered<&'a Key, usize>,
+    other_keys: Unordered<usize, Vec<&'a Key>>,
+    solo_type_counts: Unordered<&'a Key, usize>,
     leading_types: Unordered<&'a EventType, ()>,
 }
 
 impl<'a> RequestKeys<'a> {
     pub(super) fn among(log: &'a Steps, steps: impl Iterator<Item = &'a Step> + Clone) -> Self {
-        let (later, lone_types, leading_types) = Default::default();
-        let mut keys = Self { log, later, lone_types, leading_types };
+        let (other_keys, solo_type_counts, leading_types) = Default::default();
+        let mut keys = Self { log, other_keys, solo_type_counts, leading_types };
         let published = steps.clone().filter(|step| step.kind == StepKind::Published);
         for step in published.clone().filter(|step| step.key != log.all()[step.root].key) {
-            keys.later.entry(step.root).or_default().push(&step.key);
+            keys.other_keys.entry(step.root).or_default().push(&step.key);
         }
-        if keys.later.is_empty() {
+        if keys.other_keys.is_empty() {
             return keys;
         }
         let mut self_caused: Unordered<&Key, ()> = Unordered::default();
@@ -44,17 +44,17 @@ impl<'a> RequestKeys<'a> {
             }
         }
         let mut seen: Unordered<(&Key, &EventType), ()> = Unordered::default();
-        for step in published.filter(|step| !keys.later.contains_key(&step.root)) {
+        for step in published.filter(|step| !keys.other_keys.contains_key(&step.root)) {
             if seen.insert((&step.key, &step.event_type), ()).is_none() {
-                *keys.lone_types.entry(&step.key).or_default() += 1;
+                *keys.solo_type_counts.entry(&step.key).or_default() += 1;
             }
         }
         keys
     }
 
-    pub(super) fn main(&self, request: usize) -> &'a Key {
+    pub(super) fn main_key(&self, request: usize) -> &'a Key {
         let mut main = &self.log.all()[request].key;
-        if self.leads(request) {
+        if self.has_leading_type(request) {
             return main;
         }
         for key in self.later_keys(request) {
@@ -68,22 +68,22 @@ impl<'a> RequestKeys<'a> {
     /// Its first key, and the others that it may be about.
     pub(super) fn may_be_about(&self, request: usize) -> impl Iterator<Item = &'a Key> {
         let first = &self.log.all()[request].key;
-        let (weight, leads) = (self.weight(first), self.leads(request));
-        let rivals = move |key: &Key| self.weight(key) > weight || self.has_had_timer(key);
-        let counts = move |key: &&Key| weight == 0 || (!leads && rivals(key));
+        let (weight, leads) = (self.weight(first), self.has_leading_type(request));
+        let competes = move |key: &Key| self.weight(key) > weight || self.has_had_timer(key);
+        let counts = move |key: &&Key| weight == 0 || (!leads && competes(key));
         std::iter::once(first).chain(self.later_keys(request).filter(counts))
     }
 
-    fn leads(&self, request: usize) -> bool {
+    fn has_leading_type(&self, request: usize) -> bool {
         self.leading_types.contains_key(&&self.log.all()[request].event_type)
     }
 
     fn later_keys(&self, request: usize) -> impl Iterator<Item = &'a Key> {
-        self.later.get(&request).into_iter().flatten().copied().take(LATER_KEYS_MAX)
+        self.other_keys.get(&request).into_iter().flatten().copied().take(LATER_KEYS_MAX)
     }
 
     fn weight(&self, key: &Key) -> usize {
-        self.lone_types.get(&key).copied().unwrap_or_default() + usize::from(self.has_had_timer(key))
+        self.solo_type_counts.get(&key).copied().unwrap_or_default() + usize::from(self.has_had_timer(key))
     }
 
     fn has_had_timer(&self, key: &Key) -> bool {

@@ -35,7 +35,7 @@ impl ReachedVariants {
 
     const VERSION: u32 = 1;
 
-    /// The file of a campaign of so many seeds.
+    /// The file of a campaign that ran this many seeds.
     pub fn new(seeds: u64, variants: Vec<ReachedVariant>) -> Self {
         Self { version: Self::VERSION, seeds, variants }
     }

@@ -1,7 +1,7 @@
-//! What is kept of the events of a log.
+//! Reduces the events of a log to *steps*: events without their data, linked by their causes.
 //!
-//! What the bus and instances write for themselves is no step. Nor is setting a timer: the timer's event has the cause that
-//! its setting had.
+//! Bookkeeping events of the bus and of instances are not steps. Nor is the setting of a timer: the timer's event inherits
+//! the cause of that setting.
 
 use serde::Deserialize;
 
@@ -62,11 +62,11 @@ pub enum CallResult {
 #[derive(Default)]
 pub struct Steps {
     all: Vec<Step>,
-    /// For each event, the step that is the cause of what it causes.
+    /// For each event, the step that counts as the cause of its effects. A bookkeeping event passes its own cause on.
     causes: Unordered<EventId, Option<usize>>,
     roots: Unordered<CorrelationId, usize>,
     /// For each key, whether its first event was read.
-    pub(super) whole_keys: Unordered<Key, bool>,
+    pub(super) read_from_start: Unordered<Key, bool>,
     pub(super) timers: Unordered<TimerId, WaitingTimer>,
     /// The keys that have had a timer.
     pub(super) timed_keys: Unordered<Key, ()>,
@@ -95,10 +95,10 @@ impl Steps {
         let known_cause = event.causation.as_ref().and_then(|id| self.causes.get(id)).copied();
         let cause = known_cause.flatten();
         if !is_bookkeeping(&event.event_type) || event.event_type.is_reserved() {
-            self.whole_keys.entry(event.key.clone()).or_insert(event.version.0 == 1);
+            self.read_from_start.entry(event.key.clone()).or_insert(event.version.0 == 1);
         }
         let cause_or_root = cause.or_else(|| self.roots.get(&event.correlation).copied());
-        self.follow_timers(event, cause_or_root);
+        self.track_timers(event, cause_or_root);
         if is_bookkeeping(&event.event_type) {
             self.causes.insert(event.id.clone(), cause_or_root);
             return None;
@@ -126,7 +126,7 @@ impl Steps {
         &self.all
     }
 
-    fn follow_timers(&mut self, event: &Event, cause: Option<usize>) {
+    fn track_timers(&mut self, event: &Event, cause: Option<usize>) {
         let Some(Change { timer, due }) = Change::of(event) else { return };
         self.timed_keys.insert(timer.key.clone(), ());
         match SetTimer::read(&event.event_type, &event.data) {

@@ -1,4 +1,4 @@
-//! When two workflows are alike.
+//! The *variant* of a workflow: a summary that is equal for workflows in which the same things happened.
 //!
 //! A variant must be the same in a simulation and in production. So it does not count keys: an order of one product is like one
 //! of five. Nor does it count beyond two: a timer may renew itself any number of times.

@@ -1,5 +1,5 @@
-//! Finds what else the causes of some events have led to, in up to four look-ups: the causes, how each service has
-//! completed them, the events that this has produced, and which of those the moving service has ended.
+//! For some events, finds all *effects* of their causes: the events that handling a cause has produced. It takes up to four
+//! look-ups: the causes, each service's completions of them, the effects, and which effects the moving service has ended.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,16 +11,16 @@ use crate::{
     store::{Found, LookUp},
 };
 
-/// Events whose causes are looked up together. All that these have led to is in memory meanwhile.
+/// The causes of at most this many events are looked up together. All their effects are in memory meanwhile.
 pub(super) const EVENTS_MAX: usize = 128;
 
 #[derive(Debug, Clone, Hash)]
-pub(super) struct Causes {
+pub(super) struct CauseSearch {
     pub(super) events: Vec<Arc<Event>>,
     /// Those of the effects that the service has completed or skipped.
     pub(super) ended: BTreeSet<Position>,
     by_id: BTreeMap<EventId, Cause>,
-    awaits: Step,
+    step: Step,
 }
 
 #[derive(Debug, Clone, Hash)]
@@ -38,16 +38,16 @@ enum Step {
     Ended,
 }
 
-impl Causes {
-    /// With the first look-up.
-    pub(super) fn of(events: Vec<Arc<Event>>) -> (Self, LookUp) {
+impl CauseSearch {
+    /// Begins a search, and returns it with its first look-up.
+    pub(super) fn begin(events: Vec<Arc<Event>>) -> (Self, LookUp) {
         let ids: BTreeSet<EventId> = events.iter().filter_map(|event| event.causation.clone()).collect();
-        let causes = Self { events, ended: BTreeSet::new(), by_id: BTreeMap::new(), awaits: Step::Causes };
+        let causes = Self { events, ended: BTreeSet::new(), by_id: BTreeMap::new(), step: Step::Causes };
         (causes, LookUp { ids: ids.into_iter().collect(), ..LookUp::default() })
     }
 
-    /// Takes an answer; the next look-up, if one is needed. Causes after `until` are left out.
-    pub(super) fn found<'a>(
+    /// Takes the result of a look-up, and returns the next look-up if one is needed. Causes after `until` are left out.
+    pub(super) fn advance<'a>(
         &mut self,
         found: &Found,
         services: impl Iterator<Item = &'a ServiceName>,
@@ -55,7 +55,7 @@ impl Causes {
         until: Position,
     ) -> Option<LookUp> {
         let mut next = LookUp::default();
-        match self.awaits {
+        match self.step {
             Step::Causes => {
                 for (id, event) in found.ids.iter().filter(|(_, event)| event.position <= until) {
                     let cause = Cause { event: Arc::clone(event), ended_by: Vec::new(), effects: BTreeMap::new() };
@@ -64,7 +64,7 @@ impl Causes {
                 for service in services {
                     next.completions.extend(self.by_id.values().map(|it| (service.clone(), it.event.position)));
                 }
-                self.awaits = Step::Completions;
+                self.step = Step::Completions;
             }
             Step::Completions => {
                 for ((service, position), produced) in &found.completions {
@@ -73,7 +73,7 @@ impl Causes {
                     }
                     next.ids.extend(produced.iter().map(|it| it.id.clone()));
                 }
-                self.awaits = Step::Effects;
+                self.step = Step::Effects;
             }
             Step::Effects => {
                 for effect in found.ids.values() {
@@ -82,7 +82,7 @@ impl Causes {
                         next.completions.push((mover.clone(), effect.position));
                     }
                 }
-                self.awaits = Step::Ended;
+                self.step = Step::Ended;
             }
             Step::Ended => self.ended = found.completions.keys().map(|(_, position)| *position).collect(),
         }
@@ -96,14 +96,14 @@ impl Causes {
 
 impl Cause {
     /// Its effects of one type, in order.
-    pub(super) fn led_to(&self, event_type: &EventType) -> Vec<Position> {
+    pub(super) fn effects_of(&self, event_type: &EventType) -> Vec<Position> {
         self.effects.iter().filter(|(_, it)| *it == event_type).map(|(position, _)| *position).collect()
     }
 
     /// Why the two types cannot be matched here.
-    pub(super) fn difference(&self, old: &EventType, new: &EventType) -> String {
+    pub(super) fn describe_mismatch(&self, old: &EventType, new: &EventType) -> String {
         let Event { id, event_type, position, .. } = &*self.event;
-        let (olds, news) = (self.led_to(old).len(), self.led_to(new).len());
+        let (olds, news) = (self.effects_of(old).len(), self.effects_of(new).len());
         format!("the cause {id} ({event_type} at {position}) has led to {olds} {old} and {news} {new}")
     }
 }

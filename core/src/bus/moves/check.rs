@@ -1,13 +1,13 @@
-//! Before a move: each cause in the log must have led to as many events of the new type as of the old one.
+//! The check before a move: each cause in the log must have led to as many events of the new type as of the old one.
 //!
-//! A version that is missing is no difference while the service that emits it has yet to handle the cause. The old
-//! release works on during the check; what comes behind it is left to `matching`.
+//! A missing version is not a mismatch while the service that emits it has yet to handle the cause. The old release keeps
+//! working during the check. Events that are written after the check has begun are left to `matching`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Refusal,
-    causes::{Cause, Causes, EVENTS_MAX},
+    causes::{Cause, CauseSearch, EVENTS_MAX},
 };
 use crate::{
     Event, EventType, Position, ServiceName, Source,
@@ -21,19 +21,19 @@ use crate::{
 pub(super) struct Check {
     moves: Vec<Instead>,
     waiting: BTreeMap<ConnId, Hello>,
-    /// Of each of the types, as far as they were read.
+    /// The sources of each of the types, as far as the log was read.
     emitters: BTreeMap<EventType, BTreeSet<Source>>,
-    /// Types whose first event is still to be read, for its emitter. Then the walk begins.
+    /// Types whose first event is still to be read, to learn its emitter. After that, the scan of the log begins.
     unseen: Vec<EventType>,
-    walked: Position,
+    scanned: Position,
     /// Where the log ended when the check began.
     end: Position,
-    under_way: Option<(u64, Causes)>,
+    in_flight: Option<(u64, CauseSearch)>,
 }
 
 impl Check {
     pub(super) fn awaits(&self, look_up: u64) -> bool {
-        self.under_way.as_ref().is_some_and(|(id, _)| *id == look_up)
+        self.in_flight.as_ref().is_some_and(|(id, _)| *id == look_up)
     }
 }
 
@@ -50,66 +50,67 @@ impl Bus {
         let emitters = unseen.iter().map(|it| (it.clone(), BTreeSet::new())).collect();
         let (waiting, end) = ([(conn, hello)].into(), self.knowledge.durable);
         self.moves.checks.insert(name.clone(), Check { moves, waiting, emitters, unseen, end, ..Check::default() });
-        self.check_on(&name);
+        self.continue_check(&name);
     }
 
-    fn check_on(&mut self, name: &ServiceName) {
+    fn continue_check(&mut self, name: &ServiceName) {
         let Some(check) = self.moves.checks.existing(name) else { return };
         let read = match check.unseen.last() {
             Some(unseen) => Read::Log { after: Position::ZERO, types: vec![unseen.clone()], limit: 1 },
-            None if check.walked >= check.end => return self.checked(name, Ok(())),
+            None if check.scanned >= check.end => return self.finish_check(name, Ok(())),
             None => {
-                Read::Log { after: check.walked, types: check.emitters.keys().cloned().collect(), limit: EVENTS_MAX }
+                Read::Log { after: check.scanned, types: check.emitters.keys().cloned().collect(), limit: EVENTS_MAX }
             }
         };
         self.begin_read(read, Purpose::MoveCheck(name.clone()));
     }
 
-    pub(in crate::bus) fn check_read(&mut self, name: &ServiceName, page: Page) {
+    pub(in crate::bus) fn on_check_read(&mut self, name: &ServiceName, page: Page) {
         let Page::Log { events, through, .. } = page else { panic!("a log read was answered with {page:?}") };
         let Some(check) = self.moves.checks.existing_mut(name) else { return };
         for event in &events {
             check.emitters.entry(event.event_type.clone()).or_default().insert(event.source.clone());
         }
         if check.unseen.pop().is_some() {
-            return self.check_on(name);
+            return self.continue_check(name);
         }
-        check.walked = through;
-        let (causes, look_up) = Causes::of(events);
+        check.scanned = through;
+        let (causes, look_up) = CauseSearch::begin(events);
         let id = self.look_up_causes(look_up);
         if let Some(check) = self.moves.checks.existing_mut(name) {
-            check.under_way = Some((id, causes));
+            check.in_flight = Some((id, causes));
         }
     }
 
-    pub(super) fn check_found(&mut self, name: &ServiceName, found: &Found) {
-        let Some((_, mut causes)) = self.moves.checks.existing_mut(name).and_then(|it| it.under_way.take()) else {
+    pub(super) fn on_check_found(&mut self, name: &ServiceName, found: &Found) {
+        let Some((_, mut causes)) = self.moves.checks.existing_mut(name).and_then(|it| it.in_flight.take()) else {
             return;
         };
-        if let Some(next) = causes.found(found, self.services.keys(), name, Position(u64::MAX)) {
+        if let Some(next) = causes.advance(found, self.services.keys(), name, Position(u64::MAX)) {
             let id = self.look_up_causes(next);
             if let Some(check) = self.moves.checks.existing_mut(name) {
-                check.under_way = Some((id, causes));
+                check.in_flight = Some((id, causes));
             }
             return;
         }
         let Some(check) = self.moves.checks.existing(name) else { return };
         let flaw = causes.events.iter().find_map(|event| {
             let mut moves = check.moves.iter().filter(|it| [&it.old, &it.new].contains(&&event.event_type));
-            moves.find_map(|it| Some((it, self.flaw(check, it, event, causes.cause_of(event))?)))
+            moves.find_map(|it| Some((it, self.find_flaw(check, it, event, causes.cause_of(event))?)))
         });
-        let Some((Instead { new, old }, flaw)) = flaw else { return self.check_on(name) };
+        let Some((Instead { new, old }, flaw)) = flaw else { return self.continue_check(name) };
         let help = format!(
             "nothing has changed; emit a version that has one event for each {old}, or take {new} as a further type and \
              then give {old} up"
         );
-        self.checked(
+        self.finish_check(
             name,
             Err((ErrorCode::TypesDiffer, format!("{name} cannot move from {old} to {new}: {flaw}"), help)),
         );
     }
 
-    fn flaw(
+    /// Why this event prevents the move, if it does.
+    fn find_flaw(
         &self,
         check: &Check,
         Instead { new, old }: &Instead,
@@ -117,28 +118,28 @@ impl Bus {
         cause: Option<&Cause>,
     ) -> Option<String> {
         let Event { id, event_type, position, .. } = event;
-        let Some(cause) = cause.filter(|cause| cause.led_to(event_type).contains(position)) else {
+        let Some(cause) = cause.filter(|cause| cause.effects_of(event_type).contains(position)) else {
             return Some(format!("{id} ({event_type} at {position}) was not emitted by the handler of a cause"));
         };
-        let (olds, news) = (cause.led_to(old).len(), cause.led_to(new).len());
+        let (olds, news) = (cause.effects_of(old).len(), cause.effects_of(new).len());
         let emitters = check.emitters.existing(if olds < news { old } else { new })?;
         let will_handle = |source: &Source| {
             let service = self.services.get(source.as_str());
             service.is_some_and(|it| it.takes(&cause.event) && !cause.ended_by.contains(&it.name))
         };
         let may_come = emitters.is_empty() || emitters.iter().any(will_handle);
-        (olds != news && !may_come).then(|| cause.difference(old, new))
+        (olds != news && !may_come).then(|| cause.describe_mismatch(old, new))
     }
 
-    /// Ends the check, and answers those that have waited for it.
-    fn checked(&mut self, name: &ServiceName, verdict: Result<(), Refusal>) {
+    /// Ends the check, applies the moves if it has passed, and handles the waiting `hello` frames again.
+    fn finish_check(&mut self, name: &ServiceName, verdict: Result<(), Refusal>) {
         let Some(Check { moves, waiting, .. }) = self.moves.checks.remove_existing(name) else { return };
         let refused =
-            verdict.and_then(|()| self.make_moves(name, &moves)).err().map(|why| (name.clone(), (moves, why)));
+            verdict.and_then(|()| self.apply_moves(name, &moves)).err().map(|why| (name.clone(), (moves, why)));
         for (conn, hello) in waiting {
             if self.conns.contains_key(&conn) {
                 self.moves.refused.extend(refused.clone());
-                self.hello(conn, hello);
+                self.handle_hello(conn, hello);
             }
         }
         self.moves.refused.extend(refused);

@@ -1,12 +1,12 @@
-//! After a move: an event of the new type is done if the service has ended the old type's event of the same cause and
-//! the same place among that cause's events. Its lane waits until that is known.
+//! Matches events after a move. An event of the new type is done if the service has ended the old type's event with the same
+//! cause and the same index among that cause's events. Its lane waits until that is known.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use super::causes::{Causes, EVENTS_MAX};
+use super::causes::{CauseSearch, EVENTS_MAX};
 use crate::{
     Event, InstanceName, Key, Position, ServiceName,
     bus::{
@@ -20,19 +20,18 @@ use crate::{
     streams::{MOVED_BY, Move},
 };
 
-/// How the reason begins of a lane that is parked here.
+/// The prefix of the reason for which this module parks a lane.
 pub(in crate::bus) const UNMATCHED: &str = "its former version may have been handled: ";
 
 /// What a move means for an event in a lane.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(in crate::bus) enum MoveVerdict {
-    /// It is delivered.
-    Due,
+    Deliver,
     Unknown,
-    /// Its former version was ended.
+    /// Its old-type version was completed or skipped.
     Done,
     /// A person has to decide, for this reason.
-    Differs(Box<str>),
+    Mismatch(Box<str>),
 }
 
 #[derive(Debug, Clone, Default, Hash)]
@@ -41,10 +40,10 @@ pub(super) struct Matching {
     pub(super) moves: Option<Vec<Move>>,
     /// Events in lanes that are [`MoveVerdict::Unknown`].
     unknown: BTreeMap<Position, Arc<Event>>,
-    under_way: Option<(u64, Causes)>,
-    /// Lanes whose next event may be done or differ.
+    in_flight: Option<(u64, CauseSearch)>,
+    /// Lanes whose next event may be done or a mismatch.
     decided: BTreeSet<Key>,
-    /// Events that differ, and that an administrator wants delivered.
+    /// Mismatched events that an administrator wants delivered anyway.
     retried: BTreeMap<Key, Position>,
 }
 
@@ -54,29 +53,29 @@ impl Matching {
     }
 
     pub(super) fn awaits(&self, look_up: u64) -> bool {
-        self.under_way.as_ref().is_some_and(|(id, _)| *id == look_up)
+        self.in_flight.as_ref().is_some_and(|(id, _)| *id == look_up)
     }
 
     fn moves_to<'a>(&'a self, event: &'a Event) -> impl Iterator<Item = &'a Move> {
         self.moves.iter().flatten().filter(|it| it.new == event.event_type)
     }
 
-    /// No old type's event after this was ended.
+    /// No event of an old type after this position was ended.
     fn until(&self) -> Position {
         self.moves.iter().flatten().map(|it| it.until).max().unwrap_or_default()
     }
 
-    fn verdict(&self, event: &Event, causes: &Causes) -> MoveVerdict {
-        let Some(cause) = causes.cause_of(event) else { return MoveVerdict::Due };
-        let news = cause.led_to(&event.event_type);
-        let mut verdict = MoveVerdict::Due;
+    fn verdict(&self, event: &Event, causes: &CauseSearch) -> MoveVerdict {
+        let Some(cause) = causes.cause_of(event) else { return MoveVerdict::Deliver };
+        let news = cause.effects_of(&event.event_type);
+        let mut verdict = MoveVerdict::Deliver;
         for Move { new, old, since, .. } in self.moves_to(event) {
-            let olds = cause.led_to(old);
+            let olds = cause.effects_of(old);
             let is_done = |old: &Position| old <= since || causes.ended.contains(old);
             match news.iter().position(|it| *it == event.position).filter(|_| olds.len() == news.len()) {
-                Some(place) if is_done(&olds[place]) => return MoveVerdict::Done,
+                Some(index) if is_done(&olds[index]) => return MoveVerdict::Done,
                 None if olds.iter().any(is_done) && self.retried.get(&event.key) != Some(&event.position) => {
-                    verdict = MoveVerdict::Differs(format!("{UNMATCHED}{}", cause.difference(old, new)).into());
+                    verdict = MoveVerdict::Mismatch(format!("{UNMATCHED}{}", cause.describe_mismatch(old, new)).into());
                 }
                 _ => {}
             }
@@ -88,12 +87,12 @@ impl Matching {
 impl Lane {
     /// Whether the event behind its open deliveries is not, or not yet, to be delivered.
     pub(in crate::bus) fn awaits_match(&self) -> bool {
-        self.pending.get(self.open.len()).is_some_and(|next| next.verdict != MoveVerdict::Due)
+        self.pending.get(self.open.len()).is_some_and(|next| next.verdict != MoveVerdict::Deliver)
     }
 }
 
 impl Bus {
-    /// Looks at the last `count` events of a lane, which have just entered it.
+    /// Marks those of a lane's `count` newly arrived events that need a look-up before they can be delivered.
     pub(in crate::bus) fn match_arrived(&mut self, name: &ServiceName, key: &Key, count: usize) {
         let Some(matching) = self.moves.matching.get_mut(name) else { return };
         let Some(lane) = self.services.existing_mut(name).and_then(|it| it.lanes.existing_mut(key)) else { return };
@@ -101,8 +100,8 @@ impl Bus {
         for Pending { event, verdict, .. } in lane.pending.iter_mut().rev().take(count) {
             let Some(cause) = &event.causation else { continue };
             // Long after a move, nearly every cause is recent, and needs no look-up.
-            let begun = if forgets { Some(&*event) } else { self.knowledge.event(cause) };
-            let may_be_done = |it: &Move| begun.is_none_or(|begun| begun.position <= it.until);
+            let cached = if forgets { Some(&*event) } else { self.knowledge.event(cause) };
+            let may_be_done = |it: &Move| cached.is_none_or(|cached| cached.position <= it.until);
             if matching.moves.is_none() || matching.moves_to(event).any(may_be_done) {
                 *verdict = MoveVerdict::Unknown;
                 matching.unknown.insert(event.position, Arc::clone(event));
@@ -110,14 +109,14 @@ impl Bus {
         }
     }
 
-    /// A lane has come to an event that is not due.
-    pub(in crate::bus) fn match_next(&mut self, name: &ServiceName, key: &Key) {
+    /// Schedules a lane whose next event has a verdict other than delivery.
+    pub(in crate::bus) fn schedule_match(&mut self, name: &ServiceName, key: &Key) {
         if let Some(matching) = self.moves.matching.existing_mut(name) {
             matching.decided.insert(key.clone());
         }
     }
 
-    /// A lane that was parked for this reason is retried at this event.
+    /// Records that a lane was retried at this event, if `reason` shows that a mismatch had parked it.
     pub(in crate::bus) fn match_retried(&mut self, name: &ServiceName, event: &Event, reason: Option<&str>) {
         if let (Some(matching), Some(service)) = (self.moves.matching.get_mut(name), self.services.existing(name))
             && reason.is_some_and(|reason| reason.starts_with(UNMATCHED))
@@ -127,54 +126,54 @@ impl Bus {
         }
     }
 
-    /// Ends what is done, and asks about what is unknown.
-    pub(in crate::bus) fn match_on(&mut self) {
+    /// Skips the events that are done, parks mismatches, and begins a look-up for those that are unknown.
+    pub(in crate::bus) fn continue_matching(&mut self) {
         for name in self.moves.matching.keys().cloned().collect::<Vec<_>>() {
-            while self.gather.commit.completions.len() < self.config.limits.commit_events_max
+            while self.group_commit.commit.completions.len() < self.config.limits.commit_events_max
                 && let Some(key) = self.moves.matching.existing_mut(&name).and_then(|it| it.decided.pop_first())
             {
-                self.end_matched(&name, &key);
+                self.apply_verdict(&name, &key);
             }
-            self.ask_about_unknown(&name);
+            self.look_up_unknown(&name);
         }
     }
 
-    fn end_matched(&mut self, name: &ServiceName, key: &Key) {
+    fn apply_verdict(&mut self, name: &ServiceName, key: &Key) {
         // The lane may have spilled. With deliveries open, it comes here again when they end.
         let lane = self.services.existing(name).and_then(|it| it.lanes.get(key)).filter(|it| it.open.is_empty());
         let Some(Pending { event, verdict, .. }) = lane.and_then(|lane| lane.pending.front()).cloned() else { return };
         match verdict {
             MoveVerdict::Done => {
                 let ending = Ending { instance: Some(InstanceName::of(MOVED_BY)), ..Ending::skipped() };
-                self.ended(name, key, event.position, ending);
+                self.finish_event(name, key, event.position, ending);
             }
-            MoveVerdict::Differs(reason) => self.park(name, key, &reason),
-            MoveVerdict::Due | MoveVerdict::Unknown => {}
+            MoveVerdict::Mismatch(reason) => self.park(name, key, &reason),
+            MoveVerdict::Deliver | MoveVerdict::Unknown => {}
         }
     }
 
-    fn ask_about_unknown(&mut self, name: &ServiceName) {
+    fn look_up_unknown(&mut self, name: &ServiceName) {
         let Some(matching) = self.moves.matching.existing_mut(name) else { return };
         // The store knows all completions of the old type only when the move is durable.
         let is_ready = matching.moves.is_some() && matching.until() < self.knowledge.durable;
-        if !is_ready || matching.unknown.is_empty() || matching.under_way.is_some() {
+        if !is_ready || matching.unknown.is_empty() || matching.in_flight.is_some() {
             return;
         }
         let events = std::iter::from_fn(|| matching.unknown.pop_first()).take(EVENTS_MAX).map(|(_, event)| event);
-        let (causes, look_up) = Causes::of(events.collect());
+        let (causes, look_up) = CauseSearch::begin(events.collect());
         let id = self.look_up_causes(look_up);
         if let Some(matching) = self.moves.matching.existing_mut(name) {
-            matching.under_way = Some((id, causes));
+            matching.in_flight = Some((id, causes));
         }
     }
 
-    pub(super) fn matching_found(&mut self, name: &ServiceName, found: &Found) {
+    pub(super) fn on_matching_found(&mut self, name: &ServiceName, found: &Found) {
         let Some(matching) = self.moves.matching.existing_mut(name) else { return };
-        let Some((_, mut causes)) = matching.under_way.take() else { return };
-        if let Some(next) = causes.found(found, self.services.keys(), name, matching.until()) {
+        let Some((_, mut causes)) = matching.in_flight.take() else { return };
+        if let Some(next) = causes.advance(found, self.services.keys(), name, matching.until()) {
             let id = self.look_up_causes(next);
             if let Some(matching) = self.moves.matching.existing_mut(name) {
-                matching.under_way = Some((id, causes));
+                matching.in_flight = Some((id, causes));
             }
             return;
         }

@@ -1,9 +1,9 @@
-//! A service takes one type instead of another, and neither loses nor repeats anything.
+//! A *move*: a service switches from one event type to another, and neither loses nor repeats any work.
 //!
-//! A `hello` asks for it, and waits while `check` compares the two types in the log. The move itself is one commit: the
-//! old type is given up, which fences its open deliveries, and the new one is taken from the beginning. From then on
-//! nothing of the old type can be ended. So `matching` can decide for each event of the new type, however late it
-//! comes, whether its former version was ended. Both find the versions of an event by `causes`.
+//! A `hello` requests it, and waits while `check` compares the two types in the log. The move itself is one commit: the
+//! old type is given up, which fences its open deliveries, and the new one is taken from the beginning. From then on no event
+//! of the old type can be *ended* (completed or skipped). So `matching` can decide for each event of the new type, however
+//! late it comes, whether its old-type version was ended. Both find the versions of an event through `causes`.
 
 mod causes;
 mod check;
@@ -31,29 +31,29 @@ type Refusal = (ErrorCode, String, String);
 
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Moves {
-    /// Of the services that have moved.
+    /// The matching state of each service that has moved.
     matching: BTreeMap<ServiceName, Matching>,
     checks: BTreeMap<ServiceName, Check>,
-    /// The last move that was refused, for one more `hello`: an instance may not wait as long as a check takes.
+    /// The last refused move, kept for one more `hello`, since an instance may stop waiting before a check ends.
     refused: BTreeMap<ServiceName, (Vec<Instead>, Refusal)>,
-    look_ups: u64,
+    look_up_count: u64,
 }
 
 impl Bus {
     /// Asks the store for the moves of each service that has moved.
     pub(super) fn read_moves(&mut self) {
-        let last = |service: &Service| {
+        let last_move = |service: &Service| {
             let (_, version) = service.head.by_type.iter().find(|(it, _)| it.as_str() == MOVED)?;
             Some((service.name.clone(), Version(version.0 - 1)))
         };
-        for (name, after) in self.services.values().filter_map(last).collect::<Vec<_>>() {
+        for (name, after) in self.services.values().filter_map(last_move).collect::<Vec<_>>() {
             self.moves.matching.insert(name.clone(), Matching::of(None));
             let read = Read::Key { key: service_key(&name), after, types: Vec::new(), limit: 1 };
             self.begin_read(read, Purpose::Moves(name));
         }
     }
 
-    pub(super) fn moves_read(&mut self, name: &ServiceName, page: Page) {
+    pub(super) fn on_moves_read(&mut self, name: &ServiceName, page: Page) {
         let Page::Key { events, .. } = page else { panic!("a key read was answered with {page:?}") };
         let Some(Ok(Moved { moves, .. })) = events.first().map(|event| event.data.to()) else {
             return self.stop(&format!("the last {MOVED} of {name} cannot be read, so its work could be repeated"));
@@ -63,23 +63,23 @@ impl Bus {
         }
     }
 
-    /// Whether a `hello` has to wait for a move. It is said again when that is made.
-    pub(super) fn awaits_move(&mut self, conn: ConnId, hello: &Hello, asked: &[Instead]) -> Result<bool, Refusal> {
-        let due = self.due_moves(hello, asked)?;
-        if due.is_empty() {
+    /// Whether a `hello` has to wait for a move. If so, it is handled again once the move's check has ended.
+    pub(super) fn awaits_move(&mut self, conn: ConnId, hello: &Hello, requested: &[Instead]) -> Result<bool, Refusal> {
+        let to_do = self.pending_moves(hello, requested)?;
+        if to_do.is_empty() {
             return Ok(false);
         }
-        if let Some((_, refusal)) = self.moves.refused.remove(&hello.service).filter(|(refused, _)| *refused == due) {
+        if let Some((_, refusal)) = self.moves.refused.remove(&hello.service).filter(|(refused, _)| *refused == to_do) {
             return Err(refusal);
         }
         let mut hello = hello.clone();
-        hello.types.extend(asked.iter().map(Instead::entry));
-        self.check_move(conn, hello, due);
+        hello.types.extend(requested.iter().map(Instead::entry));
+        self.check_move(conn, hello, to_do);
         Ok(true)
     }
 
-    /// Those that the service has yet to make.
-    fn due_moves(&self, hello: &Hello, asked: &[Instead]) -> Result<Vec<Instead>, Refusal> {
+    /// Those of the requested moves that the service has yet to make.
+    fn pending_moves(&self, hello: &Hello, asked: &[Instead]) -> Result<Vec<Instead>, Refusal> {
         let name = &hello.service;
         let Some(service) = self.services.existing(name).filter(|_| !asked.is_empty()) else { return Ok(Vec::new()) };
         let made = self.moves.matching.get(name).map_or(Some(&[][..]), |matching| matching.moves.as_deref());
@@ -92,8 +92,8 @@ impl Bus {
         }
         let takes = |event_type: &EventType| service.type_names().contains(&event_type);
         let is_made = |it: &Instead| made.iter().any(|made| made.new == it.new && made.old == it.old);
-        let due: Vec<Instead> = asked.iter().filter(|it| takes(&it.old) && !is_made(it)).cloned().collect();
-        let is_reached = |new: &EventType| takes(new) || due.iter().any(|it| it.new == *new);
+        let to_do: Vec<Instead> = asked.iter().filter(|it| takes(&it.old) && !is_made(it)).cloned().collect();
+        let is_reached = |new: &EventType| takes(new) || to_do.iter().any(|it| it.new == *new);
         if let Some(Instead { new, old }) =
             asked.iter().find(|it| last.given_up.contains(&it.old) && !is_reached(&it.new))
         {
@@ -104,57 +104,57 @@ impl Bus {
                 "move from a type that it takes, or declare no move".to_owned(),
             ));
         }
-        Ok(due)
+        Ok(to_do)
     }
 
     /// Makes moves that have passed their check.
-    fn make_moves(&mut self, name: &ServiceName, due: &[Instead]) -> Result<(), Refusal> {
+    fn apply_moves(&mut self, name: &ServiceName, to_do: &[Instead]) -> Result<(), Refusal> {
         let Some(service) = self.services.existing(name) else { return Ok(()) };
-        let former = self.moves.matching.get(name).and_then(|it| it.moves.clone()).unwrap_or_default();
-        let is_left = |event_type: &EventType| due.iter().any(|it| it.old == *event_type);
-        let mut moves: Vec<Move> = former.iter().filter(|it| !is_left(&it.new)).cloned().collect();
-        for Instead { new, old } in due {
-            // An administrator has given it up during the check: the `hello` is judged anew.
+        let earlier = self.moves.matching.get(name).and_then(|it| it.moves.clone()).unwrap_or_default();
+        let is_left = |event_type: &EventType| to_do.iter().any(|it| it.old == *event_type);
+        let mut moves: Vec<Move> = earlier.iter().filter(|it| !is_left(&it.new)).cloned().collect();
+        for Instead { new, old } in to_do {
+            // An administrator has given the old type up during the check. The `hello` is then handled afresh.
             let Some(since) = service.since(old) else { return Ok(()) };
-            // The old type may still lack events whose version before it was ended.
-            moves.extend(former.iter().filter(|it| it.new == *old).map(|it| Move { new: new.clone(), ..it.clone() }));
+            // Earlier moves into the old type carry over, since it may still lack events whose earlier version was ended.
+            moves.extend(earlier.iter().filter(|it| it.new == *old).map(|it| Move { new: new.clone(), ..it.clone() }));
             moves.push(Move { new: new.clone(), old: old.clone(), since, until: self.knowledge.position });
         }
         if moves.len() > TYPES_PER_SERVICE_MAX {
             let message = format!("{name} would have {} moves, the limit is {TYPES_PER_SERVICE_MAX}", moves.len());
             return Err((ErrorCode::TypesDiffer, message, "split the service".to_owned()));
         }
-        let added: Vec<EventType> = due.iter().map(|it| it.new.clone()).collect();
+        let added: Vec<EventType> = to_do.iter().map(|it| it.new.clone()).collect();
         let types = service.type_names().into_iter().filter(|it| !is_left(it)).chain(&added).cloned().collect();
         if let AdminAnswer::Error(error) =
             self.set_types(name, types, &added, Start::Beginning, Some(&TokenName::of(MOVED_BY)))
         {
             return Err((error.code, error.message, error.help));
         }
-        self.system_event(name, MOVED, None, &serde_json::json!({ "service": name, "moves": moves }));
+        self.append_system_event(name, MOVED, None, &serde_json::json!({ "service": name, "moves": moves }));
         self.moves.matching.insert(name.clone(), Matching::of(Some(moves)));
         Ok(())
     }
 
     fn look_up_causes(&mut self, look_up: LookUp) -> u64 {
-        self.moves.look_ups += 1;
-        let id = LOOK_UPS_FROM + self.moves.look_ups;
+        self.moves.look_up_count += 1;
+        let id = LOOK_UPS_FROM + self.moves.look_up_count;
         self.outbox.push_now(Output::LookUp { id, look_up: Arc::new(look_up) });
         id
     }
 
-    /// Nothing waits for the answer if the service has moved again meanwhile.
-    pub(super) fn causes_found(&mut self, id: u64, found: &Found) {
+    /// Passes a look-up's result to the check or matching that awaits it. There is none if the service has moved again.
+    pub(super) fn on_causes_found(&mut self, id: u64, found: &Found) {
         if let Some((name, _)) = self.moves.checks.iter().find(|(_, check)| check.awaits(id)) {
-            self.check_found(&name.clone(), found);
+            self.on_check_found(&name.clone(), found);
         } else if let Some((name, _)) = self.moves.matching.iter().find(|(_, matching)| matching.awaits(id)) {
-            self.matching_found(&name.clone(), found);
+            self.on_matching_found(&name.clone(), found);
         }
     }
 }
 
-/// Takes the moves out of the types of a `hello`.
-pub(super) fn asked_in(hello: &mut Hello) -> Result<Vec<Instead>, Refusal> {
+/// Removes the requested moves from the types of a `hello`, and returns them.
+pub(super) fn take_requested(hello: &mut Hello) -> Result<Vec<Instead>, Refusal> {
     let mut asked: Vec<Instead> = hello.types.iter().filter_map(Instead::from_entry).collect();
     hello.types.retain(|it| Instead::from_entry(it).is_none());
     asked.sort();
