@@ -1,10 +1,10 @@
-//! How far the following backup is behind, which is how much a lost disk would cost.
+//! Tracks how far a follower (`dacapo backup --follow`) is behind the store, which is how much a lost disk would cost.
 //!
 //! * The lag is the time since a follower's file last held all that the store had. So it grows on an idle bus too, and a
 //!   dead follower is noticed before anything is at risk.
 //! * Of several followers, the most current one counts. One that was retired needs no removal.
-//! * The bus keeps that time in a file beside the store. So it outlives a restart, and `doctor` and the viewer can read it.
-//! * No decision depends on that file. It is not synced, and one that cannot be read counts as none.
+//! * The bus saves that time in a file beside the store, so it outlives a restart, and `doctor` and the viewer can read it.
+//! * No decision depends on that file. It is not synced, and an unreadable file counts as missing.
 
 use std::{
     fs, io,
@@ -16,11 +16,11 @@ use std::{
 use dacapo_core::{Position, WallTime};
 use serde::{Deserialize, Serialize};
 
-/// A longer lag is warned of. The alert in `ops/alerts.yaml` has the same number.
+/// A longer lag causes a warning. The alert in `ops/alerts.yaml` has the same threshold.
 const LAG_MAX: Duration = Duration::from_secs(60);
 
-/// The file is written at most so often.
-const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// The minimum time between two writes of the file.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The latest moment at which a following backup held everything.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,65 +28,66 @@ const SAVE_EVERY: Duration = Duration::from_secs(1);
 pub struct LatestBackup {
     /// The backup's file, on the follower's machine.
     pub name: String,
-    /// Where its log ended.
+    /// The end of the backup's log at that moment.
     pub position: Position,
-    /// By the bus's clock.
+    /// When the backup was complete, by the bus's clock.
     pub complete_at: WallTime,
 }
 
 impl LatestBackup {
-    /// What a bus has noted beside this store.
+    /// Reads the record that a bus has saved beside this store.
     pub fn of_store(store: &Path) -> Option<Self> {
-        serde_json::from_slice(&fs::read(note_beside(store)).ok()?).ok()
+        serde_json::from_slice(&fs::read(follower_file(store)).ok()?).ok()
     }
 
-    /// The time since then. A clock that was set back must not hide a dead follower, so the distance counts both ways.
+    /// The time since `complete_at`. The distance is absolute, so that a clock that was set back cannot hide a dead follower.
     pub fn lag(&self, now: WallTime) -> Duration {
         Duration::from_millis(now.0.abs_diff(self.complete_at.0) / 1_000)
     }
 
-    /// Whether an operator should look after it.
+    /// Whether the lag is long enough to need an operator's attention.
     pub fn is_behind(&self, now: WallTime) -> bool {
         self.lag(now) > LAG_MAX
     }
 }
 
-/// The [`LatestBackup`] of a running bus, and its file.
+/// Holds the [`LatestBackup`] of a running bus, and saves it to the file beside the store.
 #[derive(Debug)]
-pub(crate) struct BackupNote {
+pub(crate) struct BackupTracker {
     path: PathBuf,
-    state: Mutex<NoteState>,
+    state: Mutex<TrackerState>,
 }
 
 #[derive(Debug, Default)]
-struct NoteState {
+struct TrackerState {
     latest: Option<LatestBackup>,
     /// The `complete_at` that was last handed over to be saved.
     saved_at: WallTime,
     is_saving: bool,
+    /// Whether the last save failed. Of consecutive failures, only the first is logged.
     has_failed: bool,
 }
 
-impl BackupNote {
+impl BackupTracker {
     pub(crate) fn open(store: &Path) -> Self {
-        let state = NoteState { latest: LatestBackup::of_store(store), ..NoteState::default() };
-        Self { path: note_beside(store), state: Mutex::new(state) }
+        let state = TrackerState { latest: LatestBackup::of_store(store), ..TrackerState::default() };
+        Self { path: follower_file(store), state: Mutex::new(state) }
     }
 
     pub(crate) fn latest(&self) -> Option<LatestBackup> {
         self.state().latest.clone()
     }
 
-    /// Keeps it in memory. If this returns true, the caller must [`save`](Self::save), on a thread that may wait for a disk.
+    /// Updates the value in memory. If this returns true, the caller must [`save`](Self::save), on a thread that may block.
     pub(crate) fn update(&self, latest: LatestBackup) -> bool {
         let mut state = self.state();
-        let is_due = !state.is_saving && latest.lag(state.saved_at) >= SAVE_EVERY;
-        if is_due {
+        let needs_save = !state.is_saving && latest.lag(state.saved_at) >= SAVE_INTERVAL;
+        if needs_save {
             state.saved_at = latest.complete_at;
             state.is_saving = true;
         }
         state.latest = Some(latest);
-        is_due
+        needs_save
     }
 
     pub(crate) fn save(&self) {
@@ -107,12 +108,12 @@ impl BackupNote {
         fs::rename(&partial, &self.path)
     }
 
-    fn state(&self) -> MutexGuard<'_, NoteState> {
+    fn state(&self) -> MutexGuard<'_, TrackerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn note_beside(store: &Path) -> PathBuf {
+fn follower_file(store: &Path) -> PathBuf {
     let mut path = fs::canonicalize(store).unwrap_or_else(|_| store.to_owned()).into_os_string();
     path.push(".follower");
     path.into()

@@ -2,13 +2,13 @@
 
 pub use dacapo_core::system::{SystemClock, SystemEntropy};
 
-/// Returns at once unless the hooks have stopped this process; then when it goes on.
-pub(crate) async fn pause(world: &dacapo_core::hooks::World) {
+/// Waits for as long as the hooks keep this process paused. Returns at once if it is not paused.
+pub(crate) async fn wait_while_paused(world: &dacapo_core::hooks::World) {
     while let Some(until) = world.hooks.paused_until() {
-        let left = until.since(world.clock.now().monotonic);
-        if left.is_zero() {
+        let remaining = until.since(world.clock.now().monotonic);
+        if remaining.is_zero() {
             return;
         }
-        tokio::time::sleep(left).await;
+        tokio::time::sleep(remaining).await;
     }
 }

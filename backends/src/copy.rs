@@ -1,4 +1,4 @@
-//! Copying a store into a new one, each of them a file or [a database](crate::location).
+//! Copies a store into a new one. Each of the two may be a file or [a database](crate::location).
 //!
 //! [`copy`] copies everything. [`Source`] and [`Target`] are its halves, for tools that change something on the way.
 
@@ -17,8 +17,8 @@ use crate::{
     sqlite::{self, ChainHead},
 };
 
-/// A commit of a copy ends with the page that brings it to so many events and completions, or bytes. Three such commits
-/// are in memory at most.
+/// A commit of a copy ends with the page that brings it to this many events and completions, or to `COMMIT_BYTES`.
+/// At most three such commits are in memory.
 const COMMIT_ROWS: usize = 20_000;
 const COMMIT_BYTES: usize = 8 << 20;
 
@@ -26,30 +26,30 @@ const COMMIT_BYTES: usize = 8 << 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Copied {
-    /// The head of both.
+    /// The head of the hash chain, which is equal in the source and the copy.
     pub head: ChainHead,
     /// How many completions it holds.
     pub completions: u64,
-    /// What stands beside its log.
+    /// The store's state apart from its log: term, services and lanes.
     pub standing: Standing,
     /// Events that entered the source while it was copied. They are not in the copy.
     pub events_since: u64,
 }
 
-/// Copies events, completions, services, lanes and the term, as they are at one moment. `go_on` is told how far it has
-/// come and where the log ends, and may stop it.
+/// Copies a snapshot of the events, completions, services, lanes and term. The callback receives the position reached
+/// and the end of the log, and stops the copy by returning `false`.
 ///
 /// # Errors
 /// [`StoreError::Damaged`] if the events do not give the source's head. After any error, no bus can use the target.
 pub fn copy(from: &Path, to: &Path, go_on: &mut dyn FnMut(Position, Position) -> bool) -> Result<Copied, StoreError> {
     let mut source = Source::open(from)?;
     let (standing, head) = (source.standing().clone(), source.head());
-    // The original may go on, so the copy passes over a term. That voids the records of untried calls.
+    // The original may stay in use, so the copy skips a term. That invalidates the records of untried calls.
     let mut target = Target::with_mode(to, standing.term.next(), location::mode(from))?;
     let mut completions = 0;
     thread::scope(|scope| {
-        let (read, commits) = mpsc::sync_channel(1);
-        scope.spawn(move || source.try_for_each(|commit| read.send(commit).ok()));
+        let (sender, commits) = mpsc::sync_channel(1);
+        scope.spawn(move || source.try_for_each(|commit| sender.send(commit).ok()));
         for commit in commits {
             let commit = commit?;
             if !go_on(target.head()?.position, head.position) {
@@ -64,32 +64,33 @@ pub fn copy(from: &Path, to: &Path, go_on: &mut dyn FnMut(Position, Position) ->
     for lanes in standing.lanes.chunks(COMMIT_ROWS) {
         target.append(Commit { lanes: lanes.iter().cloned().map(LaneChange::Put).collect(), ..Commit::default() })?;
     }
-    let reached = target.head()?;
-    if reached != head {
+    let target_head = target.head()?;
+    if target_head != head {
         let from = location::shown(from);
-        return Err(StoreError::Damaged(format!("the head of {from} is {head}, and its events give {reached}")));
+        return Err(StoreError::Damaged(format!("the head of {from} is {head}, and its events give {target_head}")));
     }
     let events_since = Source::open(from)?.head().position.0.saturating_sub(head.position.0);
     target.finish()?;
     Ok(Copied { head, completions, standing, events_since })
 }
 
-/// A store as it was when this was opened, whatever is committed later. Of a database that includes the last commit,
-/// which readers are not shown yet.
+/// A snapshot of a store from when it was opened. For a database it includes the last commit, which readers cannot
+/// see yet.
 ///
-/// As an iterator it yields the log in large commits: events, and how services ended those events.
+/// As an iterator it yields the log in large commits, which hold events and their completions.
 pub struct Source {
     store: Box<dyn SourceStore>,
     standing: Standing,
     head: ChainHead,
+    /// The position of the last event that was read.
     read: Position,
 }
 
-/// What a [`Source`] asks of a kind of store.
+/// The operations that a [`Source`] needs from each kind of store.
 pub(crate) trait SourceStore: Send {
-    /// It may show later events, too.
+    /// Returns a reader, which may also see events that are newer than the snapshot.
     fn reader(&mut self) -> &mut dyn Reader;
-    /// Without later ones.
+    /// Returns the completions of these events, without those that are newer than the snapshot.
     fn completions(&mut self, positions: Vec<Position>) -> Result<Vec<Completion>, StoreError>;
 }
 
@@ -112,7 +113,7 @@ impl Source {
         }
     }
 
-    /// What stands beside the log.
+    /// The store's state apart from its log: term, services and lanes.
     pub fn standing(&self) -> &Standing {
         &self.standing
     }
@@ -137,7 +138,7 @@ impl Source {
             bytes += events.iter().map(|event| size_of_event(event)).sum::<usize>();
             commit.events.extend(events);
         }
-        // In the order of their index, which then grows at its end.
+        // Sorted like the index of completions, so that the index only grows at its end.
         commit.completions.sort_by_key(|completion| completion.position);
         Ok(commit)
     }
@@ -154,7 +155,7 @@ impl Iterator for Source {
 /// A new store that nobody else can open before [`finish`](Self::finish), whatever becomes of this process.
 pub struct Target(Box<dyn TargetStore>);
 
-/// What a [`Target`] asks of a kind of store.
+/// The operations that a [`Target`] needs from each kind of store.
 pub(crate) trait TargetStore: Send {
     fn append(&mut self, commit: Commit) -> Result<(), StoreError>;
     fn head(&mut self) -> Result<ChainHead, StoreError>;
@@ -188,7 +189,7 @@ impl Target {
         self.0.head()
     }
 
-    /// Makes it durable, and a store like any other.
+    /// Makes the store durable, and lets others open it.
     pub fn finish(self) -> Result<(), StoreError> {
         self.0.finish()
     }

@@ -1,4 +1,5 @@
-//! The bus as a server: stores (memory, SQLite, PostgreSQL), and HTTP and `WebSocket`s around the machine of `dacapo-core`.
+//! The bus as a server: its stores (memory, SQLite, PostgreSQL), and the HTTP and `WebSocket` layer around the state
+//! machine of `dacapo-core`.
 //!
 //! `dacapo serve` is made of this. A program may also run a bus itself, for instance in a test of its services:
 //!
@@ -32,9 +33,9 @@
 //! # }
 //! ```
 //!
-//! The feature `testing`, on by default, brings what tests and the simulator alone need: `recording`, a store that
-//! records what it did, and `sqlite::former`, which writes files of older versions. The feature `postgres` brings
-//! the store on PostgreSQL.
+//! The feature `testing`, on by default, adds what only tests and the simulator need: `recording`, a store that
+//! records what it did, and `sqlite::former`, which writes files in older formats. The feature `postgres` adds
+//! the PostgreSQL store.
 
 #[doc(hidden)]
 pub mod backup_lag;

@@ -1,4 +1,4 @@
-//! Where a store is: in a file, or at the address of a database. Both come as a [`Path`], as a command line gives them.
+//! The location of a store: a file, or the address of a database. Both are passed as a [`Path`], as on a command line.
 
 pub(crate) mod spelling;
 
@@ -25,32 +25,32 @@ use crate::{
     postgres::{Address, Postgres},
 };
 
-/// Whether it is meant as the address of a database.
+/// Whether the location is meant as the address of a database.
 pub fn is_address(location: &Path) -> bool {
     spelling::is_address(&location.to_string_lossy())
 }
 
-/// The mode of a file that is made from this store: nobody may read it who may not read the store. Of a database it is
-/// for its owner alone.
+/// The permissions for a file that is derived from this store: only those who may read the store may read the file.
+/// For a database, only the file's owner may.
 pub fn mode(location: &Path) -> u32 {
     fs::metadata(location).map_or(0o600, |store| store.mode() & 0o666 | 0o600)
 }
 
-/// Opens an empty file to write what comes from this store, with its [`mode`].
+/// Creates or truncates the file at `path` for data from the store at `location`, with the store's [`mode`].
 pub fn create_like(location: &Path, path: &Path) -> io::Result<File> {
     let mode = mode(location);
     let file = File::options().write(true).create(true).truncate(true).mode(mode).open(path)?;
-    crate::sqlite::restrict(&file, mode);
+    crate::sqlite::restrict_mode(&file, mode);
     Ok(file)
 }
 
-/// The address; none for a file.
+/// Parses the location as the address of a database. Returns `None` for a file.
 #[cfg(feature = "postgres")]
 pub fn address(location: &Path) -> Result<Option<Address>, StoreError> {
     is_address(location).then(|| Address::parse(&location.to_string_lossy())).transpose()
 }
 
-/// For people: without a password. Use it in place of [`Path::display`].
+/// Formats the location for display, without any password. Use it in place of [`Path::display`].
 pub fn shown(location: &Path) -> String {
     #[cfg(feature = "postgres")]
     if let Ok(Some(address)) = address(location) {
@@ -61,7 +61,7 @@ pub fn shown(location: &Path) -> String {
 
 /// Reads a store wherever it is, and never writes to it. Buses may be using it.
 ///
-/// Of a database it shows what no failover can lose, from a replica if one keeps up.
+/// For a database it shows only what no failover can lose, and reads from a replica if one keeps up.
 #[derive(Debug)]
 pub struct StoreReader(pub(crate) AnyReader);
 
@@ -72,7 +72,7 @@ pub(crate) enum AnyReader {
     Postgres(Blocking<Postgres>),
 }
 
-/// Calls the same of whichever it is.
+/// Forwards a method call to the SQLite or PostgreSQL reader inside a `StoreReader`.
 macro_rules! either {
     ($self:ident.$($call:tt)*) => {
         match &mut $self.0 {
@@ -87,7 +87,7 @@ impl StoreReader {
     /// Opens the store.
     ///
     /// # Errors
-    /// [`StoreError::NotAStore`] if there is none, or a person must correct something else.
+    /// [`StoreError::NotAStore`] if there is no store, or for another problem that a person must correct.
     pub fn open(location: impl AsRef<Path>) -> Result<Self, StoreError> {
         let location = location.as_ref();
         #[cfg(feature = "postgres")]
@@ -96,16 +96,16 @@ impl StoreReader {
             return Ok(Self(AnyReader::Postgres(store.seeing(Sight::Replica))));
         }
         let reader = SqliteReader::open_read_only(file(location)?)?;
-        if let Err(StoreError::NotAStore(why)) = reader.has_its_values() {
-            tracing::warn!("personal values are shown as forgotten: {why}");
+        if let Err(StoreError::NotAStore(reason)) = reader.check_has_values() {
+            tracing::warn!("personal values are shown as forgotten: {reason}");
         }
         Ok(Self(AnyReader::File(reader)))
     }
 
-    /// Refuses a backup whose personal values are in a file of their own.
-    pub(crate) fn has_its_values(&self) -> Result<(), StoreError> {
+    /// Fails for a backup whose personal values are in a separate file.
+    pub(crate) fn check_has_values(&self) -> Result<(), StoreError> {
         match &self.0 {
-            AnyReader::File(reader) => reader.has_its_values(),
+            AnyReader::File(reader) => reader.check_has_values(),
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(_) => Ok(()),
         }
@@ -120,7 +120,7 @@ impl StoreReader {
         }
     }
 
-    /// What stands beside the log, of one moment.
+    /// Reads a consistent snapshot of the store's state apart from its log: term, services and lanes.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
         match &mut self.0 {
             AnyReader::File(reader) => reader.standing(),
@@ -129,17 +129,17 @@ impl StoreReader {
         }
     }
 
-    /// Where the log ends, if that is before this position. A replica may only be behind, so its primary decides, and is
-    /// read from then on.
+    /// Returns the end of the log if that is before `position`. A replica may merely lag, so in that case the primary
+    /// decides, and is read from then on.
     #[doc(hidden)]
     pub fn end_before(&mut self, position: Position) -> Result<Option<Position>, StoreError> {
         let last = Query { newest_first: true, limit: 1, ..Query::default() };
-        let shown = self.query(&last)?.read_at;
-        if shown >= position {
+        let visible_end = self.query(&last)?.read_at;
+        if visible_end >= position {
             return Ok(None);
         }
         let end = match &mut self.0 {
-            AnyReader::File(_) => shown,
+            AnyReader::File(_) => visible_end,
             #[cfg(feature = "postgres")]
             AnyReader::Postgres(reader) => {
                 *reader = reader.seeing(Sight::Shown);
@@ -166,11 +166,11 @@ impl From<SqliteReader> for StoreReader {
     }
 }
 
-/// Keeps a build without PostgreSQL from taking an address for a file.
+/// Returns the location as a file's path. Fails for an address, so that a build without PostgreSQL never takes one for a file.
 pub(crate) fn file(location: &Path) -> Result<&Path, StoreError> {
     if is_address(location) {
-        let sentence = "this build cannot reach PostgreSQL; turn on the feature `postgres` of `dacapo-backends`";
-        return Err(StoreError::NotAStore(sentence.to_owned()));
+        let message = "this build cannot reach PostgreSQL; turn on the feature `postgres` of `dacapo-backends`";
+        return Err(StoreError::NotAStore(message.to_owned()));
     }
     Ok(location)
 }

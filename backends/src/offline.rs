@@ -1,4 +1,4 @@
-//! Writing to a store that no bus is using. That takes a term, which must not cost the next bus anything.
+//! Writes to a store that no bus is using. This uses up a term, so records that are valid for one term must be renewed.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use dacapo_core::{
 
 use crate::clock::SystemClock;
 
-/// Begins the first commit of a term in which nothing is delivered. It hands the records of untried calls on to the next term.
+/// Starts the first commit of a term in which nothing is delivered. It carries the records of untried calls over to the next term.
 pub fn first_commit(store: &mut dyn Reader, recovered: &Recovered) -> Result<Commit, StoreError> {
     let mut commit = Commit { sequence: 1, term: recovered.term, ..Commit::default() };
     for (key, head) in &recovered.service_heads {

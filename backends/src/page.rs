@@ -1,10 +1,10 @@
-//! How much fits into a page, the same for every store.
+//! The limits on a page of results, which are the same for every store.
 
 use std::sync::Arc;
 
 use dacapo_core::{Event, limits};
 
-/// What is left of a page.
+/// The number of events and bytes that still fit into a page.
 #[derive(Debug)]
 pub(crate) struct Room {
     events: usize,
@@ -12,7 +12,7 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// An empty page for so many events; 0 means the most that a page may hold.
+    /// An empty page for `limit` events. 0 means the most that a page may hold.
     pub(crate) fn new(limit: usize) -> Self {
         Self { events: page_limit(limit), bytes: limits::PAGE_BYTES_MAX }
     }
@@ -22,7 +22,7 @@ impl Room {
         self.events == 0 || self.bytes == 0
     }
 
-    /// Accounts for one more event. The one that oversteps the bytes still belongs to the page, so that every page
+    /// Accounts for one more event. The event that exceeds the byte limit still belongs to the page, so that every page
     /// makes progress.
     pub(crate) fn take(&mut self, event: &Event) {
         debug_assert!(!self.is_full(), "a full page takes nothing");
@@ -44,7 +44,7 @@ impl Room {
     }
 }
 
-/// The most events or heads of a page that was asked for with `limit`.
+/// The maximum number of events or heads in a page that was requested with `limit`.
 pub(crate) fn page_limit(limit: usize) -> usize {
     match limit {
         0 => limits::PAGE_EVENTS_MAX,
@@ -52,7 +52,7 @@ pub(crate) fn page_limit(limit: usize) -> usize {
     }
 }
 
-/// Names and payload, without the JSON around them.
+/// The size in bytes of an event's names and payload, without the JSON around them.
 pub(crate) fn size_of_event(event: &Event) -> usize {
     let Event { id, event_type, key, correlation, causation, source, data, attributes, .. } = event;
     let causation = causation.as_ref().map_or("", |id| id.as_str());

@@ -1,11 +1,11 @@
-//! How the server reaches its store: asynchronously, so that the bus can go on deciding while a commit is under way.
+//! The server's asynchronous interface to its store. It lets the bus keep deciding while a commit is in flight.
 //!
 //! A call takes effect, or is queued, **when the method is called**; the future only yields the answer. So effects
 //! happen in the order of the calls, and dropping a future loses the answer, not the effect: exactly what a crash
 //! between a commit and its acknowledgement does.
 //!
 //! In production the port is [`ThreadedStore`](crate::threaded::ThreadedStore). The simulator has its own, which calls
-//! the store at once and answers after a drawn delay.
+//! the store at once and answers after a random delay.
 
 use std::{future::Future, io, pin::Pin, sync::Arc};
 
@@ -21,10 +21,10 @@ use futures_util::stream::BoxStream;
 
 use crate::{backup_lag::LatestBackup, cluster::Member};
 
-/// An answer of the store that is still to come.
+/// The future result of a store operation.
 pub type Pending<T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'static>>;
 
-/// The content of a file, piece by piece.
+/// The content of a file, as a stream of chunks.
 pub type Pieces = BoxStream<'static, io::Result<Bytes>>;
 
 /// How large a store is on disk.
@@ -41,15 +41,15 @@ pub struct Size {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Space {
-    /// What the bus may still write.
+    /// The space that is still available to the bus.
     pub free_bytes: u64,
     pub size_bytes: u64,
 }
 
-/// A store behind an asynchronous door. Each method is the one of the same name of
+/// An asynchronous wrapper of a store. Each method corresponds to the method of the same name in
 /// [`Store`](dacapo_core::store::Store) or [`Reader`](dacapo_core::store::Reader).
 pub trait StorePort: Send + Sync + 'static {
-    /// Hands out a new term and tells what a bus begins with.
+    /// Starts a new term, and returns the state that a bus begins with.
     fn recover(&self) -> Pending<Recovered>;
     /// Makes a commit durable. Commits take effect in the order of the calls.
     fn commit(&self, commit: Arc<Commit>) -> Pending<()>;
@@ -59,11 +59,11 @@ pub trait StorePort: Send + Sync + 'static {
     fn read(&self, read: Arc<Read>) -> Pending<Page>;
     /// Answers a question from outside.
     fn query(&self, query: Query) -> Pending<QueryPage>;
-    /// How the services ended these events.
+    /// Returns the completions of these events.
     fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>>;
     /// The newest term that was handed out.
     fn current_term(&self) -> Pending<Term>;
-    /// The keys whose events have values of these persons; none if the store cannot tell.
+    /// The keys whose events hold personal values of these persons. `None` if the store cannot find that out.
     #[doc(hidden)]
     fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
         drop(persons);
@@ -75,7 +75,7 @@ pub trait StorePort: Send + Sync + 'static {
         drop(request);
         Box::pin(std::future::ready(Err(StoreError::cannot_be_followed())))
     }
-    /// Notes from now on what each commit changes.
+    /// Starts recording what each commit changes, for followers.
     #[doc(hidden)]
     fn note_changes(&self) -> Pending<()> {
         Box::pin(std::future::ready(Err(StoreError::cannot_be_followed())))
@@ -85,34 +85,34 @@ pub trait StorePort: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(Cleaning::unsupported())))
     }
 
-    /// How large the store is on disk; none if it is nowhere. Told at once, whatever the store is doing.
+    /// The store's size on disk, or `None` if it is not on disk. Never blocks, whatever the store is doing.
     fn size(&self) -> Option<Size> {
         None
     }
-    /// The space around it; none if it is no file. Told at once.
+    /// The space on the store's file system, or `None` if the store is not a file. Never blocks.
     #[doc(hidden)]
     fn space(&self) -> Option<Space> {
         None
     }
-    /// When a following backup last held everything, also before this process began. Told at once.
+    /// When a follower last held everything, even if that was before this process started. Never blocks.
     #[doc(hidden)]
     fn latest_backup(&self) -> Option<LatestBackup> {
         None
     }
-    /// Replaces what [`latest_backup`](Self::latest_backup) tells. It does not wait for a disk.
+    /// Sets what [`latest_backup`](Self::latest_backup) returns. It does not wait for a disk.
     #[doc(hidden)]
     fn note_backup(&self, _latest: LatestBackup) {}
-    /// The member of a cluster that this port is, if it is one. Then the server stands by while it recovers.
+    /// The cluster member behind this port, if any. With one, the server is a standby until `recover` completes.
     fn member(&self) -> Option<&Member> {
         None
     }
-    /// Makes a backup beside the store. It may be stopped, and is not kept, once the future was dropped.
+    /// Makes a backup beside the store. If the future is dropped, the backup may be stopped early, and is not kept.
     fn back_up(&self, bytes_per_second: Option<u64>) -> Pending<BackedUp> {
         let _ = bytes_per_second;
-        let sentence = "this kind of store cannot be backed up while it is in use".to_owned();
-        Box::pin(std::future::ready(Err(StoreError::NotAStore(sentence))))
+        let message = "this kind of store cannot be backed up while it is in use".to_owned();
+        Box::pin(std::future::ready(Err(StoreError::NotAStore(message))))
     }
-    /// The content of a backup that was made, which has no name any more from here on.
+    /// Streams the content of a finished backup, and unlinks its file.
     fn take_backup(&self, backed_up: &BackedUp) -> io::Result<Pieces> {
         Err(io::Error::new(
             io::ErrorKind::Unsupported,

@@ -1,4 +1,4 @@
-//! A store that records in the trace what it did, at the moment at which it did it.
+//! A store wrapper that records the outcome of each commit in the trace, at the moment when it happens.
 //!
 //! The properties trust these records, not the bus: a commit that became durable just before a crash is in the trace,
 //! although the bus never learned of it. That is why this wraps the store and not the port, whose answer may be lost.
@@ -28,14 +28,14 @@ impl<S> RecordingStore<S> {
     }
 }
 
-/// What to look up for [`is_in`], if the recovered state alone does not tell.
+/// The look-up whose result [`is_in`] needs, for a commit that cannot be recognised from the recovered state alone.
 #[doc(hidden)]
 pub fn proof_of(commit: &Commit) -> Option<LookUp> {
     let first = commit.completions.first().filter(|_| commit.events.is_empty())?;
     Some(LookUp { completions: vec![(first.service.clone(), first.position)], ..LookUp::default() })
 }
 
-/// Whether the last commit that a store was given, whose outcome is unknown, is in the store as it was recovered.
+/// Whether the store's last commit, whose outcome is unknown, survived recovery. `proof` answers the look-up of `proof_of`.
 #[doc(hidden)]
 pub fn is_in(commit: &Commit, recovered: &Recovered, proof: Option<Found>) -> bool {
     if let Some(last) = commit.events.last() {

@@ -1,7 +1,7 @@
 //! TLS in front of the server: handshakes with a deadline, and certificates that can be renewed while it runs.
 //!
-//! The server takes any listener; this one wraps another. Each handshake has a task of its own, so that a client that
-//! connects and says nothing delays nobody, and the number of handshakes under way is limited. Not supported: client
+//! `TlsListener` wraps another listener. Each handshake has its own task, so that a client that connects and sends
+//! nothing delays nobody. The number of concurrent handshakes is limited. Not supported: client
 //! certificates (use tokens), and anything older than TLS 1.2.
 
 use std::{
@@ -36,26 +36,26 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 /// How long a handshake may take: as long as a peer may take for the headers of a request.
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Handshakes under way at once. Each costs a task and some KiB; those beyond wait in the listener's queue.
+/// The maximum number of concurrent handshakes. Each costs a task and some KiB. Further ones wait in the listener's queue.
 const HANDSHAKES_MAX: usize = 1_024;
 
-/// How often it is looked whether the files have changed.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// How often the certificate's files are checked for changes.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Why there is no certificate.
+/// Why a certificate could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read as PEM.
     #[error("{path}: {why}; give a PEM file of {what}")]
     File {
-        /// Which.
+        /// The file's path.
         path: String,
         /// What it should hold.
         what: &'static str,
         /// What is wrong.
         why: String,
     },
-    /// They cannot be used together.
+    /// The certificate and the key cannot be used together.
     #[error("the certificate and its key cannot be used: {0}; make sure that they belong together")]
     Pair(#[from] rustls::Error),
 }
@@ -65,39 +65,39 @@ pub enum TlsError {
 pub struct Certificate {
     chain: PathBuf,
     key: PathBuf,
-    current: RwLock<(Arc<CertifiedKey>, Stamp)>,
+    current: RwLock<(Arc<CertifiedKey>, FileTimes)>,
 }
 
-/// When the files were last written.
-type Stamp = (Option<SystemTime>, Option<SystemTime>);
+/// The modification times of the chain's file and the key's file.
+type FileTimes = (Option<SystemTime>, Option<SystemTime>);
 
 impl Certificate {
-    /// Reads them.
+    /// Reads the certificate chain and its private key from PEM files.
     pub fn read(chain: &Path, key: &Path) -> Result<Arc<Self>, TlsError> {
-        let stamp = stamp(chain, key);
-        let current = RwLock::new((load(chain, key)?, stamp));
+        let times = file_times(chain, key);
+        let current = RwLock::new((load(chain, key)?, times));
         Ok(Arc::new(Self { chain: chain.to_owned(), key: key.to_owned(), current }))
     }
 
-    /// Reads them again if they have changed; whether they had. With an error the former ones stay in use.
+    /// Reloads the files if they have changed, and returns whether they had. After an error the previous certificate stays in use.
     pub fn refresh(&self) -> Result<bool, TlsError> {
-        let stamp = stamp(&self.chain, &self.key);
+        let times = file_times(&self.chain, &self.key);
         let known = self.current.read().unwrap_or_else(PoisonError::into_inner).1;
-        if stamp == known {
+        if times == known {
             return Ok(false);
         }
         let loaded = load(&self.chain, &self.key);
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        // Files that cannot be used are told once, not at each look.
-        current.1 = stamp;
+        // The times are stored even after an error, so that unusable files are reported once, not at each check.
+        current.1 = times;
         current.0 = loaded?;
         Ok(true)
     }
 
-    /// Looks after the files for ever.
+    /// Reloads the files whenever they change. Never returns.
     pub async fn follow(&self) {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(REFRESH_INTERVAL).await;
             match self.refresh() {
                 Ok(true) => tracing::info!("the certificate has changed; the new one is in use"),
                 Ok(false) => {}
@@ -115,9 +115,9 @@ impl ResolvesServerCert for Certificate {
     }
 }
 
-fn stamp(chain: &Path, key: &Path) -> Stamp {
-    let written = |path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
-    (written(chain), written(key))
+fn file_times(chain: &Path, key: &Path) -> FileTimes {
+    let modified = |path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
+    (modified(chain), modified(key))
 }
 
 fn load(chain: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
@@ -127,23 +127,23 @@ fn load(chain: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
 /// The key in a PEM file.
 pub(crate) fn private_key(key: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let to_error = |why: String| TlsError::File { path: key.display().to_string(), what: "a private key", why };
-    let text = text(key).map_err(to_error)?;
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| to_error(explained(&error, &text)))
+    let text = read_text(key).map_err(to_error)?;
+    PrivateKeyDer::from_pem_slice(&text).map_err(|error| to_error(describe(&error, &text)))
 }
 
 /// The certificates in a PEM file, at least one.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let to_error = |why: String| TlsError::File { path: path.display().to_string(), what: "certificates", why };
-    let text = text(path).map_err(to_error)?;
+    let text = read_text(path).map_err(to_error)?;
     let all: Vec<_> = CertificateDer::pem_slice_iter(&text)
         .collect::<Result<_, _>>()
-        .map_err(|error| to_error(explained(&error, &text)))?;
+        .map_err(|error| to_error(describe(&error, &text)))?;
     if all.is_empty() { Err(to_error("it holds no certificate".to_owned())) } else { Ok(all) }
 }
 
-/// What is wrong with a PEM file, in words: the library shows lists of bytes, and passes over keys that have a
-/// password.
-fn explained(error: &pem::Error, text: &[u8]) -> String {
+/// Describes what is wrong with a PEM file. The library's own errors show lists of bytes, and it silently skips keys
+/// that have a password.
+fn describe(error: &pem::Error, text: &[u8]) -> String {
     match error {
         _ if String::from_utf8_lossy(text).contains("ENCRYPTED") => {
             "it has a password, which a bus cannot type; `openssl pkey -in FILE -out bus.key` takes it off".to_owned()
@@ -154,10 +154,10 @@ fn explained(error: &pem::Error, text: &[u8]) -> String {
     }
 }
 
-/// A file as an editor may have saved it.
-fn text(path: &Path) -> Result<Vec<u8>, String> {
+/// Reads a text file in any encoding that an editor may have saved it in.
+fn read_text(path: &Path) -> Result<Vec<u8>, String> {
     let text = fs::read(path).map_err(|error| error.to_string())?;
-    // A sequence whose length takes two bytes: DER, as Windows saves a .cer.
+    // These bytes start a DER sequence with a two-byte length. Windows saves a `.cer` file in that format.
     if text.starts_with(&[0x30, 0x82]) {
         return Err("it is in DER, not in PEM; `openssl` converts it".to_owned());
     }
@@ -168,7 +168,7 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// A listener whose connections have shaken hands.
+/// A listener that yields connections after their TLS handshake.
 pub struct TlsListener<L: Listener> {
     listener: L,
     acceptor: TlsAcceptor,
@@ -177,7 +177,7 @@ pub struct TlsListener<L: Listener> {
 }
 
 impl<L: Listener> TlsListener<L> {
-    /// Shakes hands on what comes from this listener, with this certificate.
+    /// Wraps `listener`, and presents `certificate` in each handshake.
     pub fn new(listener: L, certificate: Arc<Certificate>) -> Result<Self, TlsError> {
         let mut config = ServerConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()?
@@ -201,9 +201,9 @@ where
         loop {
             tokio::select! {
                 biased;
-                // One that failed, or took too long, is gone; its peer knows.
-                Some(shaken) = self.handshakes.join_next() => {
-                    if let Ok(Some(connection)) = shaken {
+                // A handshake that failed or timed out is just dropped. Its peer sees the connection close.
+                Some(result) = self.handshakes.join_next() => {
+                    if let Ok(Some(connection)) = result {
                         return connection;
                     }
                 }
@@ -229,9 +229,9 @@ where
     }
 }
 
-/// From when on a certificate counts no more, in seconds since 1970; none if it cannot be told.
+/// When a certificate expires, in seconds since 1970. `None` if it cannot be parsed.
 ///
-/// Of X.509 this reads only the way to that one field, and checks nothing: it is for telling people in time.
+/// This parses X.509 only as far as that field, and validates nothing. It only serves to warn people in time.
 pub fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
     let (certificate, _) = element(certificate, 0x30)?;
     let (mut body, _) = element(certificate, 0x30)?;
@@ -245,6 +245,7 @@ pub fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
     let (_, _, after) = any_element(validity)?;
     let (tag, time, _) = any_element(after)?;
     let text = std::str::from_utf8(time).ok()?;
+    // 0x17 is `UTCTime`, with a two-digit year. 0x18 is `GeneralizedTime`.
     let (year, rest) = match tag {
         0x17 => {
             let (year, rest) = text.split_at_checked(2)?;
@@ -262,12 +263,13 @@ pub fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
     i64::try_from(days * DAY_SECONDS + number(4)? * 3_600 + number(6)? * 60 + number(8)?).ok()
 }
 
-/// The content of a DER element of this tag, and what follows it.
+/// Parses a DER element that has this tag. Returns its content and the bytes after it.
 fn element(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (found, content, rest) = any_element(bytes)?;
     (found == tag).then_some((content, rest))
 }
 
+/// Parses one DER element. Returns its tag, its content and the bytes after it.
 fn any_element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, bytes) = bytes.split_first()?;
     let (&length, bytes) = bytes.split_first()?;
@@ -351,7 +353,7 @@ mod tests {
         let with_password = own.serialize_pem().replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
         for (key, why) in [(with_password, "it has a password"), (signed.pem(), "it holds none")] {
             let error = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect_err(why);
-            assert!(explained(&error, key.as_bytes()).contains(why), "{error}");
+            assert!(describe(&error, key.as_bytes()).contains(why), "{error}");
         }
     }
 }

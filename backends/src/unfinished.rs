@@ -1,10 +1,10 @@
-//! Restores that were begun and not finished. A bus on such a store would fire cancelled timers, and repeat calls.
+//! Detects restores that were started but not finished. A bus on such a store would fire cancelled timers and repeat calls.
 //!
 //! * A restore leaves a durable mark before its work, and removes it afterwards. So a kill or a power cut leaves the mark.
 //! * A restore that is refused before it changes anything removes its own mark, but never that of an earlier one.
 //! * While a backup is put in place there may be no store, so that mark is a file beside it.
-//! * While lost events come back, the mark is an empty table in the store. It moves with the file, and into backups.
-//! * `pg_restore` leaves no mark. It makes the unique indexes of a table after its rows, so their absence gives it away.
+//! * While lost events are restored, the mark is an empty table in the store. It moves with the file, and into backups.
+//! * `pg_restore` leaves no mark. It creates a table's unique indexes after its rows, so missing indexes reveal it.
 //! * Readers are not refused: an operator needs them to decide.
 
 use std::path::Path;
@@ -31,7 +31,7 @@ pub enum UnfinishedRestore {
 }
 
 impl UnfinishedRestore {
-    /// Looks at a store without writing to it.
+    /// Checks a store for an unfinished restore, without writing to it.
     pub fn of(store: &Path) -> Result<Option<Self>, StoreError> {
         #[cfg(feature = "postgres")]
         if let Some(address) = location::address(store)? {
@@ -43,7 +43,7 @@ impl UnfinishedRestore {
         SqliteReader::open_read_only(store)?.unfinished_restore()
     }
 
-    /// Says why the store is refused, and what to do.
+    /// The error message, which says why the store is refused and what to do.
     pub fn refusal(self, store: &str) -> String {
         let (command, consequence) = match self {
             Self::Backup => ("dacapo restore BACKUP", "this may still be the former store, or none"),
@@ -62,9 +62,9 @@ impl UnfinishedRestore {
     }
 }
 
-/// A store that can bear the mark of [`UnfinishedRestore::LostEvents`].
+/// A store that can hold the mark of [`UnfinishedRestore::LostEvents`].
 pub trait RestoreMark {
-    /// What the store's own tables say.
+    /// The unfinished restore that the store's own tables indicate, if any.
     fn unfinished_restore(&self) -> Result<Option<UnfinishedRestore>, StoreError>;
 
     /// Sets the mark durably.

@@ -1,8 +1,7 @@
-//! The accept loop.
+//! The accept loop of all HTTP servers.
 //!
-//! Axum's own chooses at random between a connection that is ready and the end of the server, which no seed could
-//! repeat; it waits for ever for a client that sends nothing, and it has no place for a limit. This one has neither
-//! problem.
+//! Axum's own loop is not used, for three reasons. It chooses at random between a ready connection and a shutdown, which no
+//! seed could repeat. It waits for ever for a client that sends nothing. And it has no place for a limit.
 
 use std::{convert::Infallible, future::Future, time::Duration};
 
@@ -17,15 +16,15 @@ use tokio::{
 
 use crate::write_timeout::WriteTimeout;
 
-/// The smallest that hyper allows: bounds the headers of a request.
+/// Bounds the headers of a request. It is the smallest size that hyper allows.
 const BUFFER_BYTES: usize = 16 << 10;
 
 /// How long a server waits for a client.
 #[derive(Debug, Clone, Copy)]
 pub struct Deadlines {
-    /// For the headers of a request, the idle time before them included.
+    /// The time to send the headers of a request, including the idle time before them.
     pub headers: Duration,
-    /// For reading something of an answer; none: for ever.
+    /// How long a client may read nothing of a response. `None` means no limit.
     pub reading: Option<Duration>,
 }
 
@@ -62,8 +61,8 @@ pub async fn accept_from<L: Listener>(
     while connections.join_next().await.is_some() {}
 }
 
-/// Serves one connection until it ends; once `stopped` returns, only until the request under way is answered. Answers
-/// have a `Date` if `dated`: it is the system's, which a simulation must not see.
+/// Serves one connection until it ends. Once `stopped` returns, it only finishes the request in flight. If `dated` is
+/// set, responses have a `Date` header. That shows the system's time, which a simulation must not see.
 pub async fn serve_connection<I, S>(
     io: I,
     service: S,

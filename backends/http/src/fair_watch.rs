@@ -14,17 +14,17 @@ pub struct FairWatch<T> {
 }
 
 impl<T: Clone> FairWatch<T> {
-    /// With this value.
+    /// Creates a watch with this initial value.
     pub fn new(value: T) -> Self {
         Self { value: Mutex::new(value), changed: Notify::new() }
     }
 
     fn value(&self) -> MutexGuard<'_, T> {
-        // Nothing panics while it holds this lock; if it did, the value would still be one.
+        // Nothing panics while it holds this lock. If it did, the value would still be valid.
         self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The value as it is.
+    /// Returns a copy of the current value.
     pub fn get(&self) -> T {
         self.value().clone()
     }
@@ -40,13 +40,13 @@ impl<T: Clone> FairWatch<T> {
         self.changed.notify_waiters();
     }
 
-    /// Returns the value once `is` holds for it.
-    pub async fn wait_until(&self, is: impl Fn(&T) -> bool) -> T {
+    /// Returns the value once `condition` holds for it.
+    pub async fn wait_until(&self, condition: impl Fn(&T) -> bool) -> T {
         loop {
-            // Made before the look, so that what is told in between wakes it.
+            // Subscribe before reading the value, so that a change in between is not missed.
             let changed = self.changed.notified();
             let value = self.get();
-            if is(&value) {
+            if condition(&value) {
                 return value;
             }
             changed.await;

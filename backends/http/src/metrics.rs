@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-/// A page of metrics that grows.
+/// A page of metrics that is being written.
 #[derive(Debug, Default)]
 pub struct MetricsPage(String);
 
@@ -20,7 +20,7 @@ impl MetricsPage {
         self.0
     }
 
-    /// Begins a family of lines.
+    /// Writes the `HELP` and `TYPE` lines that begin a metric.
     pub fn header(&mut self, name: &str, help: &str, kind: &str) {
         // Writing to a string cannot fail.
         let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
@@ -37,8 +37,8 @@ impl MetricsPage {
     }
 
     /// A line with one label, whose value may be any text.
-    pub fn labelled(&mut self, name: &str, label: &str, of: &str, value: impl Display) {
-        self.with_labels(name, &[(label, of)], value);
+    pub fn labelled(&mut self, name: &str, label: &str, label_value: &str, value: impl Display) {
+        self.with_labels(name, &[(label, label_value)], value);
     }
 
     /// A line with several such labels.

@@ -1,19 +1,19 @@
-//! Hosts and origins: as people write them in a configuration, and as browsers say them.
+//! Normalises host names and origins from a configuration, and compares them with those that browsers send.
 //!
 //! Both go through the parser that browsers use themselves, so that case, default ports, addresses and letters outside
-//! of ASCII compare as they do there. A dot at the end of a name changes nothing about whose it is.
+//! of ASCII compare as they do there. A dot at the end of a name is ignored.
 
 use url::{Host, Url};
 
-/// Why a text names no host, or no origin, and how to write it.
+/// An error that says why a text is not a host name or an origin, and how to write it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Misnamed(String);
 
-/// An origin as browsers say it: `https://Console.example:443/app/` is `https://console.example`.
+/// Normalises an origin to the form that browsers send: `https://Console.example:443/app/` is `https://console.example`.
 pub fn origin(text: &str) -> Result<String, Misnamed> {
     let text = text.trim();
-    // What pages from files say.
+    // Browsers send this origin for pages from local files.
     if text == "null" {
         return Ok(text.to_owned());
     }
@@ -23,15 +23,15 @@ pub fn origin(text: &str) -> Result<String, Misnamed> {
              https://console.example"
         )));
     }
-    if let Some(origin) = Url::parse(text).ok().as_ref().and_then(said) {
+    if let Some(origin) = Url::parse(text).ok().as_ref().and_then(format_origin) {
         return Ok(origin);
     }
-    // With slashes it has something before them, of which nobody can tell what it was to be.
-    let without = Some(text).filter(|text| !text.contains("//"));
-    let wanted = without.and_then(|text| Url::parse(&format!("https://{text}")).ok()).and_then(|mut url| {
-        let is_here = url.host().is_some_and(|host| !matches!(host, Host::Domain(name) if name != "localhost"));
-        // Nobody has a certificate for an address.
-        (!is_here || url.set_scheme("http").is_ok()).then(|| said(&url))?
+    // Suggest a scheme, unless the text has `//`: then it has a wrong scheme, and what was meant is unknown.
+    let schemeless = Some(text).filter(|text| !text.contains("//"));
+    let wanted = schemeless.and_then(|text| Url::parse(&format!("https://{text}")).ok()).and_then(|mut url| {
+        let is_ip_or_local = url.host().is_some_and(|host| !matches!(host, Host::Domain(name) if name != "localhost"));
+        // Suggest `http` for an IP address or `localhost`, since nobody has a certificate for those.
+        (!is_ip_or_local || url.set_scheme("http").is_ok()).then(|| format_origin(&url))?
     });
     Err(Misnamed(match wanted {
         Some(wanted) => format!("{text:?} is not an origin, since it has no scheme; write {wanted}"),
@@ -39,13 +39,13 @@ pub fn origin(text: &str) -> Result<String, Misnamed> {
     }))
 }
 
-fn said(url: &Url) -> Option<String> {
-    let host = host_in(url)?;
+fn format_origin(url: &Url) -> Option<String> {
+    let host = host_name(url)?;
     let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
     Some(format!("{}://{host}{port}", url.scheme()))
 }
 
-/// A host's name as browsers say it: `Bus.Example.`, `bus.example:7171` and `https://bus.example/` are `bus.example`.
+/// Normalises a host name: `Bus.Example.`, `bus.example:7171` and `https://bus.example/` are `bus.example`.
 pub fn host(text: &str) -> Result<String, Misnamed> {
     let text = text.trim();
     if text.contains('*') {
@@ -60,35 +60,35 @@ pub fn host(text: &str) -> Result<String, Misnamed> {
     let url = if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
     url.ok()
         .as_ref()
-        .and_then(host_in)
+        .and_then(host_name)
         .ok_or_else(|| Misnamed(format!("{text:?} is not a host name; write it like bus.example")))
 }
 
-/// Where a request goes, as its `Host` says: nothing but a host and a port.
-fn asked(scheme: &str, host: &str) -> Option<Url> {
+/// Parses a `Host` header, which may hold only a host and a port.
+fn parse_host(scheme: &str, host: &str) -> Option<Url> {
     let is_plain = !host.contains(['/', '\\', '?', '#', '@', ' ']);
     is_plain.then(|| Url::parse(&format!("{scheme}://{host}")).ok())?
 }
 
-/// Whether a `Host` is an address, `localhost`, or one of these names, each as [`host`] writes it.
-pub fn is_ours(asked_for: &str, hosts: &[String]) -> bool {
-    let Some(url) = asked("http", asked_for) else { return false };
+/// Whether a `Host` header is an IP address, `localhost`, or one of `hosts`, which must be normalised by [`host`].
+pub fn is_ours(header: &str, hosts: &[String]) -> bool {
+    let Some(url) = parse_host("http", header) else { return false };
     match url.host() {
         Some(Host::Ipv4(_) | Host::Ipv6(_)) => true,
-        _ => host_in(&url).is_some_and(|name| name == "localhost" || hosts.contains(&name)),
+        _ => host_name(&url).is_some_and(|name| name == "localhost" || hosts.contains(&name)),
     }
 }
 
-/// Whether a page comes from where its request goes, by the request's `Origin` and `Host`. The scheme is not compared:
-/// a proxy may do TLS.
+/// Whether a request is same-origin, by its `Origin` and `Host` headers. The scheme is not compared, since a proxy may
+/// terminate TLS.
 pub fn is_own_page(origin: &str, host: &str) -> bool {
-    let place = |url: &Url| Some((host_in(url)?, url.port_or_known_default()));
+    let endpoint = |url: &Url| Some((host_name(url)?, url.port_or_known_default()));
     let Ok(origin) = Url::parse(origin) else { return false };
-    place(&origin).is_some_and(|page| asked(origin.scheme(), host).as_ref().and_then(place) == Some(page))
+    endpoint(&origin).is_some_and(|page| parse_host(origin.scheme(), host).as_ref().and_then(endpoint) == Some(page))
 }
 
-/// The host without a dot at its end.
-fn host_in(url: &Url) -> Option<String> {
+/// The URL's host in lower case, without a dot at its end.
+fn host_name(url: &Url) -> Option<String> {
     let host = url.host_str()?;
     let host = host.strip_suffix('.').unwrap_or(host);
     (!host.is_empty()).then(|| host.to_ascii_lowercase())

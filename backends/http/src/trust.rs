@@ -1,9 +1,9 @@
 //! Which certificates of a server are trusted.
 //!
-//! The library trusts those that a trusted certificate has signed. What `openssl req -x509` makes is its own signer and
-//! its own server at once, and no authority's certificate may be a server's, so the library refuses it even when it was
-//! named. Here, a server that shows exactly a certificate that a person has named is trusted, if it bears the server's name
-//! and its time is not over. Nothing else is: what such a certificate has signed must be in order as ever.
+//! Rustls trusts a certificate that a trusted one has signed. A self-signed one from `openssl req -x509` is both a CA's and a
+//! server's certificate, which rustls refuses even if the user has named it as trusted. Here, a server that presents exactly
+//! a certificate that the user has named is trusted, if it has the server's name and has not expired. That is the only
+//! exception: certificates that a named one has signed get the usual checks.
 
 use std::{path::Path, sync::Arc};
 
@@ -32,35 +32,35 @@ pub fn system_roots() -> Option<&'static Path> {
     SYSTEM_ROOTS.iter().map(Path::new).find(|path| path.exists())
 }
 
-/// The cryptography of all clients.
+/// The crypto provider that all clients use.
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// Trusts what these have signed. A system trusts some that are too old for us; they are left out.
+/// Trusts what the system's root certificates have signed. Roots that are too old to be parsed are left out.
 pub fn by_system(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates);
-    Ok(signed_by(roots)?)
+    Ok(webpki_verifier(roots)?)
 }
 
-/// Trusts what these have signed, and these themselves.
+/// Trusts what these certificates have signed, and also these certificates themselves.
 pub fn named(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in &certificates {
         roots.add(certificate.clone())?;
     }
-    Ok(Arc::new(NamedCertVerifier { signed: signed_by(roots)?, certificates }))
+    Ok(Arc::new(NamedCertVerifier { inner: webpki_verifier(roots)?, certificates }))
 }
 
-fn signed_by(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, Error> {
+fn webpki_verifier(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, Error> {
     let built = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
     built.map_err(|error| Error::General(error.to_string()))
 }
 
 #[derive(Debug)]
 struct NamedCertVerifier {
-    signed: Arc<WebPkiServerVerifier>,
+    inner: Arc<WebPkiServerVerifier>,
     certificates: Vec<CertificateDer<'static>>,
 }
 
@@ -73,11 +73,11 @@ impl ServerCertVerifier for NamedCertVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified = self.signed.verify_server_cert(certificate, intermediates, name, ocsp_response, now);
+        let verified = self.inner.verify_server_cert(certificate, intermediates, name, ocsp_response, now);
         let is_named = self.certificates.iter().any(|named| named == certificate);
         match &verified {
-            Err(Error::InvalidCertificate(error)) if is_named && is_settled_by_naming(error) => {
-                bears(certificate, name)
+            Err(Error::InvalidCertificate(error)) if is_named && is_harmless_if_named(error) => {
+                verify_name(certificate, name)
             }
             _ => verified,
         }
@@ -89,7 +89,7 @@ impl ServerCertVerifier for NamedCertVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed.verify_tls12_signature(message, certificate, signature)
+        self.inner.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -98,18 +98,17 @@ impl ServerCertVerifier for NamedCertVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed.verify_tls13_signature(message, certificate, signature)
+        self.inner.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.signed.supported_verify_schemes()
+        self.inner.supported_verify_schemes()
     }
 }
 
-/// Whether nothing is wrong but who has signed it (nobody who is trusted, or an authority that is a server as well), or
-/// that it has no list of names. The library says so only of certificates whose time is not over: that is what it looks
-/// at first.
-fn is_settled_by_naming(error: &CertificateError) -> bool {
+/// Whether an error is harmless for a certificate that the user has named: its issuer is unknown, it is also a CA's
+/// certificate, or it has no list of names. Rustls checks expiry first, so these errors imply that it has not expired.
+fn is_harmless_if_named(error: &CertificateError) -> bool {
     match error {
         CertificateError::UnknownIssuer => true,
         CertificateError::NotValidForNameContext { presented, .. } => presented.is_empty(),
@@ -120,9 +119,9 @@ fn is_settled_by_naming(error: &CertificateError) -> bool {
     }
 }
 
-/// Whether a certificate bears the server's name: in its list of names or, where it has no such list, as its subject,
-/// which is all that `-subj /CN=localhost` says.
-fn bears(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<ServerCertVerified, Error> {
+/// Checks that a certificate has the server's name: in its list of names or, if it has no such list, as its subject,
+/// which is all that `-subj /CN=localhost` sets.
+fn verify_name(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<ServerCertVerified, Error> {
     let refused = match verify_server_name(&ParsedCertificate::try_from(certificate)?, name) {
         Ok(()) => return Ok(ServerCertVerified::assertion()),
         Err(refused) => refused,
@@ -130,7 +129,7 @@ fn bears(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<Serv
     let Error::InvalidCertificate(CertificateError::NotValidForNameContext { expected, presented }) = refused else {
         return Err(refused);
     };
-    let subject = subject(certificate).filter(|_| presented.is_empty());
+    let subject = common_name(certificate).filter(|_| presented.is_empty());
     if subject.as_ref().is_some_and(|subject| subject.eq_ignore_ascii_case(&expected.to_str())) {
         return Ok(ServerCertVerified::assertion());
     }
@@ -138,9 +137,9 @@ fn bears(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<Serv
     Err(CertificateError::NotValidForNameContext { expected, presented }.into())
 }
 
-/// The common name of the certificate's subject. In DER, it follows its attribute's number: a byte that says which kind
-/// of text it is, its length, the text.
-fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
+/// The common name of the certificate's subject. In DER, the attribute's id is followed by a byte for the kind of string,
+/// a byte for its length, and the text.
+fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = EndEntityCert::try_from(certificate).ok()?;
     let subject = certificate.subject();
     let at = subject.windows(COMMON_NAME.len()).position(|part| part == COMMON_NAME)? + COMMON_NAME.len();

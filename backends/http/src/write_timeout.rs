@@ -16,27 +16,27 @@ use tokio::{
     time::{Sleep, sleep},
 };
 
-/// See the module.
+/// Wraps a stream, and fails a write that stays blocked for longer than `deadline`.
 pub(crate) struct WriteTimeout<I> {
     io: I,
     deadline: Option<Duration>,
-    /// Runs while a write waits.
-    waiting: Option<Pin<Box<Sleep>>>,
+    /// Runs while a write is blocked.
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl<I> WriteTimeout<I> {
     pub(crate) fn new(io: I, deadline: Option<Duration>) -> Self {
-        Self { io, deadline, waiting: None }
+        Self { io, deadline, timer: None }
     }
 
-    /// Passes on what a write came to; an error once it has waited for too long.
-    fn watch<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    /// Passes on the result of a write. Returns an error once the write has been blocked for too long.
+    fn with_timeout<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
-            self.waiting = None;
+            self.timer = None;
             return written;
         }
         let Some(deadline) = self.deadline else { return Poll::Pending };
-        let waiting = self.waiting.get_or_insert_with(|| Box::pin(sleep(deadline)));
+        let waiting = self.timer.get_or_insert_with(|| Box::pin(sleep(deadline)));
         ready!(waiting.as_mut().poll(context));
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer reads nothing of what it is sent")))
     }
@@ -55,17 +55,17 @@ impl<I: AsyncRead + Unpin> AsyncRead for WriteTimeout<I> {
 impl<I: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<I> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.io).poll_write(context, bytes);
-        self.watch(context, written)
+        self.with_timeout(context, written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.io).poll_flush(context);
-        self.watch(context, flushed)
+        self.with_timeout(context, flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let ended = Pin::new(&mut self.io).poll_shutdown(context);
-        self.watch(context, ended)
+        self.with_timeout(context, ended)
     }
 
     fn poll_write_vectored(
@@ -74,7 +74,7 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<I> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.io).poll_write_vectored(context, slices);
-        self.watch(context, written)
+        self.with_timeout(context, written)
     }
 
     fn is_write_vectored(&self) -> bool {

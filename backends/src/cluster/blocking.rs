@@ -24,57 +24,57 @@ use tokio::{
 use super::{Database, Extent, Loss, Row, Sight, Snapshot, Tenure};
 use crate::port::Pending;
 
-/// A call without an answer for so long has failed. A query without an index may walk the whole log.
+/// A call fails if it gets no answer in this time. It is long because a query without an index may scan the whole log.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// A writer takes a leader for gone after this silence. One whose lease is below 15 s beats within it.
-const SILENCE: Duration = Duration::from_secs(3);
+/// A writer assumes that a leader is gone after this time without a heartbeat. It suffices for leases below 15 s.
+const MAX_SILENCE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Its calls run on a thread of its own, so it can be used within a runtime, too.
+/// A blocking wrapper of a [`Database`]. Its calls run on a thread of its own, so it also works inside an async runtime.
 ///
-/// [`Store::recover`] begins a new term, whoever leads. It names no leader in the row: no client is sent here, and any
-/// bus may take over at once.
+/// [`Store::recover`] starts a new term even if a bus leads. It names no leader in the row, so no client is redirected
+/// here, and any bus may take over at once.
 pub struct Blocking<D: ?Sized = dyn Database> {
     database: Arc<D>,
     thread: Arc<RuntimeThread>,
     sight: Sight,
-    /// The most that an answer has shown. A replica that is behind it is passed over.
+    /// How much of the log was visible in the last answer. A replica that is behind this is not used.
     shown: Extent,
-    /// As this store left it; none before a recovery, and after a write whose outcome is unknown.
+    /// The row as this store last wrote it. `None` before a recovery, and after a write whose outcome is unknown.
     row: Option<Row>,
 }
 
 impl<D: Database> Blocking<D> {
-    /// Over a database that must be opened on the runtime that it is used on.
+    /// Runs `opening` on the wrapper's own runtime, for a database that must be opened on the runtime that uses it.
     pub fn open(opening: impl Future<Output = Result<D, StoreError>> + Send + 'static) -> Result<Self, StoreError> {
         let thread = RuntimeThread::start()?;
-        Ok(Self::on(Arc::new(thread.run(opening)?), thread))
+        Ok(Self::with_thread(Arc::new(thread.run(opening)?), thread))
     }
 }
 
 impl<D: Database + ?Sized> Blocking<D> {
-    /// It reads up to the end of the log.
+    /// Wraps an open database. Reads see the log up to its end.
     pub fn new(database: Arc<D>) -> Result<Self, StoreError> {
-        Ok(Self::on(database, RuntimeThread::start()?))
+        Ok(Self::with_thread(database, RuntimeThread::start()?))
     }
 
-    fn on(database: Arc<D>, thread: Arc<RuntimeThread>) -> Self {
+    fn with_thread(database: Arc<D>, thread: Arc<RuntimeThread>) -> Self {
         Self { database, thread, sight: Sight::End, shown: Extent::default(), row: None }
     }
 
     /// Another handle, which reads with this sight.
     #[must_use]
     pub fn seeing(&self, sight: Sight) -> Self {
-        Self { sight, ..Self::on(Arc::clone(&self.database), Arc::clone(&self.thread)) }
+        Self { sight, ..Self::with_thread(Arc::clone(&self.database), Arc::clone(&self.thread)) }
     }
 
     /// Makes a call, and waits for its answer.
     pub fn call<T: Send + 'static>(&self, call: impl FnOnce(&D) -> Pending<T>) -> Result<T, StoreError> {
         self.call_without_deadline(|database| {
             let answer = timeout(DEADLINE, call(database));
-            let late = |_| StoreError::Io(format!("the database did not respond within {DEADLINE:?}"));
-            Box::pin(async move { answer.await.map_err(late)? })
+            let timed_out = |_| StoreError::Io(format!("the database did not respond within {DEADLINE:?}"));
+            Box::pin(async move { answer.await.map_err(timed_out)? })
         })
     }
 
@@ -101,7 +101,7 @@ impl<D: Database + ?Sized> Blocking<D> {
         Ok(snapshot.answer)
     }
 
-    /// The row, and whether a bus leads. One that is silent for so long does not.
+    /// Returns the row, and whether a bus leads. A leader that does not change the row within `silence` counts as gone.
     pub fn watch_leader(&self, silence: Duration) -> Result<(Row, bool), StoreError> {
         let database = Arc::clone(&self.database);
         self.call(|_| {
@@ -113,8 +113,8 @@ impl<D: Database + ?Sized> Blocking<D> {
                     sleep(POLL).await;
                     let row = database.row().await?;
                     if row != first {
-                        let is_led = row.leader.is_some();
-                        return Ok((row, is_led));
+                        let has_leader = row.leader.is_some();
+                        return Ok((row, has_leader));
                     }
                 }
                 Ok((first, false))
@@ -122,9 +122,9 @@ impl<D: Database + ?Sized> Blocking<D> {
         })
     }
 
-    /// The row of a log that no bus leads.
-    pub(crate) fn unled_row(&self) -> Result<Row, StoreError> {
-        match self.watch_leader(SILENCE)? {
+    /// Returns the row, or fails if a bus leads.
+    pub(crate) fn leaderless_row(&self) -> Result<Row, StoreError> {
+        match self.watch_leader(MAX_SILENCE)? {
             (Row { leader: Some(leader), .. }, true) => Err(StoreError::NotAStore(format!(
                 "the log is in use: the bus at {leader} leads it; ask that bus, or stop all of them first"
             ))),
@@ -134,13 +134,13 @@ impl<D: Database + ?Sized> Blocking<D> {
 
     /// As [`Store::recover`], but [`StoreError::NotAStore`] if a bus leads.
     pub fn recover_alone(&mut self) -> Result<Recovered, StoreError> {
-        self.take_over(self.unled_row()?)
+        self.take_over(self.leaderless_row()?)
     }
 
-    /// Lets everybody see the last commit.
+    /// Makes the last commit visible to all readers.
     pub fn show(&mut self) -> Result<(), StoreError> {
         let row = self.row.clone().ok_or_else(not_recovered)?;
-        // Too late: who has taken over shows it.
+        // If the write comes too late, the bus that has taken over makes the commit visible.
         self.write(row.clone(), row.beaten(), None).map(drop)
     }
 
@@ -159,6 +159,7 @@ impl<D: Database + ?Sized> Blocking<D> {
         Err(StoreError::Io("a bus has written to the log meanwhile".to_owned()))
     }
 
+    /// Replaces the row `seen` with `next`. Returns `false` if the row has changed meanwhile.
     fn write(&mut self, seen: Row, next: Row, commit: Option<Arc<Commit>>) -> Result<bool, StoreError> {
         let written = self.call(|database| database.write(seen, next.clone(), commit)).and_then(|it| it.is_done());
         match written {

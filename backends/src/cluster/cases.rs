@@ -1,4 +1,4 @@
-//! What every [`Database`] must do beyond the conformance suite for stores: fence, hide, halt, and remember terms.
+//! Checks that every [`Database`] must pass besides the store conformance suite: fencing, visibility, halting, past terms.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -15,7 +15,7 @@ use futures_util::future::try_join_all;
 use super::{Acknowledged, Blocking, Database, Extent, Row, Sight, Tenure, Written};
 use crate::MemoryStore;
 
-/// Runs every case, each on an empty log that `make` makes. Its replicas, if any, must not lag.
+/// Runs every case, each on an empty log that `make` creates. Its replicas, if any, must not lag.
 ///
 /// # Panics
 /// With the name of the first case that does not hold.
@@ -66,10 +66,10 @@ impl<D: Database + ?Sized> Case<D> {
     fn a_deposed_leader_writes_nothing(&mut self) {
         let [first, late, ..] = &history();
         self.take_over(1);
-        let (deposed, before) = (self.commit(first), everything(&mut self.0));
+        let (deposed, before) = (self.commit(first), read_all(&mut self.0));
         let row = self.take_over(2);
         assert_eq!(self.write(&deposed, &deposed.committed(late), Some(late)), Ok(Written::TooLate));
-        assert_eq!(everything(&mut self.0), before);
+        assert_eq!(read_all(&mut self.0), before);
         let recovered = self.0.call(Database::recovered).expect("is answered");
         assert_eq!((recovered.answer.term, recovered.answer.position), (Term(2), deposed.end.position));
         assert_eq!(recovered.row, row);
@@ -99,17 +99,17 @@ impl<D: Database + ?Sized> Case<D> {
         self.take_over(1);
         let mut before = Vec::new();
         for commit in history() {
-            before = everything(&mut model);
+            before = read_all(&mut model);
             model.commit(&commit).expect("follows the rules");
             self.commit(&commit);
-            self.sees(Sight::End, &everything(&mut model));
-            self.sees(Sight::Shown, &before);
-            self.sees(Sight::Replica, &before);
+            self.assert_sees(Sight::End, &read_all(&mut model));
+            self.assert_sees(Sight::Shown, &before);
+            self.assert_sees(Sight::Replica, &before);
         }
         let row = self.take_over(2);
-        self.sees(Sight::Shown, &before);
+        self.assert_sees(Sight::Shown, &before);
         self.advance(row.beaten(), None);
-        self.sees(Sight::Shown, &everything(&mut model));
+        self.assert_sees(Sight::Shown, &read_all(&mut model));
     }
 
     fn the_last_row_of_each_term_is_kept(&self) {
@@ -140,8 +140,8 @@ impl<D: Database + ?Sized> Case<D> {
         assert_eq!(halt(&accepted, known), Ok(Written::Acknowledged), "another tenure covers nothing");
     }
 
-    fn sees(&self, sight: Sight, expected: &[String]) {
-        for (answer, expected) in everything(&mut self.0.seeing(sight)).iter().zip(expected) {
+    fn assert_sees(&self, sight: Sight, expected: &[String]) {
+        for (answer, expected) in read_all(&mut self.0.seeing(sight)).iter().zip(expected) {
             assert_eq!(answer, expected, "{sight:?}");
         }
         let snapshot = self.0.call(|database| database.query(sight, Query::default())).expect("is answered");
@@ -171,20 +171,20 @@ impl<D: Database + ?Sized> Case<D> {
     }
 }
 
-fn id(position: u64) -> EventId {
+fn event_id(position: u64) -> EventId {
     EventId::of(format!("e-{position}"))
 }
 
 fn event(position: u64, key: &str, version: u64, event_type: &str) -> Arc<Event> {
-    let event = NewEvent::new(id(position), EventType::of(event_type), Key::of(key), &position);
+    let event = NewEvent::new(event_id(position), EventType::of(event_type), Key::of(key), &position);
     Arc::new(event.accepted(Position(position), Version(version), WallTime(position)))
 }
 
-/// The second commit brings a new key, a known type and a new type on a known key; the third only a completion.
+/// Three commits. The second adds a new key, and a known and a new type on a known key. The third has only a completion.
 fn history() -> [Commit; 3] {
     let first = vec![event(1, "b", 1, "Opened"), event(2, "b", 2, "Moved"), event(3, "c", 1, "$Parked")];
     let second = vec![event(4, "a", 1, "Opened"), event(5, "b", 3, "Moved"), event(6, "b", 4, "Closed")];
-    let ended = |event: &Event, produced| Completion {
+    let completion = |event: &Event, produced| Completion {
         service: ServiceName::of("service"),
         position: event.position,
         key: event.key.clone(),
@@ -196,7 +196,7 @@ fn history() -> [Commit; 3] {
         time: WallTime(7),
         produced,
     };
-    let (one, two) = (ended(&first[0], vec![Position(4), Position(5)]), ended(&first[1], Vec::new()));
+    let (one, two) = (completion(&first[0], vec![Position(4), Position(5)]), completion(&first[1], Vec::new()));
     [(first, Vec::new()), (second, vec![one]), (Vec::new(), vec![two])].map(|(events, completions)| Commit {
         term: Term(1),
         events,
@@ -205,12 +205,12 @@ fn history() -> [Commit; 3] {
     })
 }
 
-/// Every kind of question about that history, each with its answer.
-fn everything(reader: &mut dyn Reader) -> Vec<String> {
+/// Runs every kind of read on the data of `history`, and returns the answers as text.
+fn read_all(reader: &mut dyn Reader) -> Vec<String> {
     let (service, key, moved) = (ServiceName::of("service"), Key::of("b"), vec![EventType::of("Moved")]);
     let positions: Vec<_> = (1..=6).map(Position).collect();
     let look_up = LookUp {
-        ids: (1..=6).map(id).collect(),
+        ids: (1..=6).map(event_id).collect(),
         heads: ["a", "b", "c"].map(Key::of).into(),
         completions: positions.iter().map(|position| (service.clone(), *position)).collect(),
     };
@@ -232,7 +232,7 @@ fn everything(reader: &mut dyn Reader) -> Vec<String> {
         Query { limit: 3, ..Query::default() },
         Query { key: Some(key), ..Query::default() },
         Query { types: moved, ..Query::default() },
-        Query { id: Some(id(5)), ..Query::default() },
+        Query { id: Some(event_id(5)), ..Query::default() },
         Query { correlation: Some(event(5, "b", 3, "Moved").correlation.clone()), ..Query::default() },
     ];
     let queries = queries.into_iter().flat_map(|query| [Query { newest_first: true, ..query.clone() }, query]);

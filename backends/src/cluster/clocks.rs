@@ -1,8 +1,8 @@
-//! Comparing the wall clock of a bus with that of its database, since a timer's event cannot be taken back.
+//! Compares the wall clock of a bus with that of its database, since a timer that has fired early cannot be taken back.
 //!
 //! * The database's clock is read every few seconds, and carried forward by the monotonic clock. So a jump of the bus's wall
 //!   clock shows at once.
-//! * The clocks are far apart only if the time that the reading took cannot explain it.
+//! * The clocks count as skewed only if the round trip of the reading cannot explain their difference.
 //! * While the bus's clock is far ahead, timers wait for the database's. They also wait for the first reading.
 
 use std::{fmt, time::Duration};
@@ -16,17 +16,17 @@ use tokio::time::sleep;
 
 use super::{Database, Node};
 
-/// Clocks that are kept in time differ by much less.
-const FAR: Duration = Duration::from_secs(5);
+/// Clocks that differ by more than this are skewed. Synchronised clocks differ by much less.
+const MAX_SKEW: Duration = Duration::from_secs(5);
 
 /// How soon a member notices that the database's clock was set, or that another server has become the primary.
-const READ_EVERY: Duration = Duration::from_secs(5);
+const READ_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The clock of a bus is far from that of its database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClockSkew {
-    /// By how much.
+    /// The difference between the clocks.
     pub by_ms: u64,
     /// The bus's clock shows the later time.
     pub bus_is_ahead: bool,
@@ -34,7 +34,7 @@ pub struct ClockSkew {
     pub delays_timers: bool,
 }
 
-/// The database's clock showed this time at some moment between the two others.
+/// A reading of the database's clock, which showed `time` at some moment between `asked` and `answered`.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct ClockReading {
@@ -47,21 +47,22 @@ pub struct ClockReading {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum DatabaseClock {
     Unread,
-    /// This kind of database tells no time.
+    /// This kind of database has no clock.
     Absent,
     Read(ClockReading),
 }
 
 impl ClockReading {
-    /// None while the clocks agree.
+    /// Compares this reading with the bus's clock. Returns `None` if the clocks agree.
     pub fn skew(self, now: Now, ignores_database_clock: bool) -> Option<ClockSkew> {
-        let (own, read) = (Duration::from_micros(now.wall.0), Duration::from_micros(self.time.0));
-        let earliest = read + now.monotonic.since(self.answered);
-        let latest = read + now.monotonic.since(self.asked);
-        let bus_is_ahead = own > latest + FAR;
-        let by_ms = own.abs_diff(earliest).as_micros().div_ceil(1_000) as u64;
+        let (bus_time, db_time) = (Duration::from_micros(now.wall.0), Duration::from_micros(self.time.0));
+        // The range in which the database's clock must be now.
+        let earliest = db_time + now.monotonic.since(self.answered);
+        let latest = db_time + now.monotonic.since(self.asked);
+        let bus_is_ahead = bus_time > latest + MAX_SKEW;
+        let by_ms = bus_time.abs_diff(earliest).as_micros().div_ceil(1_000) as u64;
         let delays_timers = bus_is_ahead && !ignores_database_clock;
-        (bus_is_ahead || own + FAR < earliest).then_some(ClockSkew { by_ms, bus_is_ahead, delays_timers })
+        (bus_is_ahead || bus_time + MAX_SKEW < earliest).then_some(ClockSkew { by_ms, bus_is_ahead, delays_timers })
     }
 }
 
@@ -86,7 +87,7 @@ impl fmt::Display for ClockSkew {
 }
 
 impl Node {
-    /// None while the clocks agree, or have not been compared.
+    /// Returns `None` if the clocks agree, or have not been compared yet.
     pub(crate) fn clock_skew(&self, now: Now) -> Option<ClockSkew> {
         let DatabaseClock::Read(reading) = self.database_clock.get() else { return None };
         reading.skew(now, self.config.ignore_database_clock)
@@ -100,9 +101,9 @@ impl Node {
         }
     }
 
-    /// Never returns. After a failure the last reading still counts.
+    /// Reads the database's clock periodically, and never returns. After a failure the last reading stays in use.
     pub(super) async fn watch_clock(&self) {
-        let mut was_far = false;
+        let mut was_skewed = false;
         loop {
             let asked = self.now();
             let time = match self.call(Database::time).await {
@@ -116,12 +117,12 @@ impl Node {
             self.database_clock.set(DatabaseClock::Read(ClockReading { time, asked, answered: self.now() }));
             let skew = self.clock_skew(self.world.clock.now());
             match skew {
-                Some(skew) if !was_far => tracing::warn!("{skew}"),
-                None if was_far => tracing::info!("the bus's clock agrees with the database's again"),
+                Some(skew) if !was_skewed => tracing::warn!("{skew}"),
+                None if was_skewed => tracing::info!("the bus's clock agrees with the database's again"),
                 _ => {}
             }
-            was_far = skew.is_some();
-            sleep(READ_EVERY).await;
+            was_skewed = skew.is_some();
+            sleep(READ_INTERVAL).await;
         }
         self.database_clock.set(DatabaseClock::Absent);
         std::future::pending::<()>().await;

@@ -1,4 +1,4 @@
-//! What a cluster asks of its database. An implementation holds the SQL, and no rule of leadership.
+//! What a cluster needs from its database. An implementation holds the SQL, but none of the rules of leadership.
 
 use std::sync::Arc;
 
@@ -12,28 +12,28 @@ use serde::Serialize;
 use super::row::{Acknowledged, Row};
 use crate::port::Pending;
 
-/// How a [`StoreError::Io`](dacapo_core::store::StoreError::Io) begins that says that another session has locked a table.
+/// The prefix of a [`StoreError::Io`](dacapo_core::store::StoreError::Io) that reports a table locked by another session.
 /// Nothing was written, and the call may be repeated.
 pub(crate) const LOCKED: &str = "a table of the log is locked";
 
 /// One log in a replicated database, as one process reaches it.
 ///
-/// A call may take for ever: the caller keeps the deadline and drops the future. A write may still take effect after
+/// A call may take for ever: the caller enforces the deadline and drops the future. A write may still take effect after
 /// that, and later calls must not wait behind it on the same connection. No call cancels or repeats a write, or leaves a
 /// transaction open, since a paused process would keep its locks.
 pub trait Database: Send + Sync + 'static {
-    /// The row on the primary.
+    /// Reads the row from the primary.
     fn row(&self) -> Pending<Row>;
     /// Replaces the row if it is still `seen`, and applies the commit with it: all or nothing. If the tenure changes,
     /// `seen` is kept for [`last_row`](Self::last_row). After [`StoreError::Io`](dacapo_core::store::StoreError::Io)
     /// the outcome is unknown.
     fn write(&self, seen: Row, next: Row, commit: Option<Arc<Commit>>) -> Pending<Written>;
     /// Sets [`Row::lost`], if the row has none, has the tenure of `seen`, and does not [cover](Row::covers) `lost`.
-    /// So it also stops a leader that writes all the time.
+    /// It does not compare the whole row, so it can also stop a leader that writes all the time.
     fn halt(&self, seen: Row, lost: Acknowledged) -> Pending<Written>;
     /// The row with which a term ended, on the primary.
     fn last_row(&self, term: Term) -> Pending<Snapshot<Option<Row>>>;
-    /// What a bus begins with, on the primary.
+    /// Reads the state that a bus begins with from the primary.
     fn recovered(&self) -> Pending<Snapshot<Recovered>>;
     /// Answers a look-up.
     fn look_up(&self, sight: Sight, look_up: Arc<LookUp>) -> Pending<Snapshot<Found>>;
@@ -41,15 +41,15 @@ pub trait Database: Send + Sync + 'static {
     fn read(&self, sight: Sight, read: Arc<Read>) -> Pending<Snapshot<Page>>;
     /// Answers a question from outside. Many of them must not delay the other calls.
     fn query(&self, sight: Sight, query: Query) -> Pending<Snapshot<QueryPage>>;
-    /// How the services ended these events.
+    /// Returns the completions of these events.
     fn completions(&self, sight: Sight, positions: Vec<Position>) -> Pending<Snapshot<Vec<Completion>>>;
     /// How the primary replicates.
     fn replication(&self) -> Pending<Replication>;
-    /// The primary's wall clock; none if this kind of database tells no time. Timers wait for it, too.
+    /// The primary's wall clock, or `None` if this kind of database has none. Timers wait for this clock, too.
     fn time(&self) -> Pending<Option<WallTime>> {
         Box::pin(std::future::ready(Ok(None)))
     }
-    /// The keys whose events have values of these persons, on the primary; none if this kind of database cannot tell.
+    /// The keys whose events hold personal values of these persons, read on the primary. `None` if the database cannot say.
     #[doc(hidden)]
     fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
         drop(persons);
@@ -60,14 +60,14 @@ pub trait Database: Send + Sync + 'static {
     fn may_be_restored(&self) -> Pending<bool> {
         Box::pin(std::future::ready(Ok(false)))
     }
-    /// Ends that doubt for all processes, if the log has come at least as far as this row of its leader.
+    /// Clears `may_be_restored` for all processes, if the log has come at least as far as this row, which its leader wrote.
     #[doc(hidden)]
     fn vouch_for(&self, row: Row) -> Pending<()> {
         drop(row);
         Box::pin(std::future::ready(Ok(())))
     }
-    /// Whether a write within a tenure also takes the row for `seen` if only [`Row::writes`] has grown, and is still below
-    /// that of `next`. Then a leader can give signs of life while a large commit is on its way.
+    /// Whether a write within a tenure still succeeds if the row differs from `seen` only by a higher [`Row::writes`], which
+    /// is below that of `next`. If so, a leader can send heartbeats while a large commit is in flight.
     fn lets_beats_pass(&self) -> bool {
         false
     }
@@ -93,14 +93,14 @@ pub struct Snapshot<T> {
     pub answer: T,
 }
 
-/// What became of a write.
+/// The outcome of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
     /// It is durable, on every replica that the database waits for.
     Acknowledged,
     /// The database reported success with this warning, as it does when the wait for a replica is cancelled.
     Warned(String),
-    /// The row was another one; nothing was written.
+    /// The row had changed, so nothing was written.
     TooLate,
 }
 
@@ -109,9 +109,9 @@ pub enum Written {
 pub struct Replication {
     /// For how many replicas a commit waits.
     pub awaited: usize,
-    /// Those that are connected.
+    /// The replicas that are connected.
     pub replicas: Vec<Replica>,
-    /// A setting by which even a restart loses commits, such as `fsync = off`.
+    /// A setting with which even a restart can lose commits, such as `fsync = off`.
     pub unsafe_setting: Option<String>,
 }
 
@@ -122,7 +122,7 @@ pub struct Replica {
     pub name: String,
     /// Whether it is one of those that commits wait for.
     pub is_synchronous: bool,
-    /// How much it has not replayed yet; none if the database does not tell.
+    /// How much it has not replayed yet, or `None` if the database does not report that.
     pub lag_bytes: Option<u64>,
 }
 

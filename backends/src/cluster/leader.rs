@@ -1,7 +1,7 @@
-//! Leading: one write after the other, until one is not acknowledged.
+//! The leader's loop. It makes one write after the other, until one is not acknowledged.
 //!
-//! Beats take the same way as commits. So a leader whose commits hang falls silent, and is replaced. Only beside a large
-//! commit do beats go on, for as long as a slow link may need for it.
+//! Heartbeats (*beats*) take the same path as commits, so a leader whose commits hang falls silent and is replaced. Only
+//! during a large commit do heartbeats run concurrently, for as long as a slow link may need to carry that commit.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,39 +13,39 @@ use tokio::{
 
 use super::{
     Database, Row, Written,
-    member::{Node, Order, Role, is_locked, not_leading},
+    member::{Command, Node, Role, is_locked, not_leading},
 };
 
-/// The slowest link that carries every commit, in bytes a second.
-const RATE_MIN: usize = 200_000;
+/// The speed of the slowest supported link to the database, in bytes per second.
+const MIN_LINK_RATE: usize = 200_000;
 
-/// So much passes such a link within a beat.
-const LARGE_BYTES: usize = RATE_MIN / 5;
+/// A commit of this size is large. The slowest link carries this much within one heartbeat interval.
+const LARGE_BYTES: usize = MIN_LINK_RATE / 5;
 
-/// A large commit counts as so many writes, which leaves the numbers below for the beats that pass it.
-const WRITES_OF_LARGE: u64 = 1 << 16;
+/// A large commit advances `Row::writes` by this much. The numbers in between are for the heartbeats that overtake it.
+const WRITES_PER_LARGE_COMMIT: u64 = 1 << 16;
 
 impl Node {
     /// Leads from this acknowledged row on, until the tenure ends.
-    pub(super) async fn lead(&self, mut row: Row, orders: &mut mpsc::UnboundedReceiver<Order>) {
+    pub(super) async fn lead(&self, mut row: Row, commands: &mut mpsc::UnboundedReceiver<Command>) {
         let reason = loop {
             // Standbys show a commit once another write has followed it.
             let idle = if row.shown < row.end || row.writes == 0 { self.config.poll } else { self.config.beat };
-            let written = match timeout(idle, orders.recv()).await {
+            let written = match timeout(idle, commands.recv()).await {
                 Err(_) => self.advance(&mut row, None).await,
-                Ok(Some(Order::Commit(commit, reply))) => {
+                Ok(Some(Command::Commit(commit, reply))) => {
                     debug_assert_eq!(commit.term, row.tenure.term, "a bus lives within one tenure");
                     let written = self.commit(&mut row, &commit).await;
                     let _ = reply.send(written.clone());
                     written
                 }
-                Ok(Some(Order::GiveUp(reply))) => {
+                Ok(Some(Command::GiveUp(reply))) => {
                     self.role.set(Role::Deposed(not_leading()));
                     let _ = reply.send(self.write(&row, &row.given_up(), None).await.map(drop));
-                    // The others go first: what has stopped this bus may not stop them.
+                    // Let the other members try first: whatever has stopped this bus may not affect them.
                     return sleep(self.config.beat).await;
                 }
-                Ok(Some(Order::Lead(_))) => unreachable!("a recovery gives up first"),
+                Ok(Some(Command::Lead(_))) => unreachable!("a recovery gives up first"),
                 Ok(None) => return,
             };
             if let Err(error) = written {
@@ -55,14 +55,14 @@ impl Node {
         self.role.set(Role::Deposed(reason));
     }
 
-    /// Waits for a table that an operator has locked, and keeps the lead meanwhile.
+    /// Writes a commit. If an operator has locked a table, it retries, and keeps the lead with heartbeats meanwhile.
     async fn commit(&self, row: &mut Row, commit: &Arc<Commit>) -> Result<(), StoreError> {
         let mut is_reported = false;
         loop {
             match self.advance(row, Some(Arc::clone(commit))).await {
                 Err(error) if is_locked(&error) => {
-                    if let (StoreError::Io(why), false) = (error, std::mem::replace(&mut is_reported, true)) {
-                        tracing::warn!("commits wait, since {why}");
+                    if let (StoreError::Io(reason), false) = (error, std::mem::replace(&mut is_reported, true)) {
+                        tracing::warn!("commits wait, since {reason}");
                     }
                     self.advance(row, None).await?;
                     sleep(self.config.poll).await;
@@ -72,14 +72,14 @@ impl Node {
         }
     }
 
-    /// Writes a commit of so many bytes, with beats beside it. They change nothing but the count of writes.
+    /// Writes a commit of `bytes` bytes, with concurrent heartbeats. Those change nothing but the count of writes.
     async fn write_large(&self, seen: &Row, next: &Row, commit: Arc<Commit>, bytes: usize) -> Result<bool, StoreError> {
-        let deadline = self.config.call_deadline + Duration::from_millis((bytes * 1_000 / RATE_MIN) as u64);
+        let deadline = self.config.call_deadline + Duration::from_millis((bytes * 1_000 / MIN_LINK_RATE) as u64);
         let writing = self.call_within(deadline, |database| database.write(seen.clone(), next.clone(), Some(commit)));
         let beating = async {
             for writes in seen.writes + 1..next.writes {
                 sleep(self.config.beat).await;
-                // A beat that failed, or came behind the commit, leaves the outcome to the commit.
+                // If a heartbeat fails, or arrives after the commit, the commit alone decides the outcome.
                 let _: Result<Written, _> =
                     self.call(|it| it.write(seen.clone(), Row { writes, ..seen.clone() }, None)).await;
             }
@@ -90,19 +90,19 @@ impl Node {
             written = writing => written,
             never = beating => never,
         };
-        self.wrote(next, &written?)
+        self.record_write(next, &written?)
     }
 
-    /// Writes a commit, or a beat.
+    /// Writes a commit, or a heartbeat if there is none, and updates `row`.
     async fn advance(&self, row: &mut Row, commit: Option<Arc<Commit>>) -> Result<(), StoreError> {
         let mut next = commit.as_deref().map_or_else(|| row.beaten(), |commit| row.committed(commit));
         let events = commit.iter().filter(|_| self.database.lets_beats_pass()).flat_map(|commit| &commit.events);
         let bytes: usize = events.map(|event| crate::page::size_of_event(event)).sum();
         let is_written = match commit {
             Some(commit) if bytes >= LARGE_BYTES => {
-                next.writes += WRITES_OF_LARGE;
+                next.writes += WRITES_PER_LARGE_COMMIT;
                 let written = self.write_large(row, &next, commit, bytes).await;
-                // Beats may have counted on, and the next write has to pass them.
+                // Heartbeats may have raised `writes` in the database, so the next write must have a higher count.
                 if written.as_ref().is_err_and(is_locked) {
                     let passing = Row { writes: next.writes, ..row.beaten() };
                     if self.write(row, &passing, None).await? {

@@ -1,4 +1,4 @@
-//! Noticing that a database has lost what it had acknowledged, and going on without it.
+//! Detects that a database has lost writes that it had acknowledged, and lets an operator continue without them.
 
 use std::fmt;
 
@@ -20,7 +20,7 @@ pub struct Loss {
 }
 
 impl Loss {
-    /// The loss that stands in a row.
+    /// The loss that is recorded in a row, if any.
     pub fn of(row: &Row) -> Option<Self> {
         row.lost.map(|acknowledged| Self { acknowledged, end: row.end })
     }
@@ -38,7 +38,7 @@ impl fmt::Display for Loss {
     }
 }
 
-/// Lets the buses go on with what is left. Tells the loss; none if there is none. `holder` is a random number.
+/// Lets the buses continue with what is left. Returns the loss that it accepted, if any. `holder` is a random number.
 pub async fn accept_loss(database: &dyn Database, holder: u64) -> Result<Option<Loss>, StoreError> {
     let row = database.row().await?;
     let (loss, Some(next)) = (Loss::of(&row), row.loss_accepted(holder)) else { return Ok(None) };
@@ -69,9 +69,9 @@ impl Node {
 
     pub(super) fn halt(&self, loss: &Loss) {
         if !matches!(self.role.get(), Role::Halted(_)) {
-            let sentence = format!("{loss}; bring the former primary back, or go on with `dacapo accept-loss`");
-            tracing::error!("{sentence}");
-            self.role.set(Role::Halted(sentence));
+            let message = format!("{loss}; bring the former primary back, or go on with `dacapo accept-loss`");
+            tracing::error!("{message}");
+            self.role.set(Role::Halted(message));
             self.losses.update(|losses| *losses += 1);
         }
     }

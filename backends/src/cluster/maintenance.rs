@@ -1,8 +1,8 @@
-//! Telling maintenance from a restore. Both may insert the rows of a log anew, and its database cannot say which it was.
+//! Distinguishes maintenance from a restore. Both may reinsert the rows of a log, and the database cannot say which it was.
 //!
-//! * A process that has watched the log throughout knows that nothing was lost. If it leads, it vouches for the log, every few seconds
-//!   and before it gives up the lead.
-//! * A bus that takes over a log for which nobody has vouched pauses the couriers. It vouches only when an operator has
+//! * A process that has watched the log throughout knows that nothing was lost. If it leads, it *vouches* for the log
+//!   (marks it as not restored) every few seconds, and before it gives up the lead.
+//! * A bus that takes over a log for which nobody has vouched pauses the couriers. It vouches only after an operator has
 //!   resumed one.
 
 use std::sync::atomic::Ordering;
@@ -19,18 +19,18 @@ impl Node {
         timeout(deadline, self.database.may_be_restored()).await.unwrap_or_else(|_| Err(super::member::late(deadline)))
     }
 
-    /// An operator has resumed a service, and so has decided.
-    pub(crate) async fn end_doubt(&self) {
-        self.is_doubt_decided.store(true, Ordering::Relaxed);
-        self.watch_for_maintenance().await;
+    /// Called when an operator resumes a service, which confirms that the log may be used as it is.
+    pub(crate) async fn confirm_log(&self) {
+        self.is_log_confirmed.store(true, Ordering::Relaxed);
+        self.check_for_maintenance().await;
     }
 
-    /// Looks at the log, and vouches for it if this member may. A failure leaves that to the next time.
-    pub(super) async fn watch_for_maintenance(&self) {
+    /// Checks whether the log may have been restored, and vouches for it if this member may. A failure is left to the next check.
+    pub(super) async fn check_for_maintenance(&self) {
         let Ok(is_in_doubt) = self.may_be_restored().await else { return };
         let row = self.knowledge.get().row;
         if self.role.get() == Role::Leader(row.tenure)
-            && (!is_in_doubt || self.is_doubt_decided.load(Ordering::Relaxed))
+            && (!is_in_doubt || self.is_log_confirmed.load(Ordering::Relaxed))
         {
             let _ = timeout(self.config.call_deadline, self.database.vouch_for(row)).await;
         }

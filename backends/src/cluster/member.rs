@@ -1,4 +1,4 @@
-//! One process of a cluster: what it knows, and the one task that writes for it.
+//! One process of a cluster: what it knows about the log, and its writer task, which makes all of its writes.
 
 use std::{
     fmt,
@@ -23,14 +23,14 @@ use tokio::{
 
 use super::{Acknowledged, Database, Extent, Replication, Row, Tenure, Written, clocks::DatabaseClock};
 use crate::{
-    clock::pause,
+    clock::wait_while_paused,
     port::{Pending, StorePort},
 };
 
-/// The default of `heartbeat_deadline` in a cluster: after so long, instances give up on a paused leader.
+/// The default of `heartbeat_deadline` in a cluster: the time after which instances give up on a paused leader.
 pub const HEARTBEAT_DEADLINE: Duration = Duration::from_millis(1_500);
 
-/// How often a member asks how the database replicates, and looks for [maintenance](super::maintenance).
+/// How often a member queries the replication status, and checks for [maintenance](super::maintenance).
 const REPLICATION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a member behaves.
@@ -39,15 +39,15 @@ const REPLICATION_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Config {
     /// Where clients reach this bus, such as `https://bus-1:7171`.
     pub address: String,
-    /// A standby takes over when the row has not changed for so long.
+    /// A standby takes over when the row has not changed for this long.
     pub lease: Duration,
     /// How often a standby reads the row; also how long a commit that no other follows stays hidden from standbys.
     pub poll: Duration,
-    /// How often an idle leader writes.
+    /// How often an idle leader writes a heartbeat.
     pub beat: Duration,
-    /// A write or a look-up without an answer for so long has failed.
+    /// A write or a look-up fails if it gets no answer in this time.
     pub call_deadline: Duration,
-    /// The deadline of pages and queries, which may have much to look through.
+    /// The deadline of pages and queries, which may have to scan many rows.
     pub read_deadline: Duration,
     /// Whether to lead on a database that can lose acknowledged commits.
     pub allow_asynchronous: bool,
@@ -88,7 +88,7 @@ pub(crate) enum Role {
     Leader(Tenure),
     /// Its tenure has ended for this reason, and its bus may not know yet.
     Deposed(StoreError),
-    /// The database has lost commits; the sentence says which.
+    /// The database has lost commits. The message says which.
     Halted(String),
 }
 
@@ -101,29 +101,30 @@ pub(crate) struct Knowledge {
     pub(super) since: Option<Timestamp>,
     /// How many different rows were seen.
     pub(super) rows: u64,
+    /// The furthest write that this member knows to have been acknowledged.
     pub(super) known: Option<Acknowledged>,
     /// Why this member could not take over now.
     pub(crate) problem: Option<String>,
 }
 
 impl Knowledge {
-    /// No answer of this member may end before this.
+    /// How much of the log this member may have shown. No later answer may show less.
     pub(crate) fn shown(&self) -> Extent {
         self.watched().max(self.row.shown)
     }
 
-    /// Up to where this member would notice a loss.
+    /// The extent up to which this member would notice a loss.
     pub(super) fn watched(&self) -> Extent {
         self.known.map(|known| known.extent).unwrap_or_default()
     }
 
-    /// Whether it could notice the loss of what this row shows. A bare takeover does not say whose commits those are.
+    /// Whether this member could notice the loss of what `row` shows. A takeover's row does not say whose commits those are.
     pub(super) fn can_watch(&self, row: &Row) -> bool {
         row.known_to_reader().is_some() || row.shown <= self.watched()
     }
 
-    /// Takes note of a row that continues all that is known.
-    pub(super) fn follow(&mut self, row: Row, acknowledged: Option<Acknowledged>, now: Timestamp) {
+    /// Records a new row that continues all that is known.
+    pub(super) fn record(&mut self, row: Row, acknowledged: Option<Acknowledged>, now: Timestamp) {
         self.known = self.known.filter(|known| known.generation == row.generation);
         self.learn(acknowledged);
         (self.row, self.since, self.rows) = (row, Some(now), self.rows + 1);
@@ -137,8 +138,8 @@ impl Knowledge {
 
 pub(super) type Reply<T> = oneshot::Sender<Result<T, StoreError>>;
 
-/// What the server asks of the task that writes. It waits for each answer, so they never pile up.
-pub(super) enum Order {
+/// A command from the server to the writer task. The server waits for each reply, so commands never pile up.
+pub(super) enum Command {
     Lead(Reply<Recovered>),
     Commit(Arc<Commit>, Reply<()>),
     GiveUp(Reply<()>),
@@ -147,23 +148,24 @@ pub(super) enum Order {
 /// The store port of a bus in a cluster. It works only while [`serve`](crate::server::serve) runs with it.
 pub struct Member {
     pub(crate) node: Arc<Node>,
-    orders: mpsc::UnboundedSender<Order>,
-    ordered: Mutex<Option<mpsc::UnboundedReceiver<Order>>>,
+    sender: mpsc::UnboundedSender<Command>,
+    receiver: Mutex<Option<mpsc::UnboundedReceiver<Command>>>,
 }
 
-/// What the task that writes shares with those that read.
+/// The state that the writer task shares with readers.
 pub(crate) struct Node {
     pub(super) database: Arc<dyn Database>,
     pub(super) world: World,
     pub(crate) config: Config,
     pub(crate) role: FairWatch<Role>,
     pub(crate) knowledge: FairWatch<Knowledge>,
-    /// How often the log was found to be another one than before.
+    /// How often this member has found that the log does not continue what it knew.
     pub(crate) losses: FairWatch<u64>,
-    /// None while the database does not tell.
+    /// `None` while the database does not answer that query.
     pub(crate) replication: FairWatch<Option<Replication>>,
     pub(super) database_clock: FairWatch<DatabaseClock>,
-    pub(super) is_doubt_decided: AtomicBool,
+    /// Whether an operator has confirmed a log that may have been restored.
+    pub(super) is_log_confirmed: AtomicBool,
 }
 
 impl Member {
@@ -178,60 +180,60 @@ impl Member {
             losses: FairWatch::new(0),
             replication: FairWatch::new(None),
             database_clock: FairWatch::new(DatabaseClock::Unread),
-            is_doubt_decided: AtomicBool::new(false),
+            is_log_confirmed: AtomicBool::new(false),
         };
-        let (orders, ordered) = mpsc::unbounded_channel();
-        Self { node: Arc::new(node), orders, ordered: Mutex::new(Some(ordered)) }
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self { node: Arc::new(node), sender, receiver: Mutex::new(Some(receiver)) }
     }
 
-    /// The task that writes. Dropping it is like a kill.
-    pub(crate) fn work(&self) -> impl Future<Output = ()> + use<> {
-        let orders = self.ordered.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let (node, orders) = (Arc::clone(&self.node), orders.expect("a member has one server"));
+    /// Returns the writer task. Dropping it is like killing the process.
+    pub(crate) fn writer_task(&self) -> impl Future<Output = ()> + use<> {
+        let commands = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let (node, commands) = (Arc::clone(&self.node), commands.expect("a member has one server"));
         async move {
             tokio::select! {
                 biased;
-                () = node.obey(orders) => {}
+                () = node.run_commands(commands) => {}
                 () = node.watch_replication() => {}
                 () = node.watch_clock() => {}
             }
         }
     }
 
-    /// Frees the lead, so that a standby takes over at once. If that fails, the lease runs out instead.
+    /// Releases the lead, so that a standby takes over at once. If that fails, the lease runs out instead.
     pub(crate) async fn give_up(&self) {
         if matches!(self.node.role.get(), Role::Leader(_)) {
-            self.node.watch_for_maintenance().await;
+            self.node.check_for_maintenance().await;
         }
-        let _ = timeout(self.node.config.call_deadline, self.order(Order::GiveUp)).await;
+        let _ = timeout(self.node.config.call_deadline, self.command(Command::GiveUp)).await;
     }
 
-    fn order<T: Send + 'static>(&self, order: impl FnOnce(Reply<T>) -> Order) -> Pending<T> {
+    fn command<T: Send + 'static>(&self, order: impl FnOnce(Reply<T>) -> Command) -> Pending<T> {
         let (reply, answer) = oneshot::channel();
-        // If the task is gone, so is the reply.
-        let _ = self.orders.send(order(reply));
+        // If the task is gone, the reply's sender is dropped with the command.
+        let _ = self.sender.send(order(reply));
         Box::pin(async move { answer.await.expect("the task that writes outlives the bus") })
     }
 }
 
 impl Node {
-    async fn obey(&self, mut orders: mpsc::UnboundedReceiver<Order>) {
-        // One for all its tenures: whichever of its unanswered writes has entered, it need not wait for the lease.
+    async fn run_commands(&self, mut commands: mpsc::UnboundedReceiver<Command>) {
+        // All tenures of this process share one id. So if an unanswered write of its own took effect, it need not await the lease.
         let holder = self.world.entropy.next_u64();
-        while let Some(order) = orders.recv().await {
-            match order {
-                Order::Lead(reply) => match self.stand_by(holder, || !reply.is_closed()).await {
+        while let Some(command) = commands.recv().await {
+            match command {
+                Command::Lead(reply) => match self.stand_by(holder, || !reply.is_closed()).await {
                     Ok(Some((row, recovered))) => {
                         self.role.set(Role::Leader(row.tenure));
-                        // A server that does not wait any more is ending, and gives up next.
+                        // A server that no longer waits for the reply is shutting down, and sends `GiveUp` next.
                         let _ = reply.send(Ok(recovered));
-                        self.lead(row, &mut orders).await;
+                        self.lead(row, &mut commands).await;
                     }
                     Ok(None) => {}
                     Err(error) => drop(reply.send(Err(error))),
                 },
-                Order::Commit(_, reply) => drop(reply.send(Err(self.deposed().await))),
-                Order::GiveUp(reply) => drop(reply.send(Ok(()))),
+                Command::Commit(_, reply) => drop(reply.send(Err(self.deposed().await))),
+                Command::GiveUp(reply) => drop(reply.send(Ok(()))),
             }
         }
     }
@@ -249,7 +251,7 @@ impl Node {
             }
             reported = concern;
             self.replication.set(replication);
-            self.watch_for_maintenance().await;
+            self.check_for_maintenance().await;
             sleep(REPLICATION_INTERVAL).await;
         }
     }
@@ -275,26 +277,26 @@ impl Node {
         deadline: Duration,
         call: impl FnOnce(&dyn Database) -> Pending<T>,
     ) -> Result<T, StoreError> {
-        pause(&self.world).await;
+        wait_while_paused(&self.world).await;
         let answer = timeout(deadline, call(&*self.database)).await;
-        pause(&self.world).await;
+        wait_while_paused(&self.world).await;
         answer.unwrap_or_else(|_| Err(late(deadline)))
     }
 
-    /// Replaces the row; whether it was still `seen`.
+    /// Replaces the row if it is still `seen`, and returns whether it did.
     pub(super) async fn write(&self, seen: &Row, next: &Row, commit: Option<Arc<Commit>>) -> Result<bool, StoreError> {
-        let written = match self.commit_mistakenly(seen, next, commit.as_ref()).await {
+        let written = match self.commit_with_planted_bug(seen, next, commit.as_ref()).await {
             Some(written) => written,
             None => self.call(|database| database.write(seen.clone(), next.clone(), commit)).await,
         };
-        self.wrote(next, &written?)
+        self.record_write(next, &written?)
     }
 
-    /// Takes note of what became of a write; whether the row was replaced.
-    pub(super) fn wrote(&self, next: &Row, written: &Written) -> Result<bool, StoreError> {
+    /// Records the outcome of a write, and returns whether the row was replaced.
+    pub(super) fn record_write(&self, next: &Row, written: &Written) -> Result<bool, StoreError> {
         let is_written = written.is_done()?;
         if is_written {
-            self.knowledge.update(|knowledge| knowledge.follow(next.clone(), Some(next.known_to_writer()), self.now()));
+            self.knowledge.update(|knowledge| knowledge.record(next.clone(), Some(next.known_to_writer()), self.now()));
         }
         Ok(is_written)
     }
@@ -311,12 +313,13 @@ impl Written {
     }
 }
 
+/// The error for a call that exceeded its deadline.
 pub(super) fn late(deadline: Duration) -> StoreError {
     StoreError::Io(format!("the database did not respond within {deadline:?}"))
 }
 
 pub(super) fn is_locked(error: &StoreError) -> bool {
-    matches!(error, StoreError::Io(why) if why.starts_with(super::LOCKED))
+    matches!(error, StoreError::Io(reason) if reason.starts_with(super::LOCKED))
 }
 
 pub(super) fn not_leading() -> StoreError {
@@ -324,10 +327,10 @@ pub(super) fn not_leading() -> StoreError {
 }
 
 impl StorePort for Member {
-    /// Stands by until it leads.
+    /// Waits as a standby until this member leads.
     fn recover(&self) -> Pending<Recovered> {
-        drop(self.order(Order::GiveUp));
-        self.order(Order::Lead)
+        drop(self.command(Command::GiveUp));
+        self.command(Command::Lead)
     }
 
     fn clean(&self) -> Pending<dacapo_core::store::Cleaning> {
@@ -335,7 +338,7 @@ impl StorePort for Member {
     }
 
     fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
-        self.order(|reply| Order::Commit(commit, reply))
+        self.command(|reply| Command::Commit(commit, reply))
     }
 
     fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {
@@ -359,14 +362,14 @@ impl StorePort for Member {
         Box::pin(async move { node.call_within(node.config.read_deadline, |it| it.keys_about(persons)).await })
     }
 
-    /// The database is not asked: a beat finds a takeover sooner.
+    /// Does not query the database, because a heartbeat detects a takeover sooner.
     fn current_term(&self) -> Pending<Term> {
         Box::pin(ready(Ok(self.node.knowledge.get().row.tenure.term)))
     }
 
     fn back_up(&self, _: Option<u64>) -> Pending<BackedUp> {
-        let sentence = "this log is in a database; back it up with the database's own tools, or with `dacapo copy`";
-        Box::pin(ready(Err(StoreError::NotAStore(sentence.to_owned()))))
+        let message = "this log is in a database; back it up with the database's own tools, or with `dacapo copy`";
+        Box::pin(ready(Err(StoreError::NotAStore(message.to_owned()))))
     }
 
     fn member(&self) -> Option<&Member> {

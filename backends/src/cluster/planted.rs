@@ -1,4 +1,4 @@
-//! The planted bugs of a leader's commit: simpler designs that the simulator must find out.
+//! Planted bugs in a leader's commit: simpler but wrong designs, which the simulator must detect.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use super::{Database, Row, Written, member::Node};
 
 impl Node {
-    /// Writes a commit in the way of the planted bug; none if no such bug is planted.
-    pub(super) async fn commit_mistakenly(
+    /// Writes a commit as the planted bug would. Returns `None` if no such bug is planted.
+    pub(super) async fn commit_with_planted_bug(
         &self,
         seen: &Row,
         next: &Row,

@@ -1,4 +1,4 @@
-//! Reading: no answer holds what a failover could lose, and none ends before an earlier one.
+//! Reads in a cluster. No answer holds data that a failover could lose, or shows less of the log than an earlier answer.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,11 +11,12 @@ use super::{
 };
 use crate::port::Pending;
 
-/// After so many new rows a standby shows all that was acknowledged when it began to count: the first may have been
-/// on its way, and the second does not show its own commit.
+/// After this many new rows, a standby shows all that was acknowledged when it began to count. The first row may have
+/// been in flight already, and the second does not show its own commit.
 const ROWS_TO_CATCH_UP: u64 = 3;
 
 impl Node {
+    /// Runs a read as this member's role requires. A standby tries a replica first, then the primary.
     pub(super) fn ask<T: Send + 'static>(
         self: &Arc<Self>,
         deadline: Duration,
@@ -25,8 +26,8 @@ impl Node {
         Box::pin(async move {
             let question = &question;
             let ask = |deadline, sight| node.call_within(deadline, move |database| question(database, sight));
-            // A lock goes away, and a large answer may need more time than a short one: neither ends a tenure.
-            let patiently = async {
+            // Retry after a lock, and with a longer deadline after a timeout, since an answer may be large. Neither ends a tenure.
+            let retrying = async {
                 let mut deadline = deadline;
                 loop {
                     match ask(deadline, Sight::End).await {
@@ -42,7 +43,7 @@ impl Node {
                 Role::Leader(tenure) => tokio::select! {
                     biased;
                     error = node.deposed() => Err(error),
-                    answer = node.once_acknowledged(tenure, &before.row, patiently) => answer,
+                    answer = node.once_acknowledged(tenure, &before.row, retrying) => answer,
                 },
                 Role::Standby if node.config.planted.is(Bug::PrimaryBelieved) => {
                     let Snapshot { row, answer } = ask(deadline, Sight::End).await?;
@@ -63,24 +64,24 @@ impl Node {
                 }
                 Role::Starting => Err(StoreError::Io("the database has not answered yet".to_owned())),
                 Role::Deposed(error) => Err(error),
-                Role::Halted(sentence) => Err(StoreError::Io(sentence)),
+                Role::Halted(message) => Err(StoreError::Io(message)),
             }
         })
     }
 
-    /// How far the primary shows the log; none if it does not answer.
+    /// The position up to which the primary shows the log. `None` if the primary does not answer.
     pub(crate) async fn shown_on_primary(&self) -> Option<Position> {
         self.call(Database::row).await.ok().map(|row| row.shown.position)
     }
 
-    /// The primary may show a commit that is under way, and not replicated.
+    /// Holds an answer back until all that it shows is acknowledged: the primary may show a commit that is not replicated yet.
     async fn once_acknowledged<T>(
         &self,
         tenure: Tenure,
         before: &Row,
-        asked: impl Future<Output = Result<Snapshot<T>, StoreError>>,
+        read: impl Future<Output = Result<Snapshot<T>, StoreError>>,
     ) -> Result<T, StoreError> {
-        let Snapshot { row, answer } = asked.await?;
+        let Snapshot { row, answer } = read.await?;
         if row.tenure != tenure || row.end < before.end || row.lost.is_some() {
             return Err(not_leading());
         }
@@ -88,7 +89,7 @@ impl Node {
         if now.row.tenure == tenure { Ok(answer) } else { Err(not_leading()) }
     }
 
-    /// Whether a standby may show what came with this row. If so, it is remembered, so that its loss is noticed.
+    /// Whether a standby may return an answer that was read with `row`. If so, it remembers that extent, to notice its loss.
     fn may_show(&self, before: &Knowledge, row: &Row) -> bool {
         let now = self.knowledge.get();
         let is_checked =

@@ -1,4 +1,4 @@
-//! The row: who may write a log, and how much of it may be shown.
+//! The one control row of a log in a database. It says who may write the log, and how much of it readers may see.
 
 use dacapo_core::{Position, Term, store::Commit};
 use serde::{Deserialize, Serialize};
@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 pub struct Extent {
     /// Commits of all terms. Some hold completions and no event.
     pub commits: u64,
-    /// The last event.
+    /// The position of the last event.
     pub position: Position,
 }
 
-/// One bus's time as the leader. A database that loses writes hands out a term twice, so the term is not enough.
+/// One bus's period as the leader. A database that loses writes can hand out a term twice, so the term alone is not enough.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tenure {
     /// The term.
@@ -26,9 +26,9 @@ pub struct Tenure {
 pub struct Acknowledged {
     /// [`Row::generation`] at the time.
     pub generation: u64,
-    /// To whom.
+    /// The tenure whose writes were acknowledged.
     pub tenure: Tenure,
-    /// Up to where.
+    /// How far they were acknowledged.
     pub extent: Extent,
 }
 
@@ -39,7 +39,7 @@ pub struct Row {
     pub tenure: Tenure,
     /// Where clients reach the leader, such as `https://bus-1:7700`; none if the lead is free.
     pub leader: Option<String>,
-    /// Commits and beats of this tenure: 0 after the takeover.
+    /// The number of commits and heartbeats in this tenure. It is 0 after the takeover.
     pub writes: u64,
     /// The end of the log. The write that brought it here may not be replicated yet.
     pub end: Extent,
@@ -52,15 +52,15 @@ pub struct Row {
 }
 
 impl Row {
-    /// The row after a takeover. It shows no more than before: what was found by reading counts only once this write
-    /// is acknowledged.
+    /// The row after a takeover. It shows no more than before, because data that was only read is safe only once this
+    /// write is acknowledged.
     #[must_use]
     pub fn taken_over(&self, holder: u64, address: &str) -> Self {
         let tenure = Tenure { term: self.tenure.term.next(), holder };
         Self { tenure, leader: Some(address.to_owned()), writes: 0, ..self.clone() }
     }
 
-    /// The row after a sign of life of the leader, to which this row was acknowledged.
+    /// The row after a heartbeat. The leader's write of `self` was acknowledged, so the log is shown up to its end.
     #[must_use]
     pub fn beaten(&self) -> Self {
         Self { writes: self.writes + 1, shown: self.end, ..self.clone() }
@@ -98,7 +98,7 @@ impl Row {
         Acknowledged { generation: self.generation, tenure: self.tenure, extent: self.end }
     }
 
-    /// What a reader of this row knows. A takeover that no write has followed tells nothing.
+    /// What a reader of this row knows to be acknowledged. `None` for a takeover that no write has followed.
     pub fn known_to_reader(&self) -> Option<Acknowledged> {
         (self.writes > 0).then_some(Acknowledged { extent: self.shown, ..self.known_to_writer() })
     }

@@ -1,4 +1,4 @@
-//! Standing by: watching the row, and taking over when it stands still.
+//! The standby's loop. It polls the row, and takes over when the row stops changing.
 
 use dacapo_core::{
     planted::Bug,
@@ -11,11 +11,11 @@ use super::{
     member::{Knowledge, Node, Role},
 };
 
-/// The acknowledged row of a takeover, and what the bus begins with.
+/// The acknowledged row of a takeover, and the state that the bus begins with.
 type Lead = (Row, Recovered);
 
 impl Node {
-    /// Returns when this member leads, or when that is not wanted any more. `holder` marks its own rows.
+    /// Returns when this member leads, or with `None` once `is_wanted` is false. `holder` identifies its own rows.
     pub(super) async fn stand_by(&self, holder: u64, is_wanted: impl Fn() -> bool) -> Result<Option<Lead>, StoreError> {
         if matches!(self.role.get(), Role::Deposed(_)) {
             self.role.set(Role::Standby);
@@ -23,12 +23,12 @@ impl Node {
         while is_wanted() {
             match self.poll(holder).await {
                 Ok(lead) => {
-                    self.note_problem(None);
+                    self.set_problem(None);
                     if lead.is_some() {
                         return Ok(lead);
                     }
                 }
-                Err(StoreError::Io(problem) | StoreError::Full(problem)) => self.note_problem(Some(problem)),
+                Err(StoreError::Io(problem) | StoreError::Full(problem)) => self.set_problem(Some(problem)),
                 Err(error) => return Err(error),
             }
             sleep(self.config.poll).await;
@@ -36,14 +36,14 @@ impl Node {
         Ok(None)
     }
 
-    /// Where the leader is, if it is another bus and its next beat is not overdue.
+    /// The leader's address, if the leader is another bus and its next heartbeat is not overdue.
     pub(crate) fn living_leader(&self, knowledge: &Knowledge) -> Option<String> {
         let is_alive = self.now().since(knowledge.since?) <= self.config.beat * 2;
         knowledge.row.leader.clone().filter(|leader| is_alive && *leader != self.config.address)
     }
 
     async fn poll(&self, holder: u64) -> Result<Option<Lead>, StoreError> {
-        // Taken first: the row must hold what was known before it was read, not what readers learn meanwhile.
+        // Copied first: the row must hold what was known before it was read, not what readers learn meanwhile.
         let (before, asked) = (self.knowledge.get(), self.now());
         let row = self.call(Database::row).await?;
         if let Some(loss) = Loss::of(&row) {
@@ -54,12 +54,12 @@ impl Node {
             self.check_for_loss(&row, known).await?;
         }
         if row.tenure != before.row.tenure && self.knowledge.get().known != before.known {
-            // A reader was shown more of the former tenure than was checked. The next poll checks that, too.
+            // A reader was shown more of the previous tenure than was checked. The next poll checks that, too.
             return Ok(None);
         }
         let since = before.since.filter(|_| before.row == row);
         if since.is_none() {
-            self.knowledge.update(|knowledge| knowledge.follow(row.clone(), row.known_to_reader(), self.now()));
+            self.knowledge.update(|knowledge| knowledge.record(row.clone(), row.known_to_reader(), self.now()));
         }
         if before.since.is_some() && before.row.generation != row.generation {
             self.losses.update(|losses| *losses += 1);
@@ -92,7 +92,7 @@ impl Node {
         self.recover(row).await
     }
 
-    /// Reads what the bus begins with. That may take longer than the lease, so the beats go on.
+    /// Reads the state that the bus begins with. That may take longer than the lease, so heartbeats continue meanwhile.
     async fn recover(&self, mut row: Row) -> Result<Option<Lead>, StoreError> {
         let mut reading = std::pin::pin!(self.call_within(self.config.read_deadline, Database::recovered));
         loop {
@@ -108,7 +108,7 @@ impl Node {
         }
     }
 
-    fn note_problem(&self, problem: Option<String>) {
+    fn set_problem(&self, problem: Option<String>) {
         if self.knowledge.get().problem != problem {
             if let Some(reason) = &problem {
                 tracing::warn!(reason, "this bus could not take over now, and keeps trying");

@@ -1,7 +1,7 @@
-//! What two logs share, and where they conflict. An event is shared if both have its id with the same contents.
+//! Finds what two logs share, and where they conflict. An event is shared if both have its id with the same contents.
 //!
 //! The bus's own events never conflict. Every bus writes them on the same keys and numbers them alike, so they are
-//! merged, and those of the second log get another id where the first has theirs.
+//! merged. Such an event of the second log gets a new id if the first log already uses its id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use dacapo_core::{
 };
 use serde::Serialize;
 
-use super::{Source, Walk};
+use super::{LogScan, Source};
 
 /// Why two stores cannot be joined.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -28,19 +28,19 @@ pub struct Conflicts {
 #[derive(Default)]
 pub(super) struct Comparison {
     pub(super) conflicts: Conflicts,
-    /// For each log, by position: where the other has the same event; 0 if it does not.
+    /// For each log, indexed by position: the position of the same event in the other log, or 0 if it is not shared.
     pub(super) twins: [Vec<Position>; 2],
-    /// Of the second log.
+    /// The new ids for events of the second log, by their old ids.
     pub(super) renamed: BTreeMap<EventId, EventId>,
-    /// Keys of the bus that both have changed.
+    /// The bus's own keys that both logs have changed.
     pub(super) merged: BTreeSet<Key>,
 }
 
 pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) -> Result<Comparison, StoreError> {
     let mut comparison =
         Comparison { twins: ends.map(|end| vec![Position::ZERO; end.0 as usize + 1]), ..Comparison::default() };
-    let mut walk = Walk::up_to(ends[1]);
-    while let Some(events) = walk.page(&mut second.reader)? {
+    let mut scan = LogScan::up_to(ends[1]);
+    while let Some(events) = scan.next_page(&mut second.reader)? {
         let ids = events.iter().flat_map(|event| ids_of(event)).collect();
         let heads = events.iter().map(|event| event.key.clone()).collect::<BTreeSet<_>>().into_iter().collect();
         let mut found = first.reader.look_up(&LookUp { ids, heads, ..LookUp::default() })?;
@@ -52,10 +52,11 @@ pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) ->
                 comparison.twins[0][twin.position.0 as usize] = event.position;
                 comparison.twins[1][event.position.0 as usize] = twin.position;
             }
+            // Whether the first log already has an event with this version of the key.
             let is_taken = found.heads.get(&event.key).is_some_and(|head| head.version >= event.version);
             if event.key.is_reserved() {
                 if !known.is_empty() && twin.is_none_or(|twin| twin.id != event.id) {
-                    comparison.renamed.insert(event.id.clone(), other_id(event));
+                    comparison.renamed.insert(event.id.clone(), join_id(event));
                 }
                 comparison.merged.extend((is_taken && twin.is_none()).then(|| event.key.clone()));
                 continue;
@@ -71,28 +72,28 @@ pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) ->
     Ok(comparison)
 }
 
-/// Its own, and the one that an earlier join may have given it.
+/// The event's own id and, for one of the bus's events, the id that an earlier join may have given it.
 fn ids_of(event: &Event) -> impl Iterator<Item = EventId> + use<> {
-    [event.id.clone()].into_iter().chain(event.key.is_reserved().then(|| other_id(event)))
+    [event.id.clone()].into_iter().chain(event.key.is_reserved().then(|| join_id(event)))
 }
 
-fn other_id(event: &Event) -> EventId {
+fn join_id(event: &Event) -> EventId {
     EventId::of(format!("$join/{}/{:016x}", event.time.0, digest_of(0, &(&event.id, &event.key))))
 }
 
-/// As a bus compares an event that is published again. Its own events are the same only if their times are.
+/// Compares as a bus does for an event that is published again. The bus's own events must also have equal times.
 fn is_same(one: &Event, other: &Event) -> bool {
-    let is_of_one_origin = if one.key.is_reserved() {
+    let has_same_origin = if one.key.is_reserved() {
         one.time == other.time
     } else {
         (&one.correlation, &one.causation) == (&other.correlation, &other.causation)
     };
-    is_of_one_origin
+    has_same_origin
         && (&one.event_type, &one.key, &one.source) == (&other.event_type, &other.key, &other.source)
         && (one.data == other.data || without_forgotten(one, other) == without_forgotten(other, one))
 }
 
-/// The data without the values that the other has lost.
+/// The data of `event` without the personal values that are forgotten in `other`.
 fn without_forgotten(event: &Event, other: &Event) -> Data {
     let is_forgotten =
         |person: &Key| personal::parts(other).iter().any(|it| it.value().is_none() && it.about.contains(person));

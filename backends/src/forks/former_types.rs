@@ -1,4 +1,5 @@
-//! What a service took at an earlier position. A store keeps today's types; the log has their changes.
+//! Finds the event types that a service subscribed to at an earlier position. A store has only the current ones, so
+//! their changes are replayed from the log.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use super::Source;
 
 pub(crate) const TYPES_CHANGED: &str = "$TypesChanged";
 
-/// What `$ServiceRegistered` and `$TypesChanged` say.
+/// The data of a `$ServiceRegistered` or `$TypesChanged` event.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Change {
@@ -25,21 +26,21 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    pub(crate) fn of(event: &Event) -> Self {
+    pub(crate) fn parse(event: &Event) -> Self {
         event.data.to().unwrap_or_default()
     }
 
-    /// Since when a service takes each type after this change, which stands at this position.
+    /// Applies this change, which is at position `at`. Both maps give the position after which the service takes each type.
     pub(crate) fn applied_to(
         &self,
         before: &BTreeMap<EventType, Position>,
         at: Position,
     ) -> BTreeMap<EventType, Position> {
-        let kept = |it| before.get(it).copied().unwrap_or_else(|| self.since(at));
-        self.types.iter().map(|it| (it.clone(), if self.rewinds(it) { Position::ZERO } else { kept(it) })).collect()
+        let since = |it| before.get(it).copied().unwrap_or_else(|| self.since(at));
+        self.types.iter().map(|it| (it.clone(), if self.rewinds(it) { Position::ZERO } else { since(it) })).collect()
     }
 
-    /// The types that the service takes now, and those that it has given up.
+    /// The types that the service takes after this change, and those that it has given up.
     pub(crate) fn into_named_types(self) -> impl Iterator<Item = EventType> {
         self.types.into_iter().chain(self.given_up)
     }
@@ -48,7 +49,7 @@ impl Change {
         self.from_beginning.iter().flatten().any(|it| it == event_type)
     }
 
-    /// After which position the types begin that it adds, if it stands at this one.
+    /// The position after which the added types are delivered, if this change is at `position`.
     pub(crate) fn since(&self, position: Position) -> Position {
         if self.start == Start::Beginning && self.from_beginning.is_none() {
             Position::ZERO
@@ -58,28 +59,28 @@ impl Change {
     }
 }
 
-/// None if the service was not registered yet.
+/// The types that the service took at position `at`. `None` if it was not registered yet.
 pub(super) fn types_at(
     source: &mut Source,
-    today: &ServiceRecord,
+    current: &ServiceRecord,
     at: Position,
 ) -> Result<Option<Vec<Taken>>, StoreError> {
-    let registered = source.about(&today.name, "$ServiceRegistered")?.into_iter().next();
+    let registered = source.service_events(&current.name, "$ServiceRegistered")?.into_iter().next();
     if registered.as_ref().is_some_and(|event| event.position > at) {
         return Ok(None);
     }
-    let changes = source.about(&today.name, TYPES_CHANGED)?;
+    let changes = source.service_events(&current.name, TYPES_CHANGED)?;
     if changes.last().is_none_or(|last| last.position <= at) {
-        return Ok(Some(today.types.clone()));
+        return Ok(Some(current.types.clone()));
     }
-    // A registration does not list its types: they are those that the first change has found.
-    let since = registered.map_or(Position::ZERO, |event| Change::of(&event).since(event.position));
-    let first = Change::of(&changes[0]);
-    let began_there = |it| Taken::find(&today.types, it).is_some_and(|it| it.since.next() == changes[0].position);
+    // A registration does not list its types, so they are derived by undoing the first change.
+    let since = registered.map_or(Position::ZERO, |event| Change::parse(&event).since(event.position));
+    let first = Change::parse(&changes[0]);
+    let began_there = |it| Taken::find(&current.types, it).is_some_and(|it| it.since.next() == changes[0].position);
     let found = first.types.iter().filter(|it| !first.added.contains(it) && !first.rewinds(it) && !began_there(it));
     let mut types: BTreeMap<EventType, Position> = found.chain(&first.given_up).map(|it| (it.clone(), since)).collect();
     for event in changes.iter().take_while(|event| event.position <= at) {
-        types = Change::of(event).applied_to(&types, event.position);
+        types = Change::parse(event).applied_to(&types, event.position);
     }
     Ok(Some(types.into_iter().map(|(event_type, since)| Taken { event_type, since }).collect()))
 }

@@ -1,4 +1,4 @@
-//! The services of a join. Each takes what it took in either store, and has done what it did in either.
+//! Merges the services of a join. Each takes the types that it took in either store, and has handled what it handled in either.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +12,9 @@ use dacapo_core::{
 use serde_json::json;
 
 use super::{
-    Source, Walk,
+    LogScan, Source,
     former_types::{Change, TYPES_CHANGED},
-    join::Places,
+    join::PositionMap,
     writer::Writer,
 };
 use crate::Standing;
@@ -24,33 +24,33 @@ struct Service {
     types: BTreeSet<EventType>,
     given_up: BTreeSet<EventType>,
     moves: Vec<Move>,
-    /// Where its types began in each source, those that it has moved away from too. Sorted.
-    began: [Vec<Taken>; 2],
-    /// Where they begin in the join.
+    /// For each source, the position after which the service took each type, including types that it has moved from. Sorted.
+    starts: [Vec<Taken>; 2],
+    /// The position after which it takes each type in the join.
     since: BTreeMap<EventType, Position>,
-    /// Types whose beginning is settled, since the service had to handle one of their events.
+    /// The types whose start in the join is fixed, because the service had to handle one of their events.
     begun: BTreeSet<EventType>,
 }
 
-/// Goes through the events that were written, and adds their completions and the services.
+/// Scans the events of the join, and writes their completions and the services.
 pub(super) fn write(
     sources: &mut [Source; 2],
     standings: [Standing; 2],
-    places: &Places,
+    positions: &PositionMap,
     writer: &mut Writer<'_>,
 ) -> Result<(), StoreError> {
     let mut services = BTreeMap::new();
     for name in standings.iter().flat_map(|it| &it.services).map(|it| &it.name).collect::<BTreeSet<_>>() {
-        services.insert(name.clone(), Service::of(name, sources, &standings)?);
+        services.insert(name.clone(), Service::merge(name, sources, &standings)?);
     }
-    let mut walk = Walk::up_to(writer.end);
-    while let Some(events) = walk.page(writer.flush()?)? {
+    let mut scan = LogScan::up_to(writer.end);
+    while let Some(events) = scan.next_page(writer.flush()?)? {
         let mut ended: BTreeMap<(Position, ServiceName), Vec<Completion>> = BTreeMap::new();
         for (side, source) in sources.iter_mut().enumerate() {
-            let old = events.iter().map(|event| places.old[event.position.0 as usize][side]);
-            let new = |old: &Position| places.new[side].get(old.0 as usize).copied();
+            let old = events.iter().map(|event| positions.old[event.position.0 as usize][side]);
+            let new = |old: &Position| positions.new[side].get(old.0 as usize).copied();
             for it in source.reader.completions(&old.filter(|old| *old != Position::ZERO).collect::<Vec<_>>())? {
-                // A bus may have made it after the join began.
+                // A position is unknown if a bus wrote it after the join began. Such a completion is ignored.
                 if let (Some(position), Some(produced)) = (new(&it.position), it.produced.iter().map(new).collect()) {
                     ended.entry((position, it.service.clone())).or_default().push(Completion {
                         position,
@@ -61,20 +61,20 @@ pub(super) fn write(
             }
         }
         for event in &events {
-            let old = places.old[event.position.0 as usize];
+            let old = positions.old[event.position.0 as usize];
             for (name, service) in &mut services {
-                let ended = ended.remove(&(event.position, name.clone())).and_then(|ended| counting(ended, old));
-                service.settle(name, event, old, ended, writer);
+                let ended = ended.remove(&(event.position, name.clone())).and_then(|ended| best_of(ended, old));
+                service.resolve_delivery(name, event, old, ended, writer);
             }
         }
     }
-    let records = services.into_iter().map(|(name, it)| it.record(name, writer)).collect::<Result<_, _>>()?;
-    writer.register(records, standings.into_iter().flat_map(|it| it.lanes).collect(), walk.end);
+    let records = services.into_iter().map(|(name, it)| it.into_record(name, writer)).collect::<Result<_, _>>()?;
+    writer.register(records, standings.into_iter().flat_map(|it| it.lanes).collect(), scan.end);
     Ok(())
 }
 
-/// The one that has done most. What a fork has passed over is still open if it is open in the other store.
-fn counting(ended: Vec<Completion>, old: [Position; 2]) -> Option<Completion> {
+/// Picks the completion that has done most. Returns `None` if a fork merely skipped an event that is open in the other store.
+fn best_of(ended: Vec<Completion>, old: [Position; 2]) -> Option<Completion> {
     let is_open_in_one = ended.len() == 1 && !old.contains(&Position::ZERO);
     let is_real = |it: &Completion| it.instance.as_ref().is_none_or(|by| by.as_str() != FORKED_BY);
     let best = ended.into_iter().max_by_key(|it| (it.produced.len(), it.ended == Ended::Completed, is_real(it)));
@@ -82,27 +82,27 @@ fn counting(ended: Vec<Completion>, old: [Position; 2]) -> Option<Completion> {
 }
 
 impl Service {
-    fn of(name: &ServiceName, sources: &mut [Source; 2], standings: &[Standing; 2]) -> Result<Self, StoreError> {
+    fn merge(name: &ServiceName, sources: &mut [Source; 2], standings: &[Standing; 2]) -> Result<Self, StoreError> {
         let (mut service, mut sides) = (Self::default(), Vec::new());
-        for ((source, standing), began) in sources.iter_mut().zip(standings).zip(&mut service.began) {
+        for ((source, standing), starts) in sources.iter_mut().zip(standings).zip(&mut service.starts) {
             let Some(record) = standing.services.iter().find(|it| it.name == *name) else { continue };
             let mut last =
-                |of| source.about(name, of).map(|all| all.into_iter().rfind(|it| it.position <= standing.end));
+                |of| source.service_events(name, of).map(|all| all.into_iter().rfind(|it| it.position <= standing.end));
             let moves = last(MOVED)?.and_then(|event| event.data.to::<Moved>().ok()).map_or(Vec::new(), |it| it.moves);
-            began.extend(moves.iter().map(|it| Taken { event_type: it.old.clone(), since: it.since }));
-            began.extend(record.types.iter().cloned());
-            began.sort_by(|one, other| one.event_type.cmp(&other.event_type));
-            began.dedup_by(|one, other| one.event_type == other.event_type);
+            starts.extend(moves.iter().map(|it| Taken { event_type: it.old.clone(), since: it.since }));
+            starts.extend(record.types.iter().cloned());
+            starts.sort_by(|one, other| one.event_type.cmp(&other.event_type));
+            starts.dedup_by(|one, other| one.event_type == other.event_type);
             sides.push((last(TYPES_CHANGED)?, record, moves));
         }
-        // The later change counts, but only a move takes a move back: with both types, all would be done twice.
+        // The later change wins. But only a move undoes a move, since with both types everything would be handled twice.
         sides.sort_by_key(|(change, ..)| change.as_ref().map(|it| it.time));
         for (change, record, moves) in sides {
-            let is_left = |it: &EventType| {
-                service.moves.iter().any(|made| made.old == *it) && !moves.iter().any(|made| made.new == *it)
+            let is_moved = |it: &EventType| {
+                service.moves.iter().any(|one| one.old == *it) && !moves.iter().any(|one| one.new == *it)
             };
-            service.types.extend(record.types.iter().map(|it| it.event_type.clone()).filter(|it| !is_left(it)));
-            for given_up in change.iter().flat_map(|event| Change::of(event).given_up) {
+            service.types.extend(record.types.iter().map(|it| it.event_type.clone()).filter(|it| !is_moved(it)));
+            for given_up in change.iter().flat_map(|event| Change::parse(event).given_up) {
                 service.types.remove(&given_up);
                 service.given_up.insert(given_up);
             }
@@ -113,7 +113,8 @@ impl Service {
         Ok(service)
     }
 
-    fn settle(
+    /// Decides whether `event` is completed, skipped or open for this service. `old` has its positions in the sources.
+    fn resolve_delivery(
         &mut self,
         name: &ServiceName,
         event: &Event,
@@ -121,14 +122,15 @@ impl Service {
         ended: Option<Completion>,
         writer: &mut Writer<'_>,
     ) {
-        let entries = self.began.each_ref().map(|began| Taken::find(began, &event.event_type));
+        let entries = self.starts.each_ref().map(|began| Taken::find(began, &event.event_type));
         let had = entries.iter().zip(old).filter(|(_, old)| *old != Position::ZERO);
+        // Whether the event is from before the service's start in every source that has both.
         let was_before = had.filter_map(|(entry, old)| Some(old <= (*entry)?.since)).min().unwrap_or(false);
         let entry = entries.into_iter().flatten().map(|it| &it.event_type).max_by_key(|it| **it == event.event_type);
         match (ended, entry) {
             (Some(completion), _) => writer.complete(Completion { version: event.version, ..completion }),
-            // One position cannot stand for the beginnings in two logs.
-            (None, Some(entry)) if was_before && self.begun.contains(entry) => writer.pass_over(name, event, JOINED_BY),
+            // The join has one start for two logs. An event from before its own log's start that comes later is marked as skipped.
+            (None, Some(entry)) if was_before && self.begun.contains(entry) => writer.skip(name, event, JOINED_BY),
             (None, Some(entry)) if was_before => drop(self.since.insert(entry.clone(), event.position)),
             (None, Some(entry)) if self.types.contains(entry) => writer.leave_open(name, event),
             (None, _) => {}
@@ -136,11 +138,11 @@ impl Service {
         self.begun.extend(entry.filter(|_| !was_before).cloned());
     }
 
-    /// Also writes what a bus reads from the log when it starts: what was given up, and the moves.
-    fn record(mut self, name: ServiceName, writer: &mut Writer<'_>) -> Result<ServiceRecord, StoreError> {
+    /// Builds the service's record. Also writes the events that a bus reads when it starts: the given-up types and the moves.
+    fn into_record(mut self, name: ServiceName, writer: &mut Writer<'_>) -> Result<ServiceRecord, StoreError> {
         let since = |it: &EventType| self.since.get(it).copied().unwrap_or_default();
-        for made in &mut self.moves {
-            (made.since, made.until) = (since(&made.old), writer.end);
+        for type_move in &mut self.moves {
+            (type_move.since, type_move.until) = (since(&type_move.old), writer.end);
         }
         let changed = json!({
             "service": name, "types": self.types, "start": Start::Now, "given_up": self.given_up, "by": JOINED_BY,
@@ -151,7 +153,7 @@ impl Service {
         {
             if !is_needless {
                 let (key, event_type) = (service_key(&name), EventType::of(event_type));
-                writer.say(SystemEvent { key, event_type, expectation: Expectation::Any, data: Data::of(&data) })?;
+                writer.emit(SystemEvent { key, event_type, expectation: Expectation::Any, data: Data::of(&data) })?;
             }
         }
         let types = self.types.iter().map(|it| Taken { event_type: it.clone(), since: since(it) }).collect();

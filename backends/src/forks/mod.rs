@@ -1,15 +1,15 @@
-//! New stores from old ones: a fork of one at a moment, and the join of two.
+//! Creates a new store from existing ones. A *fork* copies one store up to a moment, and a *join* merges two stores.
 //!
 //! The sources are only read, page by page, also while buses write to them. The result is a file.
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `fork` | the log up to a moment |
-//! | `former_types` | what a service took at that moment |
-//! | `join` | two logs in one |
-//! | `compare` | what two logs share, and where they conflict |
-//! | `joined_services` | what services take, and have done, in a join |
-//! | `writer` | what both write alike |
+//! | `fork` | copies the log up to a moment |
+//! | `former_types` | finds the event types that a service subscribed to at that moment |
+//! | `join` | merges two logs into one |
+//! | `compare` | finds what two logs share, and where they conflict |
+//! | `joined_services` | merges the subscriptions and completions of services in a join |
+//! | `writer` | writes the new store, for both |
 
 mod compare;
 mod fork;
@@ -41,7 +41,7 @@ use crate::{
 pub struct Source {
     /// Its reader.
     pub reader: StoreReader,
-    /// What the new store calls it.
+    /// The name by which the new store refers to this source.
     pub name: String,
 }
 
@@ -53,43 +53,43 @@ pub struct Target<'a> {
     pub options: Options,
     /// The time of the events that are added.
     pub now: WallTime,
-    /// Whether it is still wanted. If not, no file stays.
+    /// Returns `false` to cancel the work. Then no file is left behind.
     pub go_on: &'a dyn Fn() -> bool,
 }
 
-/// A store that was made and checked.
+/// A summary of a store that was created and checked.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Made {
-    /// Events that it has from its sources.
+    /// The number of events that it has from its sources.
     pub events: u64,
     /// Where its chain ends.
     pub head: ChainHead,
     /// What it knows of its sources.
     pub origin: Origin,
-    /// Completions that came along.
+    /// The number of completions that were copied.
     pub completions: u64,
-    /// Deliveries that a bus on it will make.
+    /// The number of deliveries that a bus on it will make.
     pub open: u64,
     /// Tokens that were revoked in it.
     pub voided: Vec<TokenName>,
 }
 
 impl Source {
-    /// A file, or a `postgres://` address.
+    /// Opens a file, or a `postgres://` address.
     pub fn open(location: &Path) -> Result<Self, StoreError> {
         Ok(Self { reader: StoreReader::open(location)?, name: location::shown(location) })
     }
 
     /// Checks that what was read is what was written: a new store would give an altered event a valid hash.
-    fn verified(&mut self, head: ChainHead) -> Result<Parent, StoreError> {
+    fn verify(&mut self, head: ChainHead) -> Result<Parent, StoreError> {
         match self.reader.verify_chain(Some(head))?.altered.filter(|it| it.position <= head.position) {
             Some(it) => Err(StoreError::Damaged(format!("position {} of {}: {}", it.position, self.name, it.why))),
             None => Ok(Parent { store: self.name.clone(), head: head.to_string() }),
         }
     }
 
-    /// All that a query finds; for the bus's own events, which are few.
+    /// Returns all pages of a query. Meant for the bus's own events, which are few.
     fn all(&mut self, mut query: Query) -> Result<Vec<Arc<Event>>, StoreError> {
         let mut events = Vec::new();
         loop {
@@ -101,23 +101,23 @@ impl Source {
     }
 
     /// The bus's events of one type about a service.
-    fn about(&mut self, service: &ServiceName, event_type: &str) -> Result<Vec<Arc<Event>>, StoreError> {
+    fn service_events(&mut self, service: &ServiceName, event_type: &str) -> Result<Vec<Arc<Event>>, StoreError> {
         self.all(Query { key: Some(service_key(service)), types: vec![EventType::of(event_type)], ..Query::default() })
     }
 }
 
-/// Goes through a log up to a position, and computes its chain on the way.
-struct Walk {
+/// Reads a log page by page up to a position, and computes its hash chain along the way.
+struct LogScan {
     head: ChainHead,
     end: Position,
 }
 
-impl Walk {
+impl LogScan {
     fn up_to(end: Position) -> Self {
         Self { head: ChainHead { position: Position::ZERO, hash: [0; 32] }, end }
     }
 
-    fn page(&mut self, log: &mut dyn Reader) -> Result<Option<VecDeque<Arc<Event>>>, StoreError> {
+    fn next_page(&mut self, log: &mut dyn Reader) -> Result<Option<VecDeque<Arc<Event>>>, StoreError> {
         if self.head.position >= self.end {
             return Ok(None);
         }

@@ -1,4 +1,4 @@
-//! Writes a new store: first its events, then what the services have done with them.
+//! Writes the new store of a fork or join: first its events, then what the services have done with them.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,22 +18,22 @@ use crate::{
     sqlite::{ChainHead, UnnamedStore},
 };
 
-/// What is forgotten so that instances drop all their states. It has the form of a handle, and nothing is about it.
+/// A dummy personal handle that no value is about. Forgetting it makes instances drop all their cached states.
 const NEW_LOG: &str = "$copy/new-log";
 
 pub(super) struct Writer<'a> {
     target: &'a Target<'a>,
     file: UnnamedStore,
-    /// What is not written yet, and the bytes of its data.
+    /// The commit that is being collected. `bytes` is the size of its events' data.
     commit: Commit,
     bytes: usize,
     pub(super) end: Position,
     /// The heads of the bus's own keys.
-    reserved: BTreeMap<Key, Version>,
+    reserved_heads: BTreeMap<Key, Version>,
     tokens: TokenBook,
-    /// Moves personal fields out of the events.
-    separates: Option<(Book, Salts)>,
-    /// A forgetting names its keys. Separating may take values from others too.
+    /// Set if personal fields are to be moved out of the events.
+    separator: Option<(Book, Salts)>,
+    /// Whether a forgetting in the log lists the keys that it affects. Separating may remove values from other keys too.
     names_keys: bool,
     /// The first event of each lane that is left open.
     open_lanes: BTreeMap<ServiceName, BTreeMap<Key, (Position, Version)>>,
@@ -45,25 +45,25 @@ pub(super) struct Writer<'a> {
 impl<'a> Writer<'a> {
     pub(super) fn begin(
         target: &'a Target<'a>,
-        former: Term,
+        last_term: Term,
         personal: Option<Book>,
         mode: u32,
     ) -> Result<Self, StoreError> {
         if location::is_address(target.path) {
-            let sentence = "the new store must be a file; `dacapo copy` brings it into a database afterwards";
-            return Err(StoreError::NotAStore(sentence.to_owned()));
+            let message = "the new store must be a file; `dacapo copy` brings it into a database afterwards";
+            return Err(StoreError::NotAStore(message.to_owned()));
         }
-        // A term of its own, since the ids of the bus's events hold theirs.
-        let file = UnnamedStore::begin(target.path, &target.options, former.next(), mode)?;
+        // The new store needs a new term, since the ids of the bus's own events contain their term.
+        let file = UnnamedStore::begin(target.path, &target.options, last_term.next(), mode)?;
         Ok(Self {
             target,
             commit: Commit { sequence: 1, term: file.term, ..Commit::default() },
             file,
             bytes: 0,
             end: Position::ZERO,
-            reserved: BTreeMap::new(),
+            reserved_heads: BTreeMap::new(),
             tokens: TokenBook::default(),
-            separates: personal.map(|book| (book, crate::personal::salts())),
+            separator: personal.map(|book| (book, crate::personal::salts())),
             names_keys: false,
             open_lanes: BTreeMap::new(),
             open: 0,
@@ -72,20 +72,20 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// Gives an event the next position; on a key of the bus also the next version.
+    /// Appends an event at the next position. On one of the bus's own keys, it also gets the next version.
     pub(super) fn append(&mut self, event: Arc<Event>) -> Result<Position, StoreError> {
-        // A kept answer is personal by the events before it, so a batch stays together.
+        // Whether a stored response is personal depends on the events before it, so a batch stays in one commit.
         let (waiting, mut event) = (&self.commit.events, Arc::unwrap_or_clone(event));
         let is_full = waiting.len() >= PAGE_EVENTS_MAX || self.bytes >= PAGE_BYTES_MAX;
-        let goes_on =
+        let is_same_batch =
             waiting.last().is_some_and(|last| (last.time, &last.correlation) == (event.time, &event.correlation));
-        if is_full && (!goes_on || waiting.len() >= PAGE_EVENTS_MAX + BATCH_EVENTS_MAX) {
+        if is_full && (!is_same_batch || waiting.len() >= PAGE_EVENTS_MAX + BATCH_EVENTS_MAX) {
             self.flush()?;
         }
         self.end = self.end.next();
         event.position = self.end;
         if event.key.is_reserved() {
-            let head = self.reserved.entry(event.key.clone()).or_default();
+            let head = self.reserved_heads.entry(event.key.clone()).or_default();
             *head = head.next();
             event.version = *head;
             self.tokens.apply(&event);
@@ -97,17 +97,17 @@ impl<'a> Writer<'a> {
     }
 
     /// Appends an event of the bus's own.
-    pub(super) fn say(&mut self, SystemEvent { key, event_type, data, .. }: SystemEvent) -> Result<(), StoreError> {
+    pub(super) fn emit(&mut self, SystemEvent { key, event_type, data, .. }: SystemEvent) -> Result<(), StoreError> {
         let id = EventId::of(format!("$bus/{}/{}", self.commit.term, self.end.next()));
         let event = NewEvent::new(id, event_type, key, data).with_source(Source::of("$bus"));
         self.append(Arc::new(event.accepted(Position::ZERO, Version::ZERO, self.target.now))).map(drop)
     }
 
-    /// Revokes those of the valid tokens that are meant.
-    pub(super) fn void(&mut self, by: &str, is_meant: impl Fn(&TokenName) -> bool) -> Result<(), StoreError> {
-        let meant: Vec<_> = self.tokens.tokens().filter(|it| !it.revoked && is_meant(&it.name)).cloned().collect();
-        self.voided.extend(meant.iter().map(|token| token.name.clone()));
-        meant.iter().try_for_each(|token| self.say(access::revoked(token, Some(by.to_owned()))))
+    /// Revokes the valid tokens that `matches` selects.
+    pub(super) fn revoke(&mut self, by: &str, matches: impl Fn(&TokenName) -> bool) -> Result<(), StoreError> {
+        let tokens: Vec<_> = self.tokens.tokens().filter(|it| !it.revoked && matches(&it.name)).cloned().collect();
+        self.voided.extend(tokens.iter().map(|token| token.name.clone()));
+        tokens.iter().try_for_each(|token| self.emit(access::revoked(token, Some(by.to_owned()))))
     }
 
     pub(super) fn complete(&mut self, completion: Completion) {
@@ -115,8 +115,8 @@ impl<'a> Writer<'a> {
         self.commit.completions.push(completion);
     }
 
-    /// The service never gets this event.
-    pub(super) fn pass_over(&mut self, service: &ServiceName, event: &Event, by: &str) {
+    /// Marks an event as skipped, so that the service never gets it.
+    pub(super) fn skip(&mut self, service: &ServiceName, event: &Event, by: &str) {
         self.commit.completions.push(Completion {
             service: service.clone(),
             position: event.position,
@@ -131,7 +131,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// A bus will deliver it. Events come in order.
+    /// Records that a bus will still deliver this event. Must be called in the order of the log.
     pub(super) fn leave_open(&mut self, service: &ServiceName, event: &Event) {
         self.open += 1;
         let lanes = self.open_lanes.entry(service.clone()).or_default();
@@ -143,14 +143,14 @@ impl<'a> Writer<'a> {
         Some(self.open_lanes.get(service)?.get(key)?.1)
     }
 
-    /// Writes what waits; the store then has it.
+    /// Writes the pending commit, and returns the store.
     pub(super) fn flush(&mut self) -> Result<&mut SqliteStore, StoreError> {
         if !(self.target.go_on)() {
             return Err(StoreError::NotAStore("it was stopped, and nothing was written".to_owned()));
         }
         let next = Commit { sequence: self.commit.sequence + 1, term: self.commit.term, ..Commit::default() };
         let mut commit = std::mem::replace(&mut self.commit, next);
-        if let Some((book, salts)) = &mut self.separates {
+        if let Some((book, salts)) = &mut self.separator {
             book.separate_all(&mut commit.events, salts);
         }
         self.bytes = 0;
@@ -167,7 +167,7 @@ impl<'a> Writer<'a> {
         }
         for mut lane in lanes {
             if lane.parked.is_some() && self.first_open(&lane.service, &lane.key) == Some(lane.next_version) {
-                if self.separates.is_some() {
+                if self.separator.is_some() {
                     lane.parked.iter_mut().for_each(hide_reason);
                 }
                 self.commit.lanes.push(LaneChange::Put(lane));
@@ -175,26 +175,26 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// The events up to `taken` are from the sources.
+    /// Writes the origin, verifies the store, and gives it its name. The events up to `last_copied` are from the sources.
     pub(super) fn finish(
         mut self,
         origin: Origin,
-        taken: Position,
-        same: Option<ChainHead>,
+        last_copied: Position,
+        expected_head: Option<ChainHead>,
     ) -> Result<Made, StoreError> {
-        if self.names_keys && self.separates.is_some() {
-            self.say(Change::Forgotten(vec![Key::of(NEW_LOG)]).event(None))?;
+        if self.names_keys && self.separator.is_some() {
+            self.emit(Change::Forgotten(vec![Key::of(NEW_LOG)]).event(None))?;
         }
-        self.say(origin.event())?;
+        self.emit(origin.event())?;
         self.flush()?;
         let Self { file, completions, open, voided, .. } = self;
-        let head = file.name(|mut written| {
+        let head = file.publish(|mut written| {
             written.check()?;
-            let chain = written.verify_chain(same)?;
+            let chain = written.verify_chain(expected_head)?;
             chain.altered.map_or(Ok(chain.head), |it| {
                 Err(StoreError::Damaged(format!("position {} of the new store: {}", it.position, it.why)))
             })
         })?;
-        Ok(Made { events: taken.0, head, origin, completions, open, voided })
+        Ok(Made { events: last_copied.0, head, origin, completions, open, voided })
     }
 }

@@ -1,19 +1,19 @@
-//! What is meant as the address of a database, and how a text is shown that may hold one.
+//! Recognises text that is meant as the address of a database, and hides passwords in text that may hold one.
 
-/// The names with which libpq's and .NET's lists of `NAME=VALUE` are known for what they are.
+/// The names by which a libpq or .NET connection string (a list of `NAME=VALUE`) is recognised.
 const POSTGRES_NAMES: &[&str] =
     &["host", "hostaddr", "server", "port", "dbname", "database", "user", "username", "password", "service"];
 
-/// The names that stand before a password.
-const PASSWORDS: &[&str] = &["password", "pwd"];
+/// The names whose value is a password.
+const PASSWORD_NAMES: &[&str] = &["password", "pwd"];
 
-/// Without the quotes that a file of variables has left around it.
+/// Strips the quotes that a file of environment variables may have left around a value.
 pub(crate) fn unquoted(text: &str) -> &str {
     let text = text.trim();
     ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).map_or(text, str::trim)
 }
 
-/// Whether it is one in any form, also in one that cannot be used: nobody wants a file of such a name.
+/// Whether the text is an address in any form, even an unusable one, since nobody wants a file with such a name.
 pub(super) fn is_address(text: &str) -> bool {
     let text = unquoted(text).trim_start_matches(['"', '\'']).to_ascii_lowercase();
     if text.starts_with(['.', '/']) {
@@ -29,14 +29,14 @@ pub(super) fn is_address(text: &str) -> bool {
 /// The text with `…` for each password in it: behind the user of a URL, or behind a name such as `password=`.
 pub fn without_passwords(text: &str) -> String {
     let (mut shown, mut rest) = (String::new(), text);
-    while let Some(password) = [in_url(rest), named(rest)].into_iter().flatten().min_by_key(|range| range.start) {
+    while let Some(password) = [in_url(rest), by_name(rest)].into_iter().flatten().min_by_key(|range| range.start) {
         shown.extend([&rest[..password.start], "…"]);
         rest = &rest[password.end..];
     }
     shown + rest
 }
 
-/// It may hold anything, an `@` too, so it ends at the last one of its word.
+/// Finds the first password in a URL. A password may contain `@`, so it ends at the last `@` before any whitespace.
 fn in_url(text: &str) -> Option<std::ops::Range<usize>> {
     text.match_indices("://").find_map(|(at, mark)| {
         let start = at + mark.len();
@@ -49,7 +49,8 @@ fn in_url(text: &str) -> Option<std::ops::Range<usize>> {
     })
 }
 
-fn named(text: &str) -> Option<std::ops::Range<usize>> {
+/// Finds the first value of one of `PASSWORD_NAMES`, with its quotes if it has any.
+fn by_name(text: &str) -> Option<std::ops::Range<usize>> {
     text.match_indices('=').find_map(|(at, _)| {
         let before = text[..at].trim_end_matches(' ');
         let is_before = |name: &&str| {
@@ -59,7 +60,7 @@ fn named(text: &str) -> Option<std::ops::Range<usize>> {
                 .and_then(|at| before.get(at..))
                 .is_some_and(|it| it.eq_ignore_ascii_case(name))
         };
-        let value = Some(text[at + 1..].trim_start_matches(' ')).filter(|_| PASSWORDS.iter().any(is_before))?;
+        let value = Some(text[at + 1..].trim_start_matches(' ')).filter(|_| PASSWORD_NAMES.iter().any(is_before))?;
         let quoted = value.chars().next().filter(|first| matches!(first, '"' | '\''));
         let mut is_escaped = false;
         let length = value.char_indices().skip(usize::from(quoted.is_some())).find_map(|(index, letter)| {

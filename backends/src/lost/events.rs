@@ -1,7 +1,7 @@
-//! Which lost events come back, and at which positions and versions.
+//! Decides which lost events come back, and at which positions and versions.
 //!
 //! Positions change if an event is left out, or if the restore has repeated forgettings. The bus's own events that name
-//! positions follow that change.
+//! positions are adjusted to match.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,40 +21,40 @@ use serde_json::Value;
 use super::{Former, Scope, Summary, courier_of, kept::KeptSteps, keys, services};
 use crate::personal::list;
 
-/// The former log's events in the restored one.
+/// Where the former log's events go in the restored log.
 pub(super) struct Placement {
-    /// Those that are to be appended.
+    /// The events that are to be appended.
     pub(super) missing: Vec<Arc<Event>>,
-    /// Up to here no position changes.
+    /// Both logs are the same up to this position.
     pub(super) common: Position,
-    /// The later positions, by the former ones.
+    /// Maps each later position in the former log to its position in the restored log.
     pub(super) positions: BTreeMap<Position, Position>,
-    /// Empty unless it is a repair.
+    /// The steps that do not run again. Empty unless the scope is `Scope::Repair`.
     kept: KeptSteps,
 }
 
 impl Placement {
-    /// Where a former event is; none if it was left out.
+    /// The new position of a former event. `None` if it was left out.
     pub(super) fn position_of(&self, former: Position) -> Option<Position> {
         if former <= self.common { Some(former) } else { self.positions.get(&former).copied() }
     }
 
-    /// Where the log ends that ended at a former position.
+    /// The new position of the last event that is kept at or before this former position.
     pub(super) fn end_at(&self, former: Position) -> Position {
         self.positions.range(..=former).next_back().map_or(former.min(self.common), |(_, position)| *position)
     }
 
-    /// Whether a repair leaves it at the service's former handling of this event of the restored log.
+    /// Whether a repair keeps the service's former completion of this event of the restored log.
     pub(super) fn stays_handled(&self, service: &str, event: &Event) -> bool {
         event.position <= self.end_at(self.kept.end_of_lane(service, &event.key))
     }
 
     /// Corrects the positions in an event about a service.
-    fn follow_positions(&self, event: &mut Event) {
+    fn remap_positions(&self, event: &mut Event) {
         let data = if event.event_type.as_str() == MOVED {
             let Ok(mut moved) = event.data.to::<Moved>() else { return };
-            for made in &mut moved.moves {
-                (made.since, made.until) = (self.end_at(made.since), self.end_at(made.until));
+            for type_move in &mut moved.moves {
+                (type_move.since, type_move.until) = (self.end_at(type_move.since), self.end_at(type_move.until));
             }
             Data::of(&moved)
         } else {
@@ -74,11 +74,12 @@ pub(super) fn position_named_by(event: &Event) -> Option<Position> {
     event.data.to::<Value>().ok()?["position"].as_u64().map(Position)
 }
 
-/// Whether it has a cause, and is no timer's event. With a service as its source, a handler has produced it.
+/// Whether the event has a cause and is not a timer's event. If its source is a service, a handler has produced it.
 pub(super) fn is_effect(event: &Event) -> bool {
     event.causation.is_some() && !event.id.as_str().starts_with(timer::ID_PREFIX)
 }
 
+/// Selects the lost events that come back, and gives them their new positions and versions.
 pub(super) fn place(
     store: &mut dyn Reader,
     recovered: &Recovered,
@@ -94,34 +95,34 @@ pub(super) fn place(
     let mut placement = Placement { missing: Vec::new(), common: former.common, positions: BTreeMap::new(), kept };
     let (mut end, mut previous, mut is_same_log) = (recovered.position, former.common, true);
     for mut event in selected {
-        let was_at = event.position;
+        let old_position = event.position;
         if Change::of(&event).is_some_and(|change| listed.contains(&identity(event.time, &change))) {
             continue;
         }
-        is_same_log &= was_at == std::mem::replace(&mut previous, was_at).next();
+        is_same_log &= old_position == std::mem::replace(&mut previous, old_position).next();
         if let Some(known) = stored.get(&event.id) {
             if !placement.missing.is_empty() || known.time.0.abs_diff(event.time.0) > 1 {
-                return Err(gone_its_own_way(known));
+                return Err(diverged(known));
             }
-            placement.positions.insert(was_at, known.position);
+            placement.positions.insert(old_position, known.position);
             continue;
         }
         let head = heads.entry(event.key.clone()).or_default();
         (end, *head) = (end.next(), head.next());
         (event.position, event.version) = (end, *head);
-        // A client that finds its last event unchanged takes the whole log before it for the same.
-        if !is_same_log && end == was_at && event.key.as_str() != personal::KEY {
+        // A client whose last event is unchanged assumes that all earlier events are too. So change the time by a microsecond.
+        if !is_same_log && end == old_position && event.key.as_str() != personal::KEY {
             event.time = WallTime(event.time.0.saturating_add(1));
         }
-        placement.positions.insert(was_at, end);
-        placement.follow_positions(&mut event);
+        placement.positions.insert(old_position, end);
+        placement.remap_positions(&mut event);
         placement.missing.push(Arc::new(event));
     }
     check_continuation(store, former, &placement)?;
     Ok(placement)
 }
 
-/// The events that the log is to have, at their former positions.
+/// Selects the events that the restored log must have. They keep their former positions here.
 fn select(
     recovered: &Recovered,
     former: &Former<'_>,
@@ -180,20 +181,20 @@ pub(super) fn look_up(store: &mut dyn Reader, events: &[Arc<Event>]) -> Result<S
     for page in events.chunks(PAGE_EVENTS_MAX) {
         let ids: BTreeSet<_> = page.iter().flat_map(|it| it.causation.iter().chain([&it.id])).cloned().collect();
         let keys: BTreeSet<_> = page.iter().map(|event| event.key.clone()).collect();
-        let asked = LookUp { ids: Vec::from_iter(ids), heads: Vec::from_iter(keys), ..LookUp::default() };
-        let found = store.look_up(&asked)?;
+        let request = LookUp { ids: Vec::from_iter(ids), heads: Vec::from_iter(keys), ..LookUp::default() };
+        let found = store.look_up(&request)?;
         stored.extend(found.ids);
         versions.extend(found.heads.into_iter().map(|(key, head)| (key, head.version)));
     }
     Ok((stored, versions))
 }
 
-/// A restore repeats a declaration or forgetting under another id.
+/// Identifies a declaration or forgetting without its id, because a restore repeats it under another id.
 fn identity(time: WallTime, change: &Change) -> (WallTime, String) {
     (time, Data::of(change).as_str().to_owned())
 }
 
-/// Refuses to append behind an event that the former log never had: a lost timer would replace a later cancel.
+/// Refuses to append after an event that the former log never had: a lost timer would override a later cancel.
 fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placement: &Placement) -> Result<(), StoreError> {
     let Some(first) = placement.missing.first() else { return Ok(()) };
     let mut query = Query { newest_first: true, ..Query::default() };
@@ -207,10 +208,10 @@ fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placement: &P
     };
     let is_shared = last.position <= former.common && (former.overlaps || last.time <= first.time);
     let was_brought_back = placement.positions.values().any(|position| *position == last.position);
-    if is_shared || was_brought_back { Ok(()) } else { Err(gone_its_own_way(&last)) }
+    if is_shared || was_brought_back { Ok(()) } else { Err(diverged(&last)) }
 }
 
-fn gone_its_own_way(Event { position, event_type, key, .. }: &Event) -> StoreError {
+fn diverged(Event { position, event_type, key, .. }: &Event) -> StoreError {
     StoreError::NotAStore(format!(
         "nothing was brought back: the former log does not have this store's event at position {position} ({event_type} \
          on {key}) in that place, so it is another log, or the store was written to since the restore; restore the backup \

@@ -1,4 +1,4 @@
-//! The part of a former log behind what it shares with the restored one. That part is held in memory.
+//! The part of a former log after what it shares with the restored log. That part is held in memory.
 
 use std::{collections::VecDeque, fmt, sync::Arc};
 
@@ -11,29 +11,29 @@ use crate::copy::Source;
 
 /// Where lost events come from.
 pub struct Former<'a> {
-    /// Up to here both logs are the same, as far as it tells.
+    /// Both logs are the same up to this position, as far as the former log shows.
     pub(super) common: Position,
-    /// Whether it has shown that by an event.
+    /// Whether a shared event confirms `common`. An export may start later.
     pub(super) overlaps: bool,
-    /// What follows.
+    /// The events after `common`.
     pub(super) events: Vec<Arc<Event>>,
-    /// Positions behind `common` that it passes over.
+    /// The number of positions after `common` that an export lacks.
     pub(super) gaps: u64,
-    /// The latest that it shows.
+    /// The latest term that the former log shows.
     pub(super) term: Term,
-    /// Only a store has completions, and records of services.
+    /// `None` for an export. Only a store has completions, and records of services.
     pub(super) store: Option<&'a mut dyn Reader>,
     pub(super) services: Vec<ServiceRecord>,
 }
 
 impl<'a> Former<'a> {
-    /// Of a store in a file or a database.
+    /// Reads from a store in a file or a database.
     pub fn of_source(source: &'a mut Source, restored: &mut dyn Reader) -> Result<Self, StoreError> {
         let services = source.standing().services.clone();
         Self::of_store(source.reader(), services, restored)
     }
 
-    /// Of a store with these services. What the backup has is hardly read, so it may be damaged.
+    /// Reads from a store with these services. The part that the backup has is hardly read, so that part may be damaged.
     pub fn of_store(
         store: &'a mut dyn Reader,
         services: Vec<ServiceRecord>,
@@ -49,7 +49,7 @@ impl<'a> Former<'a> {
         Ok(Self { common, overlaps: true, events, gaps: 0, term: store.current_term()?, store: Some(store), services })
     }
 
-    /// Of exported events, whose positions ascend from 1 or later.
+    /// Reads from exported events, whose positions ascend from 1 or later.
     pub fn of_export(
         exported: impl IntoIterator<Item = Result<Arc<Event>, StoreError>>,
         restored: &mut dyn Reader,
@@ -61,7 +61,7 @@ impl<'a> Former<'a> {
             if events.is_empty() {
                 own.drain(..own.partition_point(|it| it.position < event.position));
                 if own.is_empty() {
-                    own = restored.query(&from(event.position, 0))?.events.into();
+                    own = restored.query(&query_from(event.position, 0))?.events.into();
                 }
                 if own.front().is_some_and(|own| is_same(own, &event)) {
                     shared = Some(event.position);
@@ -90,13 +90,13 @@ impl fmt::Debug for Former<'_> {
     }
 }
 
-/// Goes back from the end of the shorter log, since the backup is nearly always the beginning of the former one.
+/// Finds the last shared position. It searches from the end of the shorter log, as a backup is nearly always a prefix.
 fn last_shared(former: &mut dyn Reader, restored: &mut dyn Reader) -> Result<Position, StoreError> {
     let (mut shared, mut differs) = (0, end_of(former)?.min(end_of(restored)?).0 + 1);
     let mut stride = 1;
     while shared + 1 < differs {
         let middle = differs.saturating_sub(stride).max(u64::midpoint(shared, differs));
-        let query = from(Position(middle), 1);
+        let query = query_from(Position(middle), 1);
         match (former.query(&query)?.events.first(), restored.query(&query)?.events.first()) {
             (Some(one), Some(other)) if is_same(one, other) => shared = middle,
             _ => (differs, stride) = (middle, stride.saturating_mul(2)),
@@ -109,7 +109,7 @@ fn end_of(log: &mut dyn Reader) -> Result<Position, StoreError> {
     Ok(log.query(&Query { newest_first: true, limit: 1, ..Query::default() })?.read_at)
 }
 
-fn from(position: Position, limit: usize) -> Query {
+fn query_from(position: Position, limit: usize) -> Query {
     Query { cursor: Some(Position(position.0 - 1)), limit, ..Query::default() }
 }
 

@@ -1,7 +1,7 @@
-//! Which of the events that are open in the restored store were handled in the former one.
+//! Finds which of the events that are open in the restored store were handled in the former one.
 //!
-//! A store has its completions. An export shows only what they produced, and what was skipped. Since a lane is handled in
-//! order, the events before such a one were handled too. Those behind the last one are delivered again.
+//! A store has its completions. An export shows only what handlers produced, and what was skipped. Since a lane is handled
+//! in order, the earlier events of that lane were handled too. Events after the last such evidence are delivered again.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,12 +17,12 @@ use super::{
     services::{Service, service_of},
 };
 
-/// Stands in a completion in the place of an instance that an export does not name.
+/// The instance name in a completion that is inferred from an export, which names no instances.
 const RESTORED_BY: &str = "$restore";
 
 type Open = BTreeMap<Position, Arc<Event>>;
 
-/// Adds a row for each completion, behind what it produced and behind those before it in its lane. Returns how many
+/// Adds a row for each completion, after what it produced and after the earlier ones of its lane. Returns how many
 /// deliveries of each type an export leaves in doubt. Calls are not among them, since each has a response.
 pub(super) fn carry_over(
     store: &mut dyn Reader,
@@ -50,8 +50,8 @@ pub(super) fn carry_over(
             let own = completion.produced.iter().copied().fold(completion.position, Position::max);
             let at = *lanes.entry(completion.key.clone()).and_modify(|at| *at = own.max(*at)).or_insert(own);
             if let Some(lane) = service.lanes.get(&completion.key) {
-                let freed = LaneRecord { failures: 0, parked: None, ..lane.clone() };
-                rows.extend((freed != *lane).then_some((at, Row::Lane(LaneChange::Put(freed)))));
+                let unparked = LaneRecord { failures: 0, parked: None, ..lane.clone() };
+                rows.extend((unparked != *lane).then_some((at, Row::Lane(LaneChange::Put(unparked)))));
             }
             open.remove(&completion.position);
             rows.push((at, Row::Completion(completion)));
@@ -101,6 +101,7 @@ fn open_events(store: &mut dyn Reader, service: &Service, placement: &Placement)
     Ok(open)
 }
 
+/// Reads a service's completions of the open events from the former store, and maps them to the new positions.
 fn recorded(
     former: &mut dyn Reader,
     service: &ServiceName,
@@ -123,6 +124,7 @@ fn recorded(
     Ok(completions)
 }
 
+/// Infers a service's completions of the open events from an export.
 fn inferred(ServiceRecord { name, types, .. }: &ServiceRecord, open: &Open, placement: &Placement) -> Vec<Completion> {
     let mut effects = BTreeMap::<&EventId, Vec<&Event>>::new();
     let mut skipped_at = BTreeMap::new();

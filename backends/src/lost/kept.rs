@@ -1,4 +1,4 @@
-//! The steps of handlers that a repair does not undo.
+//! Finds the steps of handlers that a repair does not undo. Such steps and their events are said to *stay*.
 //!
 //! A call cannot be taken back, and its provider may have forgotten its idempotency key. A handler that ran again would ask
 //! for it a second time. So every call stays, with or without a response, and so does what has led to it:
@@ -6,7 +6,7 @@
 //! * A step stays whole, with its completion and the event that it has handled.
 //! * If an event stays, so does the step that has produced it.
 //! * A lane is handled in order. If a step stays, so do the earlier events and steps of its lane.
-//! * A call may rest on the state of its key. If its cause is not on that key, the caller's lane there stays up to the call.
+//! * A call may depend on the state of its key. If its cause is not on that key, the caller's lane there stays up to the call.
 //! * A timer stays from its request to its end: the step that has cancelled or replaced it, or in which its service has handled its event.
 //!   Otherwise it would be overdue, and overtake the events that are produced again.
 
@@ -31,8 +31,8 @@ pub(super) struct KeptSteps(BTreeMap<String, BTreeMap<Key, Position>>);
 impl KeptSteps {
     /// `stored` has the causes that the former log shares with the restored one.
     pub(super) fn find(recovered: &Recovered, former: &Former<'_>, stored: &BTreeMap<EventId, Arc<Event>>) -> Self {
-        let mut index = Index::of(former, stored);
-        index.note_declared_types(recovered, former);
+        let mut index = Index::new(former, stored);
+        index.add_declared_types(recovered, former);
         let calls = former.events.iter().filter(|event| courier_of(event).is_some());
         let mut search = Search { index: &index, kept: Self::default(), pending: calls.map(Arc::as_ref).collect() };
         let mut visited = BTreeSet::new();
@@ -49,7 +49,7 @@ impl KeptSteps {
         self.0.get(service).and_then(|lanes| lanes.get(key)).copied().unwrap_or(Position::ZERO)
     }
 
-    /// Whether the step stays in which a service has handled this event of the former log.
+    /// Whether the step in which a service has handled this event of the former log stays.
     pub(super) fn has(&self, service: &str, handled: &Event) -> bool {
         handled.position <= self.end_of_lane(service, &handled.key)
     }
@@ -64,12 +64,12 @@ struct Index<'a> {
     produced: BTreeMap<(&'a str, &'a EventId), Vec<&'a Event>>,
     /// The types that each service has taken at any time since the backup.
     types: BTreeMap<&'a str, BTreeSet<EventType>>,
-    /// Leads from the request for a timer to the event that has ended it, and back.
+    /// Links the request for a timer with the event that has ended it, in both directions.
     timer_links: BTreeMap<&'a EventId, Vec<&'a Event>>,
 }
 
 impl<'a> Index<'a> {
-    fn of(former: &'a Former<'_>, stored: &'a BTreeMap<EventId, Arc<Event>>) -> Self {
+    fn new(former: &'a Former<'_>, stored: &'a BTreeMap<EventId, Arc<Event>>) -> Self {
         let mut index = Self::default();
         let shared = stored.values().filter(|event| event.position <= former.common);
         for event in shared.chain(&former.events) {
@@ -100,14 +100,14 @@ impl<'a> Index<'a> {
         }
     }
 
-    fn note_declared_types(&mut self, recovered: &'a Recovered, former: &'a Former<'_>) {
+    fn add_declared_types(&mut self, recovered: &'a Recovered, former: &'a Former<'_>) {
         for service in recovered.services.iter().chain(&former.services) {
             let types = service.types.iter().map(|taken| taken.event_type.clone());
             self.types.entry(service.name.as_str()).or_default().extend(types);
         }
         for event in former.events.iter().filter(|event| event.event_type.as_str() == TYPES_CHANGED) {
             if let Some(service) = service_of(event) {
-                self.types.entry(service).or_default().extend(Change::of(event).into_named_types());
+                self.types.entry(service).or_default().extend(Change::parse(event).into_named_types());
             }
         }
     }
@@ -125,7 +125,7 @@ impl<'a> Index<'a> {
 struct Search<'a> {
     index: &'a Index<'a>,
     kept: KeptSteps,
-    /// Events that stay, and whose consequences are not drawn yet.
+    /// Events that stay, and that `keep_event` has not processed yet.
     pending: Vec<&'a Event>,
 }
 

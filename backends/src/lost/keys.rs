@@ -1,5 +1,5 @@
-//! Calls whose idempotency keys follow from their places in their steps, as up to 0.3.0, or from the places of their causes,
-//! as in 0.4.0. If handlers of today come to such a call again, it gets another key.
+//! Detects calls whose idempotency key is derived *by place*: from the call's index in its step (up to version 0.3.0), or
+//! from that of its cause (in 0.4.0). If a current handler asks for such a call again, the call gets another key.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use serde_json::Value;
 
 use super::courier_of;
 
-/// Whether these services may have made such calls behind the end of this log. Only the latest calls of a courier rule
-/// that out.
+/// Whether these services may have made calls with keys by place after the end of this log. Only the latest calls of
+/// each courier can rule that out.
 pub fn may_have_keys_by_place(log: &mut dyn Reader, services: &[ServiceRecord]) -> Result<bool, StoreError> {
     let taken = services.iter().flat_map(|service| &service.types).map(|taken| &taken.event_type);
     for event_type in taken.filter(|it| it.as_str().starts_with(CALL_REQUESTED)) {
@@ -38,8 +38,8 @@ pub(super) fn has_key_by_place(event: &Event) -> bool {
     courier_of(event).is_some() && event.attributes.get(PLACE).is_none() && event.data.to().is_ok_and(has_no_key)
 }
 
-/// Whether these services may have made calls behind the end of this log whose causes had no lineage. Any service can be in
-/// the chain that leads to a call, so only the latest events of every one rule that out.
+/// Whether these services may have made calls after the end of this log whose causes had no lineage. Any service can be in
+/// the chain that leads to a call, so only the latest events of every service can rule that out.
 #[doc(hidden)]
 pub fn may_have_causes_by_place(log: &mut dyn Reader, services: &[ServiceRecord]) -> Result<bool, StoreError> {
     let mut taken = services.iter().flat_map(|service| &service.types);

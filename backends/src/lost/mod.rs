@@ -1,22 +1,22 @@
-//! Brings back what a restored backup lacks, from the former store or from an export.
+//! Brings back what a restored backup lacks, from the *former log*: the store that the backup replaced, or an export.
 //!
 //! * It writes to a store that no bus is using, so no timer fires and no call is made before it is done.
 //! * Events keep their order, ids and times. Timers are a fold over the log, so they are set, moved and cancelled as before.
 //! * What a service has handled stays handled. A handler that ran again would see a later state: it could leave out a charge
 //!   that was made, or ask for it under another key. [`Scope::Repair`] lets only those steps run again that have led to no call.
 //! * A value that either log has forgotten is not written.
-//! * Nothing is written to a log that has gone its own way since the restore.
-//! * Each commit has whole steps, and what the log has already is passed over. So it can be interrupted, and repeated.
+//! * Nothing is written to a log that has diverged from the former log since the restore.
+//! * Each commit has whole steps, and what the log already has is skipped. So the work can be interrupted and repeated.
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `former` | the part of the former log behind what both logs share |
-//! | `events` | which of its events come back, and where |
-//! | `kept` | the steps that a repair does not undo |
-//! | `values` | their personal values |
-//! | `services` | what services take |
-//! | `handled` | what they have handled |
-//! | `keys` | calls whose idempotency keys a handler would not derive again |
+//! | `former` | reads the part of the former log after what both logs share |
+//! | `events` | decides which of its events come back, and at which positions |
+//! | `kept` | finds the steps that a repair does not undo |
+//! | `values` | protects the personal values of those events |
+//! | `services` | restores the event types that services take |
+//! | `handled` | restores the completions |
+//! | `keys` | finds calls whose idempotency keys a handler would not derive again |
 
 mod events;
 mod former;
@@ -48,18 +48,18 @@ pub use self::{
 };
 use crate::page::size_of_event;
 
-/// A commit ends with the step that brings it to so many rows, or bytes.
+/// A commit ends with the step that brings it to this many rows, or to `COMMIT_BYTES`.
 const COMMIT_ROWS: usize = 2_000;
 const COMMIT_BYTES: usize = 4 << 20;
 
-/// Each term that is passed over takes a write.
+/// How many terms the store may be behind the former log. Skipping a term takes one write.
 const TERMS_BEHIND_MAX: u64 = 100_000;
 
 /// What comes back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Scope {
-    /// All events, and that services have handled them.
+    /// All events, and their completions.
     Everything,
     /// The events that no handler has produced. Services handle them again.
     Inputs,
@@ -94,7 +94,7 @@ pub struct Summary {
     pub causes_by_place: u64,
     /// Events of handlers that a repair has not undone, by service and type. Calls and bookkeeping are not counted.
     pub kept: BTreeMap<Source, BTreeMap<EventType, u64>>,
-    /// Positions that an export passes over.
+    /// The number of positions that are missing from an export.
     pub gaps: u64,
     /// Deliveries of which an export does not show whether they were handled, by the types of their events.
     pub in_doubt: BTreeMap<EventType, u64>,
@@ -102,8 +102,8 @@ pub struct Summary {
     pub may_lack_types: Vec<ServiceName>,
 }
 
-/// Appends what the former log has and the store lacks. `recovered` is from the store's last recovery. `go_on` is told
-/// each durable commit; if it returns false before the last one, the result is none.
+/// Appends what the former log has and the store lacks. `recovered` is from the store's last recovery. `on_commit` is
+/// called after each durable commit. If it returns false before the last one, the work stops and the result is `None`.
 ///
 /// # Errors
 /// [`StoreError::NotAStore`] if the former log does not continue the store's. No event is written then.
@@ -112,24 +112,24 @@ pub fn bring_back(
     recovered: &Recovered,
     former: &mut Former<'_>,
     (scope, salts): (Scope, Salts),
-    go_on: &mut dyn FnMut(&Commit) -> bool,
+    on_commit: &mut dyn FnMut(&Commit) -> bool,
 ) -> Result<Option<Summary>, StoreError> {
     let mut summary = Summary { position: recovered.position, gaps: former.gaps, ..Summary::default() };
     let mut placed = events::place(store, recovered, former, scope, &mut summary)?;
     values::protect(store, &mut placed.missing, salts)?;
     let mut rows = Vec::new();
-    let services = services::follow(store, recovered, former, &placed, &mut rows)?;
+    let services = services::replay(store, recovered, former, &placed, &mut rows)?;
     summary.may_lack_types = services.iter().filter(|it| it.may_lack_types).map(|it| it.record.name.clone()).collect();
     summary.in_doubt = handled::carry_over(store, &services, former, (&placed, scope), &mut rows)?;
 
-    let term = pass_term(store, recovered.term, former.term)?;
+    let term = advance_term(store, recovered.term, former.term)?;
     let commits = into_commits(&placed.missing, rows, recovered.position);
     let last = commits.len() as u64;
     for (commit, sequence) in commits.into_iter().zip(1..) {
         let commit = Commit { sequence, term, ..commit };
         store.commit(&commit)?;
         summary.count(&commit);
-        if !go_on(&commit) && sequence < last {
+        if !on_commit(&commit) && sequence < last {
             return Ok(None);
         }
     }
@@ -154,7 +154,7 @@ impl Summary {
     }
 }
 
-/// What is written beside the log, in the commit that brings the log to a position.
+/// Records to write besides events. Each goes into the commit that brings the log to its position.
 type Rows = Vec<(Position, Row)>;
 
 enum Row {
@@ -168,13 +168,13 @@ fn courier_of(event: &Event) -> Option<&str> {
     event.event_type.as_str().strip_prefix(CALL_REQUESTED)
 }
 
-/// Whether two events that follow each other may have been accepted together.
-fn are_of_one_step(one: &Arc<Event>, next: &Arc<Event>) -> bool {
+/// Whether two consecutive events may have been accepted together.
+fn is_same_step(one: &Arc<Event>, next: &Arc<Event>) -> bool {
     (one.time, &one.correlation) == (next.time, &next.correlation)
 }
 
-/// Takes a term beyond those of the former log, since the ids of the bus's own events hold theirs.
-fn pass_term(store: &mut dyn Store, mut term: Term, former: Term) -> Result<Term, StoreError> {
+/// Advances the store beyond the former log's term, since the ids of the bus's own events contain their term.
+fn advance_term(store: &mut dyn Store, mut term: Term, former: Term) -> Result<Term, StoreError> {
     if former.0.saturating_sub(term.0) > TERMS_BEHIND_MAX {
         return Err(StoreError::NotAStore(format!(
             "the former log has come to term {former}, and this store only to {term}; put the backup in place with \
@@ -191,7 +191,7 @@ fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Com
     rows.sort_by_key(|(position, _)| *position);
     let mut rows = VecDeque::from(rows);
     let (mut commits, mut commit, mut bytes) = (Vec::new(), Commit::default(), 0);
-    let mut steps = events.chunk_by(are_of_one_step);
+    let mut steps = events.chunk_by(is_same_step);
     loop {
         let through = match rows.front() {
             Some((position, _)) if *position <= end => *position,
@@ -202,8 +202,8 @@ fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Com
                 step[step.len() - 1].position
             }
         };
-        let due = rows.partition_point(|(position, _)| *position <= through);
-        for (_, row) in rows.drain(..due) {
+        let ready = rows.partition_point(|(position, _)| *position <= through);
+        for (_, row) in rows.drain(..ready) {
             match row {
                 Row::Service(service) => commit.services.push(service),
                 Row::Lane(change) => commit.lanes.push(change),

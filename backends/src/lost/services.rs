@@ -1,7 +1,7 @@
-//! Services that have registered since the backup, or have changed their types.
+//! Restores services that have registered since the backup, or have changed their event types.
 //!
 //! A registration does not list its types, and an instance that adds one gets only its later events. So with an export, a new
-//! courier gets the type of its calls. Any other new service gets the types that had an effect, and the operator is told.
+//! courier gets the type of its calls. Any other new service gets the types that had an effect, and the operator is warned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,13 +19,13 @@ use crate::forks::former_types::{Change, TYPES_CHANGED};
 
 pub(super) const REGISTERED: &str = "$ServiceRegistered";
 
-/// A service as it is when all events are back.
+/// A service's state once all events are restored.
 pub(super) struct Service {
     pub(super) record: ServiceRecord,
-    /// What it takes in the backup.
+    /// The types that it takes in the backup.
     pub(super) types_before: Vec<Taken>,
     pub(super) lanes: BTreeMap<Key, LaneRecord>,
-    /// It may have taken further types.
+    /// Whether it may have taken further types, which an export does not show.
     pub(super) may_lack_types: bool,
 }
 
@@ -35,7 +35,7 @@ pub(super) fn service_of(event: &Event) -> Option<&str> {
 }
 
 /// Returns all services, and adds a row for each change.
-pub(super) fn follow(
+pub(super) fn replay(
     store: &mut dyn Reader,
     recovered: &Recovered,
     former: &Former<'_>,
@@ -59,7 +59,7 @@ pub(super) fn follow(
             lanes: BTreeMap::new(),
             may_lack_types: false,
         });
-        let change = Change::of(event);
+        let change = Change::parse(event);
         let types = if let Some(last) = former.services.iter().find(|service| service.name == name) {
             last.types.iter().map(|it| (it.event_type.clone(), placement.end_at(it.since))).collect()
         } else if event.event_type.as_str() == REGISTERED {
@@ -72,13 +72,14 @@ pub(super) fn follow(
             let before = service.record.types.iter().map(|it| (it.event_type.clone(), it.since)).collect();
             change.applied_to(&before, event.position)
         };
-        service.take(types, event.position, rows);
+        service.set_types(types, event.position, rows);
     }
     Ok(services.into_values().collect())
 }
 
 impl Service {
-    fn take(&mut self, types: BTreeMap<EventType, Position>, at: Position, rows: &mut Rows) {
+    /// Replaces the types. If a new one starts before the frontier, the frontier moves back and all lanes start over.
+    fn set_types(&mut self, types: BTreeMap<EventType, Position>, at: Position, rows: &mut Rows) {
         let types: Vec<_> = types.into_iter().map(|(event_type, since)| Taken { event_type, since }).collect();
         let earliest = types.iter().filter(|it| !self.record.types.contains(it)).map(|it| it.since).min();
         if let Some(since) = earliest.filter(|since| *since < self.record.frontier) {
@@ -93,7 +94,7 @@ impl Service {
     }
 }
 
-/// The type that it takes, if it is named as the courier of another service.
+/// The event type of a courier's calls. `None` unless its name is `CALLER.NAME` for a known service `CALLER`.
 fn type_of_calls(courier: &ServiceName, recovered: &Recovered, former: &Former<'_>) -> Option<EventType> {
     let in_backup = recovered.services.iter().map(|service| service.name.as_str());
     let mut callers = in_backup.chain(former.events.iter().filter_map(|event| service_of(event)));

@@ -1,4 +1,4 @@
-//! The personal values of events that come back.
+//! Protects the personal values of restored events.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,12 +8,12 @@ use dacapo_core::{
     store::{Reader, StoreError},
 };
 
-use super::are_of_one_step;
+use super::is_same_step;
 use crate::personal::list;
 
-/// Moves the values out of events that have them in clear, as those of an export do, and drops the forgotten ones.
+/// Moves the values out of events that have them in clear text, as those of an export do, and drops the forgotten ones.
 ///
-/// The restore may have repeated a forgetting and its lifting before these events. So the times decide which values it meant.
+/// The restore may have repeated a forgetting and its lifting before these events. So times decide which values it covers.
 pub(super) fn protect(store: &mut dyn Reader, events: &mut [Arc<Event>], mut salts: Salts) -> Result<(), StoreError> {
     let (listed, _) = list::of_log(|query| store.query(query))?;
     let lost = events.iter().filter_map(|event| Some((event.time, Change::of(event)?)));
@@ -24,7 +24,7 @@ pub(super) fn protect(store: &mut dyn Reader, events: &mut [Arc<Event>], mut sal
         }
     }
     let mut book = Book::read(store)?;
-    for step in events.chunk_by_mut(are_of_one_step) {
+    for step in events.chunk_by_mut(is_same_step) {
         if !book.is_empty() && step.iter().all(|event| personal::parts(event).is_empty()) {
             book.separate_all(step, &mut salts);
         }

@@ -1,4 +1,4 @@
-//! What the store in memory holds, and how a commit gets into it: checked whole, then applied whole.
+//! The contents of the in-memory store. A commit is first checked completely, and then applied completely.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,15 +18,15 @@ use dacapo_core::{
 #[derive(Debug, Clone, Default)]
 pub(super) struct Chain {
     pub(super) head: KeyHead,
-    /// The position of version n at n - 1.
+    /// The position of version `n` is at index `n - 1`.
     pub(super) positions: Vec<Position>,
 }
 
-/// Everything.
+/// All data of the store.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemoryLog {
     pub(super) term: Term,
-    /// Position p at p - 1.
+    /// The event at position `p` is at index `p - 1`.
     pub(super) events: Vec<Arc<Event>>,
     pub(super) ids: Unordered<EventId, Position>,
     pub(super) keys: BTreeMap<Key, Chain>,
@@ -39,13 +39,13 @@ pub(super) struct MemoryLog {
 }
 
 impl MemoryLog {
-    /// A digest of everything; what follows from the events is left out.
+    /// A digest of the contents, without the indexes that are derived from the events.
     pub(super) fn digest(&self) -> u64 {
         let Self { term, events, ids: _, keys: _, completions, services, lanes, timers: _, timers_by_due: _ } = self;
         digest_of(0, &(term, events, completions, services, lanes))
     }
 
-    /// Where it ends.
+    /// The position of the last event.
     pub(super) fn end(&self) -> Position {
         Position(self.events.len() as u64)
     }
@@ -178,6 +178,6 @@ impl MemoryLog {
     }
 }
 
-fn violation(sentence: String) -> Result<(), StoreError> {
-    Err(StoreError::Violation(sentence))
+fn violation(message: String) -> Result<(), StoreError> {
+    Err(StoreError::Violation(message))
 }

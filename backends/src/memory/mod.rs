@@ -22,7 +22,7 @@ use dacapo_core::{
 
 use log::MemoryLog;
 
-/// A handle on a store in memory; clones and readers are handles on the same one. It lives as long as one of them.
+/// A handle on a store in memory. Clones and readers share the store, which lives as long as any of them.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryStore {
     log: Arc<Mutex<MemoryLog>>,
@@ -34,7 +34,7 @@ impl MemoryStore {
         Self::default()
     }
 
-    /// A second store with the same contents, which goes its own way from here: an engine that branches needs it.
+    /// An independent copy of the store, for an engine that explores several branches.
     #[must_use]
     pub fn fork(&self) -> Self {
         Self { log: Arc::new(Mutex::new(self.lock().clone())) }
@@ -45,7 +45,7 @@ impl MemoryStore {
         self.lock().digest()
     }
 
-    /// A panic of another holder leaves the log whole, since a commit is checked before any of it is applied.
+    /// Ignores poisoning. A panic leaves the log consistent, since a commit is checked before any of it is applied.
     fn lock(&self) -> MutexGuard<'_, MemoryLog> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! How the store in memory answers: by walking the log, or one key of it, and leaving out what was not asked for.
+//! The reads of the in-memory store. Each scans the log, or one key of it, and filters the events.
 
 use std::{ops::Bound, sync::Arc};
 
@@ -62,12 +62,12 @@ impl MemoryLog {
             }
             Read::Key { key, after, types, limit } => {
                 let mut room = Room::new(*limit);
-                let events = room.fill(self.of_key(key, *after).filter(|event| is_of(event, types)));
+                let events = room.fill(self.of_key(key, *after).filter(|event| has_type(event, types)));
                 Page::Key { events, head: self.version_of(key), read_at: self.end(), more: room.is_full() }
             }
             Read::Log { after, types, limit } => {
                 let mut room = Room::new(*limit);
-                let events = room.fill(self.after(*after).filter(|event| is_of(event, types)));
+                let events = room.fill(self.after(*after).filter(|event| has_type(event, types)));
                 let last = events.last().map(|event| event.position);
                 let through = last.filter(|_| room.is_full()).unwrap_or_else(|| self.end());
                 Page::Log { events, through, more: room.is_full() }
@@ -86,7 +86,7 @@ impl MemoryLog {
         }
     }
 
-    /// Of these events, those that the service takes and has not ended.
+    /// A page of those `events` that the service takes and has not completed.
     fn undone<'a>(
         &'a self,
         service: &ServiceName,
@@ -124,13 +124,13 @@ impl MemoryLog {
     pub(super) fn query(&self, query: &Query) -> QueryPage {
         let mut room = Room::new(query.limit);
         let cursor = query.cursor;
-        let asked_for = |event: &&Arc<Event>| matches(query, event);
+        let is_match = |event: &&Arc<Event>| matches(query, event);
         let mut found: Vec<_> = if query.newest_first {
             let before = cursor.unwrap_or(Position(u64::MAX));
             let events = self.events.iter().rev().skip_while(|event| event.position >= before);
-            events.filter(asked_for).take(page_limit(query.limit) + 1).collect()
+            events.filter(is_match).take(page_limit(query.limit) + 1).collect()
         } else {
-            self.after(cursor.unwrap_or_default()).filter(asked_for).take(page_limit(query.limit) + 1).collect()
+            self.after(cursor.unwrap_or_default()).filter(is_match).take(page_limit(query.limit) + 1).collect()
         };
         let events = room.fill(found.iter().copied());
         found.drain(..events.len());
@@ -138,13 +138,13 @@ impl MemoryLog {
         QueryPage { events, next, read_at: self.end() }
     }
 
-    /// The log behind a position.
+    /// The events after a position.
     fn after(&self, position: Position) -> impl Iterator<Item = &Arc<Event>> {
         let skipped = usize::try_from(position.0).unwrap_or(usize::MAX).min(self.events.len());
         self.events[skipped..].iter()
     }
 
-    /// A key's events behind a version.
+    /// A key's events after a version.
     fn of_key(&self, key: &Key, after: Version) -> impl Iterator<Item = &Arc<Event>> {
         let positions = self.keys.get(key).map_or(&[][..], |chain| &chain.positions[..]);
         let skipped = usize::try_from(after.0).unwrap_or(usize::MAX).min(positions.len());
@@ -152,7 +152,7 @@ impl MemoryLog {
     }
 }
 
-fn is_of(event: &Event, types: &[EventType]) -> bool {
+fn has_type(event: &Event, types: &[EventType]) -> bool {
     types.is_empty() || types.contains(&event.event_type)
 }
 
@@ -161,7 +161,7 @@ fn matches(query: &Query, event: &Event) -> bool {
     let Query { cursor: _, key, types, correlation, causation, source, id, from, until, newest_first: _, limit: _ } =
         query;
     key.as_ref().is_none_or(|key| event.key == *key)
-        && is_of(event, types)
+        && has_type(event, types)
         && correlation.as_ref().is_none_or(|correlation| event.correlation == *correlation)
         && causation.as_ref().is_none_or(|causation| event.causation.as_ref() == Some(causation))
         && source.as_ref().is_none_or(|source| event.source == *source)

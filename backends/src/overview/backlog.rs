@@ -1,7 +1,8 @@
-//! Counts the events that services are not done with, at a bounded cost.
+//! Counts the events that services have not completed, at a bounded cost.
 //!
-//! Events in the bus's memory cost nothing. The others are in stretches of the log: one for each spilled lane, and one past
-//! what the service has loaded. The stretches are read in turns from one budget, so a long backlog hides no short one.
+//! Events in the bus's memory cost nothing. The others are in *stretches* of the log: one for each lane that was spilled
+//! from memory, and one after what the service has loaded. The stretches are read round-robin from one budget, so that
+//! a long backlog hides no short one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,15 +19,15 @@ use crate::page::size_of_event;
 /// What one overview may read. A scrape comes every few seconds, and shares the store's readers with the bus.
 pub(super) const BUDGET: Budget = Budget { events: 20_000, lanes: 256 };
 
-/// An event counts against the budget once for each so many bytes.
+/// An event costs one unit of the budget for each block of this many bytes.
 const EVENT_BYTES: usize = 1_024;
 
-/// For all services together.
+/// The limits on reading, for all services together.
 #[derive(Clone, Copy)]
 pub(super) struct Budget {
-    /// Beyond these, only the first event of each stretch is read.
+    /// The events to read. Once they are used up, only the first event of each stretch is read.
     events: usize,
-    /// Each spilled lane takes a read of its own.
+    /// The spilled lanes to read. Each takes a read of its own.
     lanes: usize,
 }
 
@@ -42,13 +43,13 @@ pub(super) struct Backlog {
     lanes_read: usize,
 }
 
-/// Where reading goes on.
+/// The unread part of a stretch.
 enum Stretch {
     Lane { key: Key, after: Version },
     Rest { after: Position },
 }
 
-/// A stretch of the service with this index.
+/// A pending read of a stretch. `service` is the service's index.
 struct Turn {
     service: usize,
     stretch: Stretch,
@@ -159,7 +160,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{MemoryStore, overview::at_once};
+    use crate::{MemoryStore, overview::run_now};
 
     /// Ten keys with ten `Often` each, in turns, and then one `Seldom`.
     fn store() -> MemoryStore {
@@ -192,7 +193,7 @@ mod tests {
     }
 
     fn counted(services: &[ServiceFacts], events: usize, lanes: usize) -> Vec<(usize, bool)> {
-        let backlogs = at_once(count(&mut Log::Store(&mut store()), services, Position(101), Budget { events, lanes }));
+        let backlogs = run_now(count(&mut Log::Store(&mut store()), services, Position(101), Budget { events, lanes }));
         backlogs.unwrap().iter().map(|backlog| (backlog.events, backlog.capped)).collect()
     }
 

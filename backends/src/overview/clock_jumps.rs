@@ -1,6 +1,6 @@
-//! Noticing that the wall clock of a bus has jumped against its monotonic one.
+//! Detects that the wall clock of a bus has jumped relative to its monotonic clock.
 //!
-//! Timers follow the wall clock, so a wrong one fires them for good, however soon it is corrected. A jump is only told:
+//! Timers follow the wall clock, so a wrong one fires them for good, however soon it is corrected. A jump is only reported:
 //! the bus cannot know whether the time before it or after it is right.
 
 use std::{collections::VecDeque, fmt, time::Duration};
@@ -9,19 +9,19 @@ use dacapo_core::{Now, Position, Timestamp, duration};
 use serde::{Deserialize, Serialize};
 
 /// A smaller jump is an ordinary correction.
-const LARGE: Duration = Duration::from_secs(10);
+const MIN_JUMP: Duration = Duration::from_secs(10);
 
 /// A jump is shown for as long as a failed timer is.
 const SHOWN_FOR: Duration = Duration::from_secs(2 * 86_400);
 
 /// Only the latest jumps are kept. The log has all.
-const KEPT_MAX: usize = 8;
+const JUMPS_MAX: usize = 8;
 
 /// The wall clock of a bus has jumped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClockJump {
-    /// By how much.
+    /// The size of the jump.
     pub by_ms: u64,
     /// It has jumped to a later time.
     pub is_forward: bool,
@@ -46,11 +46,11 @@ impl fmt::Display for ClockJump {
     }
 }
 
-/// Compares each time that a bus acts on with the one before.
+/// Detects jumps by comparing each clock reading that a bus acts on with the previous one.
 #[derive(Debug, Default)]
 pub(crate) struct ClockWatch {
     last: Option<Now>,
-    kept: VecDeque<(Timestamp, ClockJump)>,
+    jumps: VecDeque<(Timestamp, ClockJump)>,
     /// All jumps since the server's start.
     pub(crate) count: u64,
 }
@@ -60,23 +60,23 @@ impl ClockWatch {
     pub(crate) fn observe(&mut self, now: Now, end: impl FnOnce() -> Position) -> Option<ClockJump> {
         let last = self.last.replace(now)?;
         let expected = Duration::from_micros(last.wall.0) + now.monotonic.since(last.monotonic);
-        let shown = Duration::from_micros(now.wall.0);
-        let by = shown.abs_diff(expected);
-        if by <= LARGE {
+        let wall = Duration::from_micros(now.wall.0);
+        let by = wall.abs_diff(expected);
+        if by <= MIN_JUMP {
             return None;
         }
-        let jump = ClockJump { by_ms: by.as_millis() as u64, is_forward: shown > expected, position: end(), ago_ms: 0 };
-        if self.kept.len() == KEPT_MAX {
-            self.kept.pop_front();
+        let jump = ClockJump { by_ms: by.as_millis() as u64, is_forward: wall > expected, position: end(), ago_ms: 0 };
+        if self.jumps.len() == JUMPS_MAX {
+            self.jumps.pop_front();
         }
-        self.kept.push_back((now.monotonic, jump));
+        self.jumps.push_back((now.monotonic, jump));
         self.count += 1;
         Some(jump)
     }
 
     /// Returns the jumps that are still shown, the earliest first.
     pub(crate) fn recent(&self, now: Timestamp) -> Vec<ClockJump> {
-        let recent = self.kept.iter().filter(|(at, _)| now.since(*at) <= SHOWN_FOR);
+        let recent = self.jumps.iter().filter(|(at, _)| now.since(*at) <= SHOWN_FOR);
         recent.map(|(at, jump)| ClockJump { ago_ms: now.since(*at).as_millis() as u64, ..*jump }).collect()
     }
 }
@@ -110,6 +110,6 @@ mod tests {
         for hour in 0..=20 {
             observe(&mut watch, 0, hour * 3_600);
         }
-        assert_eq!((watch.count, watch.recent(Timestamp(0)).len()), (20, KEPT_MAX));
+        assert_eq!((watch.count, watch.recent(Timestamp(0)).len()), (20, JUMPS_MAX));
     }
 }

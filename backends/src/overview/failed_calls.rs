@@ -3,7 +3,7 @@
 use dacapo_core::{Event, Key, Position, WallTime};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
-/// Keys that are named for one way to fail.
+/// At most this many keys are listed for one kind of failure.
 const KEYS_MAX: usize = 10;
 
 /// The calls of one courier that have ended in the same way since the bus started.
@@ -25,13 +25,13 @@ pub struct FailedCalls {
 }
 
 impl FailedCalls {
-    /// What their handlers were told: `refused` or `unknown`.
+    /// The effect that their handlers saw: `refused` or `unknown`.
     pub fn effect(&self) -> &'static str {
         if self.in_doubt { "unknown" } else { "refused" }
     }
 
     /// One call, if the event looks like a courier's response without a 2xx.
-    pub(super) fn of(event: &Event) -> Option<Self> {
+    pub(super) fn from_event(event: &Event) -> Option<Self> {
         #[derive(Deserialize)]
         struct Response {
             status: Option<u16>,

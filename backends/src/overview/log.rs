@@ -1,4 +1,4 @@
-//! One way to read a log, for a server that awaits its store and for a tool that has opened one.
+//! A common interface for reading a log: through a server's asynchronous port, or from a store that a tool has opened.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl Log<'_> {
     }
 }
 
-/// The result of work that reads a [`Log::Store`].
-pub(super) fn at_once<T>(work: impl Future<Output = T>) -> T {
+/// Runs a future that reads only a [`Log::Store`], and therefore never has to wait.
+pub(super) fn run_now<T>(work: impl Future<Output = T>) -> T {
     work.now_or_never().expect("an opened store answers before it returns")
 }

@@ -1,7 +1,8 @@
-//! What waits, since when and why: for `dacapo why`, the viewer and the metrics.
+//! Reports what is waiting, since when and why, for `dacapo why`, the viewer and the metrics.
 //!
-//! A running bus tells what it has in memory ([`ServiceFacts`]), and the rest is read from the store. What is read has a
-//! limit, so a figure may be a lower bound, and then says so. Nothing is decided by these figures.
+//! A running bus supplies what it has in memory ([`ServiceFacts`]), and the rest is read from the store. An *offline*
+//! overview comes from a store alone. Reads are limited, so a figure may be a lower bound, which a `capped` flag then
+//! indicates. No decision depends on these figures.
 
 mod backlog;
 mod clock_jumps;
@@ -26,7 +27,7 @@ use dacapo_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use self::{backlog::Backlog, log::at_once};
+use self::{backlog::Backlog, log::run_now};
 pub use self::{
     clock_jumps::ClockJump,
     failed_calls::FailedCalls,
@@ -47,7 +48,7 @@ use crate::{Standing, cluster::ClockSkew};
 pub struct Overview {
     /// When it was made.
     pub time: WallTime,
-    /// By name.
+    /// All services, sorted by name.
     pub services: Vec<ServiceOverview>,
     /// Timers for keys that should have fired seconds ago: at most a page, the earliest first.
     pub overdue_timers: Vec<WaitingTimer>,
@@ -78,10 +79,10 @@ pub struct Overview {
     /// The types of overdue and next timers that no service takes.
     #[serde(default)]
     pub untaken_types: BTreeSet<EventType>,
-    /// The clock of the bus is far from that of its database; none if a store tells.
+    /// Set if the bus's clock is far from that of its database. Always `None` offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<ClockSkew>,
-    /// The latest large jumps of the bus's clock in the last two days, the earliest first; none if a store tells.
+    /// The latest large jumps of the bus's clock in the last two days, the earliest first. Empty offline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clock_jumps: Vec<ClockJump>,
 }
@@ -93,35 +94,35 @@ pub struct Overview {
 pub struct ServiceOverview {
     /// Its name.
     pub name: ServiceName,
-    /// Those that are connected; none if a store tells.
+    /// The connected instances. `None` offline.
     pub instances: Option<Vec<ConnectedInstance>>,
     /// An operator has paused it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<Pause>,
-    /// Events that it takes and is not done with.
+    /// The number of events that it takes and has not completed.
     pub backlog: usize,
     /// Counting has stopped at its limit, so there may be more events, and older ones.
     pub capped: bool,
-    /// The first of them.
+    /// The oldest event of the backlog.
     pub oldest: Option<WaitingEvent>,
-    /// Why that one waits, if a bus tells.
+    /// Why the oldest event waits. `None` offline.
     pub why: Option<Why>,
-    /// It makes calls, and takes events from before it first registered.
+    /// Set if the service makes calls, and takes events from before it first registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_events: Option<OldEvents>,
-    /// The most conflicts that one open delivery has met; 0 if a store tells.
+    /// The most conflicts that one open delivery has had. 0 offline.
     #[serde(default)]
     pub conflicts_in_a_row: u32,
     /// How many keys are parked.
     pub keys_parked: usize,
     /// At most a page of them.
     pub parked: Vec<ParkedKey>,
-    /// The bus retries by itself those that failures have parked; false if a store tells.
+    /// Whether the bus automatically retries keys that were parked by failures. `false` offline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retries_parked: bool,
-    /// How many calls have paused and have no response; 0 if a store tells.
+    /// How many calls have paused and have no response. 0 offline.
     pub calls_paused: usize,
-    /// At most a page of calls, one for a key. A bus names those that were tried, a store those that wait.
+    /// At most a page of calls, one per key. A bus lists those that were tried, an offline overview those that wait.
     pub calls: Vec<OpenCall>,
     /// Its oldest call is nearly a day old or older, and its external service has no key lifetime.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -132,7 +133,7 @@ pub struct ServiceOverview {
     /// That page was full, so there may be more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unknown_calls_capped: bool,
-    /// Calls that have ended without a 2xx since the bus started; none if a store tells.
+    /// Calls that have ended without a 2xx since the bus started. Empty offline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_calls: Vec<FailedCalls>,
 }
@@ -159,7 +160,7 @@ pub struct ParkedKey {
     pub key: Key,
     /// When the event that it is parked at entered the log, if that was read.
     pub since: Option<WallTime>,
-    /// Why.
+    /// Why it is parked.
     pub reason: String,
 }
 
@@ -167,7 +168,7 @@ pub struct ParkedKey {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyOverview {
-    /// Why its lane stands where it stands.
+    /// The state of its lane, and the reason for it.
     #[serde(flatten)]
     pub lane: Why,
     /// How the last attempt of its first call ended.
@@ -179,31 +180,31 @@ pub struct KeyOverview {
     /// Only its latest requests for timers were read, so older timers may wait too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub timers_capped: bool,
-    /// The clock of the bus is far from that of its database; none if a store tells.
+    /// Set if the bus's clock is far from that of its database. Always `None` offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<ClockSkew>,
-    /// The latest large jumps of the bus's clock in the last two days, the earliest first; none if a store tells.
+    /// The latest large jumps of the bus's clock in the last two days, the earliest first. Empty offline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clock_jumps: Vec<ClockJump>,
 }
 
 impl Overview {
-    /// What a store tells at this time.
+    /// Builds an offline overview from a store, as of the time `now`.
     pub fn of_store(store: &mut dyn Reader, standing: &Standing, now: WallTime) -> Result<Self, StoreError> {
         let facts = standing.services.iter().map(|service| ServiceFacts::of_records(service.clone(), &standing.lanes));
         let log = &mut Log::Store(store);
         let mut facts: Vec<_> = facts.collect();
-        at_once(pauses::find(log, &mut facts))?;
-        let overview = at_once(Self::read(log, &facts, &Sightings::default(), standing.end, now))?;
-        at_once(overview.with_next_timers(log, &facts))
+        run_now(pauses::find(log, &mut facts))?;
+        let overview = run_now(Self::read(log, &facts, &Sightings::default(), standing.end, now))?;
+        run_now(overview.with_next_timers(log, &facts))
     }
 
-    /// How long before the overview that was.
+    /// How long before the overview `time` was.
     pub fn age(&self, time: WallTime) -> Duration {
         Duration::from_micros(self.time.0.saturating_sub(time.0))
     }
 
-    /// How long after the overview that is.
+    /// How long after the overview `time` is.
     pub fn time_until(&self, time: WallTime) -> Duration {
         Duration::from_micros(time.0.saturating_sub(self.time.0))
     }
@@ -225,7 +226,7 @@ impl Overview {
         self.stale_read_models.retain(|model| model.service == *service);
     }
 
-    /// Adds what no metric needs.
+    /// Adds the parts that the metrics do not need: the next timers, unknown calls, old events and untaken types.
     pub(crate) async fn with_next_timers(
         mut self,
         log: &mut Log<'_>,
@@ -243,7 +244,7 @@ impl Overview {
         Ok(self)
     }
 
-    /// Completes the facts from a log that ends at `end`.
+    /// Builds an overview from the facts and from a log that ends at `end`.
     pub(crate) async fn read(
         log: &mut Log<'_>,
         facts: &[ServiceFacts],
@@ -259,7 +260,7 @@ impl Overview {
         let (untaken_timers, more_untaken) = untaken::fired(log, facts, sightings, now).await?;
         let stale_read_models = read_models::stale(log, facts, now).await?;
         let services =
-            facts.iter().cloned().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog, sightings));
+            facts.iter().cloned().zip(backlogs).map(|(facts, backlog)| ServiceOverview::new(facts, backlog, sightings));
         let mut services: Vec<ServiceOverview> = services.collect();
         for (service, facts) in services.iter_mut().zip(facts) {
             service.paused = pauses::read(log, facts).await?;
@@ -288,7 +289,7 @@ impl Overview {
 }
 
 impl ServiceOverview {
-    fn of(mut facts: ServiceFacts, backlog: Backlog, sightings: &Sightings) -> Self {
+    fn new(mut facts: ServiceFacts, backlog: Backlog, sightings: &Sightings) -> Self {
         let failed_calls = if facts.is_courier() { sightings.failed_calls_of(&facts.name) } else { Vec::new() };
         if facts.instances.is_none() && facts.is_courier() {
             let first = backlog.since.iter().take(PAGE_EVENTS_MAX);
@@ -303,7 +304,7 @@ impl ServiceOverview {
         }
         Self {
             name: facts.name,
-            instances: facts.instances.map(ConnectedInstance::among),
+            instances: facts.instances.map(ConnectedInstance::from_statuses),
             paused: None,
             backlog: backlog.events,
             capped: backlog.capped,
@@ -325,7 +326,7 @@ impl ServiceOverview {
 }
 
 impl ConnectedInstance {
-    fn among(all: Vec<InstanceStatus>) -> Vec<Self> {
+    fn from_statuses(all: Vec<InstanceStatus>) -> Vec<Self> {
         let connected = all.into_iter().filter(|it| it.connected);
         connected.map(|it| Self { name: it.name, ready: it.ready, open: it.open, credit: it.credit }).collect()
     }
@@ -339,10 +340,10 @@ impl fmt::Display for ConnectedInstance {
 }
 
 impl KeyOverview {
-    /// What a store tells.
+    /// Builds an offline overview of one key from a store.
     pub fn of_store(store: &mut dyn Reader, facts: &LaneFacts) -> Result<Self, StoreError> {
         let ground = facts.ground(store)?;
-        let (timers, timers_capped) = at_once(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
+        let (timers, timers_capped) = run_now(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
         let key = service_key(&facts.service);
         let found = store.look_up(&LookUp { heads: vec![key.clone()], ..LookUp::default() })?;
         let mut outlook = why::Outlook::default();
@@ -368,7 +369,7 @@ pub fn couriers_of_store(
 ) -> Result<Vec<ServiceOverview>, StoreError> {
     let facts = services.iter().map(|service| ServiceFacts::of_records(service.clone(), lanes));
     let couriers: Vec<_> = facts.filter(ServiceFacts::is_courier).collect();
-    let backlogs = at_once(backlog::count(&mut Log::Store(store), &couriers, end, backlog::BUDGET))?;
-    let overview_of = |(facts, backlog)| ServiceOverview::of(facts, backlog, &Sightings::default());
+    let backlogs = run_now(backlog::count(&mut Log::Store(store), &couriers, end, backlog::BUDGET))?;
+    let overview_of = |(facts, backlog)| ServiceOverview::new(facts, backlog, &Sightings::default());
     Ok(couriers.into_iter().zip(backlogs).map(overview_of).collect())
 }

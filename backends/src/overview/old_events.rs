@@ -1,7 +1,7 @@
-//! New services that make calls for the events from before they registered. To the bus, a renamed service is a new one.
+//! Finds new services that make calls for events from before they registered. To the bus, a renamed service is a new one.
 //!
-//! A service with a courier is named while such events wait for it. It handles them within seconds, so it is also named for
-//! two days after it registered, if one of its first calls has the correlation of such an event.
+//! A service with a courier is reported while such events wait for it. It handles them within seconds, so it is also
+//! reported for two days after it registered, if one of its first calls has the correlation of such an event.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Log, Overview};
 
-const NAMED_FOR: Duration = Duration::from_secs(2 * 86_400);
+const REPORTED_FOR: Duration = Duration::from_secs(2 * 86_400);
 
 /// The events that a service with calls takes, and that are older than the service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct OldEvents {
     pub calls: usize,
 }
 
-/// `facts` are those of the overview's services, in their order.
+/// Sets `old_events` for each service of the overview. `facts` has those services in the same order.
 pub(super) async fn add(overview: &mut Overview, log: &mut Log<'_>, facts: &[ServiceFacts]) -> Result<(), StoreError> {
     for (index, service) in facts.iter().enumerate() {
         let call_types = call_types_of(service, facts);
@@ -44,7 +44,7 @@ pub(super) async fn add(overview: &mut Overview, log: &mut Log<'_>, facts: &[Ser
         let query = Query { key: Some(service_key(&service.name)), types, limit: 1, ..Query::default() };
         let Some(registration) = log.query(query).await?.events.pop() else { continue };
         let waiting = overview.services[index].oldest.as_ref().is_some_and(|it| it.position < registration.position);
-        if waiting || overview.age(registration.time) < NAMED_FOR {
+        if waiting || overview.age(registration.time) < REPORTED_FOR {
             overview.services[index].old_events =
                 read(log, service, call_types, registration.position, waiting).await?;
         }
@@ -76,11 +76,11 @@ async fn read(
     let Some(oldest) = old.events.first() else { return Ok(None) };
 
     let correlations: BTreeSet<_> = old.events.iter().map(|event| &event.correlation).collect();
-    let asked = log.query(Query { types: call_types, cursor: Some(registered_at), ..Query::default() }).await?;
-    let calls = asked.events.iter().filter(|call| correlations.contains(&call.correlation)).count();
+    let requests = log.query(Query { types: call_types, cursor: Some(registered_at), ..Query::default() }).await?;
+    let calls = requests.events.iter().filter(|call| correlations.contains(&call.correlation)).count();
     let capped = old.next.is_some_and(|next| next < registered_at);
-    // The calls may be for events behind the page.
-    let may_have_called = calls > 0 || (capped && !asked.events.is_empty());
+    // The calls may be for events after the page that was read.
+    let may_have_called = calls > 0 || (capped && !requests.events.is_empty());
     let found = OldEvents { count: old.events.len(), capped, since: oldest.time, waiting, calls };
     Ok((waiting || may_have_called).then_some(found))
 }

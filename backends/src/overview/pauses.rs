@@ -18,7 +18,7 @@ use super::Log;
 pub struct Pause {
     /// When it was last asked for.
     pub since: WallTime,
-    /// The token that asked, where the bus demands tokens.
+    /// The name of the token that requested the pause, if the bus requires tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
 }
@@ -33,7 +33,7 @@ impl fmt::Display for Pause {
     }
 }
 
-/// Completes the facts of a store. A bus knows its pauses.
+/// Sets each service's `pause` from the log. Only an offline overview needs this, since a bus knows its pauses.
 pub(super) async fn find(log: &mut Log<'_>, services: &mut [ServiceFacts]) -> Result<(), StoreError> {
     let heads = services.iter().map(|service| service_key(&service.name)).collect();
     let found = log.look_up(LookUp { heads, ..LookUp::default() }).await?;

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Log, timers};
 
-/// An instance repeats its report each minute, so an older one is of an instance that has ended.
-const FRESH_US: u64 = 3 * 60 * 1_000_000;
+/// An instance repeats its report each minute, so a report older than this is from an instance that has ended.
+const MAX_AGE_US: u64 = 3 * 60 * 1_000_000;
 
 /// A read model that fails or is behind in one instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub(super) async fn stale(
         let Ok(report) = event.data.to::<Report>() else { continue };
         let Some(service) = services.iter().find(|it| it.name.as_str() == event.source.as_str()) else { continue };
         let is_latest = seen.insert((service.name.clone(), report.instance.clone(), report.name.clone()));
-        let is_fresh = now.0.saturating_sub(event.time.0) <= FRESH_US;
+        let is_fresh = now.0.saturating_sub(event.time.0) <= MAX_AGE_US;
         if is_latest && is_fresh && report.condition != Condition::Current && may_run(service, &report) {
             stale.push(StaleReadModel { service: service.name.clone(), report, time: event.time });
         }
@@ -63,7 +63,7 @@ pub(super) async fn stale(
     Ok(stale)
 }
 
-/// Whether the instance of a report may still run. A store does not know.
+/// Whether the instance that sent a report may still be running. Without a bus that is unknown, so this returns true.
 fn may_run(service: &ServiceFacts, report: &Report) -> bool {
     let Some(instances) = &service.instances else { return true };
     instances.iter().any(|it| it.name == report.instance && it.incarnation == report.incarnation)

@@ -1,4 +1,4 @@
-//! What a server remembers of its commits, since an overview could not find it in the log at a bounded cost.
+//! Facts that a server remembers from its commits, because an overview could not find them in the log at a bounded cost.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,21 +10,21 @@ use dacapo_core::{
 
 use super::FailedCalls;
 
-/// Entries of each kind. Beyond it, the one that was seen longest ago goes.
+/// The maximum size of each map. Beyond it, the least recently seen entry is evicted.
 const ENTRIES_MAX: usize = 256;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sightings {
     /// The types of the timers that have fired, each with its latest event.
     pub(super) fired_types: BTreeMap<EventType, Position>,
-    /// The latest failure of each timer at intervals, by its service's key and its name.
+    /// The latest failure of each periodic job, by its service's key and its name.
     pub(super) failed_ticks: BTreeMap<(Key, String), Arc<Event>>,
-    /// By their courier, status and doubt.
+    /// The failed calls, by courier, status and `in_doubt`.
     failed_calls: BTreeMap<(Source, Option<u16>, bool), FailedCalls>,
 }
 
 impl Sightings {
-    pub(crate) fn committed(&mut self, events: &[Arc<Event>]) {
+    pub(crate) fn record(&mut self, events: &[Arc<Event>]) {
         for event in events {
             if has_fired(event) {
                 self.fired_types.insert(event.event_type.clone(), event.position);
@@ -34,7 +34,7 @@ impl Sightings {
             {
                 self.failed_ticks.insert((event.key.clone(), timer), Arc::clone(event));
                 trim(&mut self.failed_ticks, |report| report.position);
-            } else if let Some(mut calls) = FailedCalls::of(event) {
+            } else if let Some(mut calls) = FailedCalls::from_event(event) {
                 let kind = (event.source.clone(), calls.status, calls.in_doubt);
                 if let Some(earlier) = self.failed_calls.remove(&kind) {
                     calls.add_earlier(earlier);
@@ -51,7 +51,7 @@ impl Sightings {
     }
 }
 
-/// Whether it is the event that a timer of this log has held.
+/// Whether a timer of this log has fired the event. Imported events do not count.
 pub(super) fn has_fired(event: &Event) -> bool {
     event.id.as_str().starts_with(timer::ID_PREFIX)
         && !event.event_type.is_reserved()

@@ -1,4 +1,4 @@
-//! Timers that wait, are overdue or have failed, as the log tells them.
+//! Reads from the log which timers are waiting, are overdue or have failed.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
@@ -21,10 +21,10 @@ const OVERDUE_AFTER_US: u64 = 5_000_000;
 /// The latest time that a store can hold.
 const END_OF_TIME: WallTime = WallTime(i64::MAX as u64);
 
-/// How long a failure is shown: long enough that a daily timer which keeps failing never looks well.
+/// How long a failure is shown: long enough that a daily timer which keeps failing never looks healthy.
 const FAILURES_SHOWN_US: u64 = 2 * 24 * 60 * 60 * 1_000_000;
 
-/// Pages of failed ticks that are read for one service. They hold one report a minute for all of that time.
+/// Pages of failed ticks that are read for one service. They hold one report a minute for all of `FAILURES_SHOWN_US`.
 const TICK_PAGES_MAX: usize = 3;
 
 /// Pages of a key's requests that are searched for its timers. A key may move one timer with each of its events.
@@ -57,13 +57,13 @@ pub struct FailedTimer {
     pub source: Source,
     /// Its name.
     pub name: String,
-    /// Why.
+    /// Why its event was refused.
     pub reason: String,
-    /// When.
+    /// When it failed.
     pub time: WallTime,
 }
 
-/// The last reported failure of a timer at intervals. Later ticks may have succeeded.
+/// The last reported failure of a periodic job. Later ticks may have succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FailedTick {
@@ -71,9 +71,9 @@ pub struct FailedTick {
     pub service: ServiceName,
     /// The timer's name.
     pub timer: String,
-    /// Why.
+    /// Why the tick failed.
     pub cause: tick::Cause,
-    /// When.
+    /// When it failed.
     pub time: WallTime,
 }
 
@@ -124,7 +124,7 @@ pub(super) async fn are_held(log: &mut Log<'_>) -> Result<bool, StoreError> {
     Ok(latest.as_deref().and_then(Origin::of).is_some_and(|origin| origin.holds_timers))
 }
 
-/// The timers that are due by this time, the earliest first. The flag says that the page may have had no room for more.
+/// The timers that are due by `until`, the earliest first, and whether the page may have been too small for all.
 async fn due_by(log: &mut Log<'_>, until: WallTime) -> Result<(Vec<WaitingTimer>, bool), StoreError> {
     let requests = NextTimers::answered_by(log.read(NextTimers::read(until, 0)).await?).unwrap_or_default();
     // The names of its events count towards the size of a page too, and take less than half of it.
@@ -138,7 +138,7 @@ pub(super) async fn overdue(log: &mut Log<'_>, now: WallTime) -> Result<Vec<Wait
     Ok(due_by(log, overdue_until(now)).await?.0)
 }
 
-/// Those that are not overdue, and whether there may be more.
+/// The timers that are not overdue, and whether there may be more.
 pub(super) async fn next(log: &mut Log<'_>, now: WallTime) -> Result<(Vec<WaitingTimer>, bool), StoreError> {
     let (mut all, is_capped) = due_by(log, END_OF_TIME).await?;
     all.retain(|timer| timer.due > overdue_until(now));
@@ -149,7 +149,7 @@ const fn overdue_until(now: WallTime) -> WallTime {
     WallTime(now.0.saturating_sub(OVERDUE_AFTER_US))
 }
 
-/// The latest page of them, and whether there may be more.
+/// The latest page of failed timers, and whether there may be more.
 pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<(Vec<FailedTimer>, bool), StoreError> {
     #[derive(Deserialize)]
     struct Failure {
@@ -172,8 +172,8 @@ pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<(Vec<Fail
     Ok((timers, is_capped))
 }
 
-/// If one page does not hold all reports, each service's key is read, so that no service can hide another's failure.
-/// Nor can one timer hide a failure that the server has seen. The flag says that reports were left unread.
+/// The latest failure of each periodic job, and whether reports were left unread. If one page does not hold all, this
+/// reads each service's key and adds the server's sightings, so that no service or job can hide another's failure.
 pub(super) async fn failed_ticks(
     log: &mut Log<'_>,
     services: &[ServiceFacts],
@@ -213,8 +213,8 @@ pub(super) fn latest_first(event_type: &str) -> Query {
     Query { types: vec![EventType::of(event_type)], newest_first: true, ..Query::default() }
 }
 
-/// At most so many pages of the failures that are still shown, and whether there may be more.
-/// A query by time would walk over all older ones.
+/// The events of `query` that are recent enough to be shown, up to `pages_max` pages, and whether there may be more.
+/// It filters by time itself, because a query by time would scan all older events.
 pub(super) async fn recent(
     log: &mut Log<'_>,
     mut query: Query,

@@ -1,4 +1,4 @@
-//! Calls that a person may have to settle: those that have ended as unknown, and those that may outlive their idempotency key.
+//! Calls that a person may have to resolve: those whose effect is unknown, and those that may outlive their idempotency key.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Log, ServiceOverview};
 
-/// Longer than a weekend or a holiday.
+/// How long such a call is shown: longer than a weekend or a holiday.
 const SHOWN_FOR: Duration = Duration::from_secs(14 * 86_400);
 
 /// A call whose handler was told that its effect is unknown.
@@ -29,7 +29,7 @@ pub struct UnknownCall {
 }
 
 impl ServiceOverview {
-    /// Reads the notes that the bus has written for this courier.
+    /// Fills `unknown_calls` from the events that the bus has written about this courier.
     pub(super) async fn read_unknown_calls(&mut self, log: &mut Log<'_>, now: WallTime) -> Result<(), StoreError> {
         #[derive(Deserialize)]
         struct Note {
@@ -51,7 +51,7 @@ impl ServiceOverview {
         Ok(())
     }
 
-    /// Looks at the oldest call of this courier. Only the courier knows whether that is in doubt, and it may be down.
+    /// Sets `call_may_outlive_key` by the age of the oldest call. Only the courier knows if that is in doubt, and it may be down.
     pub(super) async fn check_oldest_call(&mut self, log: &mut Log<'_>, now: WallTime) -> Result<(), StoreError> {
         let Some(oldest) = self.oldest.as_ref().filter(|it| now.since(it.since) >= AGE_TO_WARN) else { return Ok(()) };
         // The latest call has the setting of the present release.

@@ -1,8 +1,8 @@
 //! Events of timers that no service takes.
 //!
-//! An event is *untaken* if no service will get it and none has ended it. The log has no index of the events of timers, so
-//! these types are searched: those that the server has seen fire, those that were given up, and those of the latest page of
-//! requests for timers.
+//! An event is *untaken* if no service will get it and none has completed it. The log has no index of timers' events, so
+//! these types are searched: those that the server has seen fire, those that a service gave up, and those in the latest
+//! page of requests for timers.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -21,10 +21,10 @@ use super::{
     timers::{latest_first, recent},
 };
 
-/// Types that are searched. Each takes up to three reads.
+/// At most this many types are searched. Each takes up to three reads.
 const TYPES_MAX: usize = 256;
 
-/// Events that are read of all types together. Each type has its share, so that none hides another.
+/// At most this many events are read in total. Each type has its share, so that none hides another.
 const EVENTS_MAX: usize = 8 * PAGE_EVENTS_MAX;
 
 /// A timer for a key that has fired, and whose event no service takes.
@@ -44,7 +44,7 @@ pub struct UntakenTimer {
     pub time: WallTime,
 }
 
-/// Those that have fired recently, the latest first, and whether events were left unread.
+/// The untaken timers that have fired recently, the latest first, and whether events were left unread.
 pub(super) async fn fired(
     log: &mut Log<'_>,
     services: &[ServiceFacts],
@@ -80,7 +80,7 @@ pub(super) async fn fired(
     Ok((untaken, is_capped))
 }
 
-/// After this position some service gets the events of a type; none if no service takes it.
+/// The position after which some service gets the events of a type. `None` if no service takes it.
 pub(super) fn taken_after(services: &[ServiceFacts], event_type: &EventType) -> Option<Position> {
     services.iter().filter_map(|service| Taken::find(&service.types, event_type)).map(|taken| taken.since).min()
 }

@@ -1,6 +1,6 @@
-//! The list outside of a store: what was declared and who was forgotten, when, without any value.
+//! A list, kept outside the store, of what was declared personal and who was forgotten, and when. It holds no values.
 //!
-//! A backup does not know who was forgotten after it was made; a restore learns it here. Each line is a JSON object.
+//! A backup does not know who was forgotten after it was made, so a restore reads that here. Each line is a JSON object.
 
 use std::{
     collections::BTreeSet,
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// A line of the list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Which log it is about: the time of its first event. `user-7` of another log is another person.
+    /// Identifies the log by the time of its first event. `user-7` of another log is another person.
     pub log: WallTime,
     /// When it happened.
     pub time: WallTime,
@@ -34,13 +34,13 @@ impl Entry {
         Some(Self { log: first.time, time: event.time, change: Change::of(event)? })
     }
 
-    /// As it is written, with its line break.
+    /// Formats the entry as a line of the list, with its line break.
     pub fn line(&self) -> String {
         format!("{}\n", Data::of(self).as_str())
     }
 }
 
-/// Where the list of a store in a file is.
+/// The path of the list for a store that is a file.
 pub fn beside(store: &Path) -> PathBuf {
     let mut path = store.as_os_str().to_owned();
     path.push(".forgotten");
@@ -49,12 +49,12 @@ pub fn beside(store: &Path) -> PathBuf {
 
 /// The entries that a log holds, and its [`Entry::log`] unless it is empty.
 pub fn of_log(
-    mut ask: impl FnMut(&Query) -> Result<QueryPage, StoreError>,
+    mut run: impl FnMut(&Query) -> Result<QueryPage, StoreError>,
 ) -> Result<(Vec<Entry>, Option<WallTime>), StoreError> {
-    let Some(first) = ask(&Query { limit: 1, ..Query::default() })?.events.pop() else { return Ok((Vec::new(), None)) };
+    let Some(first) = run(&Query { limit: 1, ..Query::default() })?.events.pop() else { return Ok((Vec::new(), None)) };
     let (mut entries, mut query) = (Vec::new(), Book::query());
     loop {
-        let page = ask(&query)?;
+        let page = run(&query)?;
         entries.extend(page.events.iter().filter_map(|event| Entry::of(event, &first)));
         query.cursor = page.next;
         if query.cursor.is_none() {
@@ -63,7 +63,7 @@ pub fn of_log(
     }
 }
 
-/// The entries of a file; in the place of a line that is none, its number.
+/// Parses the content of a list. A line that is not a valid entry yields its line number as the error.
 pub fn read(content: &[u8]) -> Vec<Result<Entry, usize>> {
     let text = text_file::decode(content).unwrap_or_else(|_| String::from_utf8_lossy(content).into_owned());
     let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
@@ -80,8 +80,8 @@ pub fn read_file(path: &Path) -> Result<Vec<Entry>, StoreError> {
     entries.map_err(|line| refusal(format!("has no entry in line {line}; fix or remove the line")))
 }
 
-/// Writes the listed entries that are not among a restored store's `own`. Returns how many persons that forgot; none if
-/// there was nothing to write.
+/// Writes the listed entries that are not among a restored store's `own`. Returns how many persons were forgotten
+/// by that, or `None` if there was nothing to write.
 #[doc(hidden)]
 pub fn repeat(store: &mut dyn Store, own: &[Entry], mut listed: Vec<Entry>) -> Result<Option<usize>, StoreError> {
     let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();

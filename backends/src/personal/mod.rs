@@ -1,4 +1,4 @@
-//! Forgetting, beside what [`dacapo_core::personal`] does: salts, the list outside of the store, and changes without a bus.
+//! What forgetting needs besides [`dacapo_core::personal`]: salts, the list outside the store, and changes without a bus.
 
 pub mod list;
 
@@ -12,16 +12,16 @@ use dacapo_core::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What came of declaring, forgetting or lifting.
+/// The result of declaring personal fields, forgetting a person, or lifting a forgetting.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
     /// What the search found, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found: Option<Findings>,
-    /// Where the event stands; none after a dry run.
+    /// The position of the event that records the change. `None` after a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
-    /// Its line for a list.
+    /// The change's entry for a list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<list::Entry>,
     /// What may still hold values, in words.
@@ -33,14 +33,14 @@ pub struct Outcome {
 pub const NEVER_REACHED: &str = "earlier backups, forks, exports, logs of programs, mails and other systems; copies that \
                                  a handler has shortened or encoded, and those made before a declaration";
 
-/// Salts that nobody can foresee.
+/// Returns unpredictable salts.
 pub fn salts() -> Salts {
     let mut random = [0; 32];
     getrandom::fill(&mut random).expect("the system has random numbers");
     Salts::of(random)
 }
 
-/// A database server cleans its files by itself.
+/// The result of cleaning a database. Its server cleans its own files, so this only lists what may still hold values.
 pub(crate) fn left_to_the_database() -> Cleaning {
     Cleaning::Done(vec!["the database's dead rows, write-ahead log, archives and replicas".to_owned()])
 }

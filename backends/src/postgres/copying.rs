@@ -16,20 +16,21 @@ use crate::{
     sqlite::ChainHead,
 };
 
-/// Events never change, and completions bear the number of their commit. So one read of the rest fixes the moment.
+/// Opens a snapshot. Events never change, and completions carry their commit's number, so one read of the rest fixes it.
 pub(crate) fn source(address: Address) -> Result<Source, StoreError> {
     let store = Blocking::open(async move { Postgres::open_existing(&address).await })?;
     let lines = store.call(|postgres| {
         postgres.pending(|log| async move { log.ask(Sight::End, Purpose::Query, &reads::STANDING, &[&true]).await })
     })?;
     let mut standing = lines.standing()?;
-    // Nothing else would tell the buses of the copy.
+    // The copy's buses could not otherwise know that the source was restored from a dump.
     if store.call(|postgres| postgres.pending(|log| async move { log.is_restored().await }))? {
         standing.term = standing.term.max(term_of_restore());
     }
     Ok(Source::new(AtCommit { store, commits: lines.row.end.commits }, standing, lines.hash))
 }
 
+/// A log as it was after a given number of commits.
 struct AtCommit {
     store: Blocking<Postgres>,
     commits: u64,
@@ -48,7 +49,7 @@ impl SourceStore for AtCommit {
     }
 }
 
-/// Its row says `copying`, which every other handle takes for an error.
+/// The target of a copy. Its row is marked `copying`, which every other handle treats as an error.
 pub(crate) struct NewLog {
     store: Blocking<Postgres>,
     row: Row,
@@ -65,7 +66,7 @@ impl NewLog {
                 "{address} is not empty, and nothing is overwritten; name another log with ?log=NAME"
             )));
         }
-        new.store.unled_row()?;
+        new.store.leaderless_row()?;
         let Row { tenure: seen, writes, generation, .. } = found.row;
         let tenure = Tenure { term: term.max(seen.term), holder: SystemEntropy::new().next_u64() };
         new.row = Row { tenure, generation, ..Row::default() };
@@ -73,7 +74,7 @@ impl NewLog {
             "SET LOCAL lock_timeout = '10s';
              DO $$ BEGIN
                 DELETE FROM @.lead WHERE holder = {} AND writes = {writes};
-                IF NOT FOUND THEN RAISE '{TAKEN}'; END IF;
+                IF NOT FOUND THEN RAISE '{TARGET_TAKEN}'; END IF;
                 INSERT INTO @.lead (one, term, holder, generation, copying) VALUES (1, {}, {}, {generation}, true);
                 TRUNCATE @.terms, @.events, @.heads, @.completions, @.services, @.lanes, @.personal_values,
                     @.personal_about;
@@ -100,13 +101,13 @@ impl NewLog {
         match self.store.call(|postgres| postgres.write(seen, next.clone(), commit.map(Arc::new)))? {
             Written::Acknowledged => self.row = next,
             Written::Warned(warning) => return Err(StoreError::Io(warning)),
-            Written::TooLate => return Err(StoreError::Io(TAKEN.to_owned())),
+            Written::TooLate => return Err(StoreError::Io(TARGET_TAKEN.to_owned())),
         }
         Ok(())
     }
 }
 
-const TAKEN: &str = "another process has written to the target";
+const TARGET_TAKEN: &str = "another process has written to the target";
 
 impl TargetStore for NewLog {
     fn append(&mut self, commit: Commit) -> Result<(), StoreError> {
@@ -126,6 +127,6 @@ impl TargetStore for NewLog {
              UPDATE @.lead SET copying = false, writes = writes + 1 WHERE holder = {holder} AND writes = {writes}
              RETURNING one"
         ))?;
-        if finished.is_empty() { Err(StoreError::Io(TAKEN.to_owned())) } else { Ok(()) }
+        if finished.is_empty() { Err(StoreError::Io(TARGET_TAKEN.to_owned())) } else { Ok(()) }
     }
 }

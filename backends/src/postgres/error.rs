@@ -1,4 +1,4 @@
-//! What an error of the database means for a store.
+//! Converts PostgreSQL errors to store errors.
 
 use std::{error::Error as _, fmt::Display, io};
 
@@ -7,9 +7,9 @@ use tokio_postgres::Error;
 
 use crate::cluster::LOCKED;
 
-/// By its SQLSTATE. What is not known to have written nothing is [`StoreError::Io`].
+/// Converts an error by its SQLSTATE. Any error that may have written something becomes [`StoreError::Io`].
 pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
-    let Some(refusal) = error.as_db_error() else { return of_client(host, error) };
+    let Some(refusal) = error.as_db_error() else { return map_client(host, error) };
     let message = refusal.message();
     let mistake = |help: &str| StoreError::NotAStore(format!("{host}: {message}; {help}"));
     match refusal.code().code() {
@@ -22,12 +22,12 @@ pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
         "53100" if refusal.parsed_severity() == Some(tokio_postgres::error::Severity::Error) => {
             StoreError::Full(format!("{host}: {message}"))
         }
-        // A wait for a row is told with its tuple.
+        // The context of a wait for a row lock names a tuple. Without one, a table is locked.
         "55P03" if !refusal.where_().unwrap_or_default().contains(" tuple (") => {
-            let of_values = [message, refusal.where_().unwrap_or_default()]
+            let is_values_table = [message, refusal.where_().unwrap_or_default()]
                 .iter()
                 .any(|it| it.contains("personal_values") || it.contains("values_at"));
-            let table = if of_values { ", personal_values," } else { "" };
+            let table = if is_values_table { ", personal_values," } else { "" };
             StoreError::Io(format!("{LOCKED}{table} on {host}, as by VACUUM FULL; it goes on when that has ended"))
         }
         "55P03" => StoreError::Io(format!(
@@ -41,15 +41,15 @@ pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
 const PASSWORD_HELP: &str = "give the password by DACAPO_STORE_PASSWORD_FILE, PGPASSWORD or ~/.pgpass";
 
 /// Whether the handshake was refused, as opposed to cut off.
-pub(super) fn is_of_tls(error: &Error) -> bool {
+pub(super) fn is_tls_error(error: &Error) -> bool {
     let inner = error.source().and_then(|cause| cause.downcast_ref::<io::Error>()).and_then(io::Error::get_ref);
     inner.is_some_and(<dyn std::error::Error + Send + Sync>::is::<rustls::Error>)
 }
 
-/// The client library tells its own errors apart by their words alone.
-fn of_client(host: &impl Display, error: &Error) -> StoreError {
+/// Converts an error of the client library, whose errors can be distinguished only by their messages.
+fn map_client(host: &impl Display, error: &Error) -> StoreError {
     let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
-    if is_of_tls(error) || cause == "server does not support TLS" {
+    if is_tls_error(error) || cause == "server does not support TLS" {
         StoreError::NotAStore(format!("{host}: {cause}; check sslmode, sslrootcert and the name of the host"))
     } else if cause == "server did not use channel binding" {
         StoreError::NotAStore(format!("{host}: {cause}, which channel_binding demands; it needs TLS and scram-sha-256"))

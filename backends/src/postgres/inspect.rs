@@ -1,4 +1,4 @@
-//! What an operator wants to know of a database: its servers, and the plans of a log.
+//! Diagnostics for operators: a database's servers, missing privileges, and the query plans of a log.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +17,11 @@ use super::{
 };
 use crate::cluster::{ClockReading, Replication, Sight};
 
-/// What one host of an address says of itself.
+/// What one host of an address reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Server {
-    /// With its port.
+    /// The host's name and port.
     pub host: String,
     /// Such as `15.8`.
     pub version: String,
@@ -34,7 +34,7 @@ impl Server {
     pub async fn all(address: &Address) -> Vec<Result<Self, StoreError>> {
         join_all(address.by_host().map(|(host, address)| async move {
             let log = Log::new(&address, false)?;
-            log.in_time(Self::ask(host, &log)).await
+            log.timed(Self::ask(host, &log)).await
         }))
         .await
     }
@@ -47,8 +47,8 @@ impl Server {
     }
 }
 
-/// Answers with what the user lacks to make the log, or to write to it.
-const LACKING: &str = "
+/// Lists the privileges that the user lacks to create the log, or to write to it.
+const MISSING_PRIVILEGES: &str = "
     SELECT 'a session that may write: default_transaction_read_only is on' WHERE current_setting('transaction_read_only')::boolean
     UNION ALL
     SELECT 'CREATE on the database' WHERE to_regnamespace('@') IS NULL AND NOT has_database_privilege(current_database(), 'CREATE')
@@ -75,14 +75,14 @@ impl Postgres {
     #[doc(hidden)]
     pub async fn read_clock(address: &Address, own: &impl Clock) -> Result<ClockReading, StoreError> {
         let (log, asked) = (Log::new(address, false)?, own.now().monotonic);
-        let time = log.in_time(log.time()).await?;
+        let time = log.timed(log.time()).await?;
         Ok(ClockReading { time, asked, answered: own.now().monotonic })
     }
 
     /// What the user of this address lacks to run a bus there, in words. It needs no log, and makes none.
     pub async fn lacking_rights(address: &Address) -> Result<Vec<String>, StoreError> {
         let log = Log::new(address, false)?;
-        log.in_time(log.script(Sight::End, Purpose::Lead, LACKING)).await
+        log.timed(log.script(Sight::End, Purpose::Lead, MISSING_PRIVILEGES)).await
     }
 
     /// The functions that would read a whole table or index, each with that table. The primary explains every
@@ -90,19 +90,19 @@ impl Postgres {
     pub async fn whole_table_reads(&self) -> Result<BTreeSet<(&'static str, String)>, StoreError> {
         let mut found = BTreeSet::new();
         for function in sql::functions() {
-            let texts = self.0.in_time(self.0.script(Sight::End, Purpose::Query, &explaining(function))).await?;
+            let texts = self.0.timed(self.0.script(Sight::End, Purpose::Query, &explain_sql(function))).await?;
             for text in texts.iter().skip(1) {
                 let plans: Value = serde_json::from_str(text)
                     .map_err(|error| StoreError::Io(format!("a plan cannot be decoded ({error})")))?;
-                each_whole_table(&plans[0]["Plan"], &mut |table| found.extend([(function.name, table.to_owned())]));
+                each_full_scan(&plans[0]["Plan"], &mut |table| found.extend([(function.name, table.to_owned())]));
             }
         }
         Ok(found)
     }
 }
 
-/// Answers with one row for the settings, and one for each plan.
-fn explaining(function: &Function) -> String {
+/// Builds a script that explains each statement of a function. It returns one row for the settings, and one for each plan.
+fn explain_sql(function: &Function) -> String {
     let mut script = vec![format!(
         "SELECT count(set_config(split_part(setting, '=', 1), split_part(setting, '=', 2), true))
          FROM pg_proc, unnest(proconfig) setting WHERE oid = '@.{}'::regproc;
@@ -112,7 +112,7 @@ fn explaining(function: &Function) -> String {
     let (names, types): (Vec<_>, Vec<_>) =
         function.parameters.iter().chain(VARIABLES).map(|(name, of)| (*name, of.name())).unzip();
     let (types, nulls) = (types.join(", "), vec!["NULL"; names.len()].join(", "));
-    // After an error it stays in the session, which a pooler hands out again.
+    // The name is random, because after an error the statement stays in the session, which a pooler hands out again.
     let prepared = format!("dacapo_{:x}", SystemEntropy::new().next_u64());
     let ends_word = |character: char| !character.is_alphanumeric() && character != '_';
     for statement in &function.statements {
@@ -126,12 +126,12 @@ fn explaining(function: &Function) -> String {
     script.join(";\n")
 }
 
-fn each_whole_table(plan: &Value, found: &mut impl FnMut(&str)) {
+fn each_full_scan(plan: &Value, found: &mut impl FnMut(&str)) {
     let scans = matches!(plan["Node Type"].as_str(), Some("Seq Scan" | "Index Scan" | "Index Only Scan"));
     if scans && plan["Index Cond"].is_null() {
         found(plan["Relation Name"].as_str().unwrap_or_default());
     }
-    for below in plan["Plans"].as_array().into_iter().flatten() {
-        each_whole_table(below, found);
+    for child in plan["Plans"].as_array().into_iter().flatten() {
+        each_full_scan(child, found);
     }
 }

@@ -1,4 +1,5 @@
-//! Lines: what the functions answer with. One shape for everything lets one statement bring the row and its answer.
+//! Decodes *lines*, the result rows of the stored functions. All have one shape (a kind, numbers, texts and a hash), so
+//! that one statement can return both the log's control row and the answer.
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr, sync::Arc};
 
@@ -12,7 +13,7 @@ use tokio_postgres::types::FromSql;
 
 use crate::cluster::{Extent, Row, Tenure};
 
-/// What a line tells. The numbers stand in the stored functions, so new kinds go to the end.
+/// What a line holds. The stored functions use these numbers, so new kinds go at the end.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
     Lead,
@@ -34,7 +35,7 @@ pub(super) struct Line<'a> {
     hash: Option<&'a [u8]>,
 }
 
-/// A column of a row that must be there.
+/// Decodes a column of a row. A missing row is an error.
 pub(super) fn column<'a, T: FromSql<'a>>(row: Option<&'a tokio_postgres::Row>, index: usize) -> Result<T, StoreError> {
     row.ok_or_else(|| damaged("it is missing"))?.try_get(index).map_err(damaged)
 }
@@ -44,11 +45,11 @@ fn damaged(why: impl Display) -> StoreError {
 }
 
 impl<'a> Line<'a> {
-    pub(super) fn of(row: Option<&'a tokio_postgres::Row>) -> Result<Self, StoreError> {
+    pub(super) fn decode(row: Option<&'a tokio_postgres::Row>) -> Result<Self, StoreError> {
         Ok(Self { numbers: column(row, 1)?, texts: column(row, 2)?, hash: column(row, 3)? })
     }
 
-    /// 0 for a null.
+    /// The number at `index`, or 0 for a null.
     pub(super) fn number(&self, index: usize) -> u64 {
         self.numbers.get(index).copied().flatten().unwrap_or_default() as u64
     }
@@ -86,13 +87,13 @@ impl<'a> Line<'a> {
         })
     }
 
-    /// Of the line of `lead`.
+    /// Only for a `Kind::Lead` line.
     pub(super) fn is_being_copied(&self) -> bool {
         self.number(8) != 0
     }
 
-    /// Of the same.
-    pub(super) fn is_of_replica(&self) -> bool {
+    /// Whether a replica has answered. Only for a `Kind::Lead` line.
+    pub(super) fn is_from_replica(&self) -> bool {
         self.number(9) != 0
     }
 
@@ -117,7 +118,7 @@ impl<'a> Line<'a> {
         personal::shown(event, self.json::<BTreeMap<u16, String>>(8)?).map(Arc::new)
     }
 
-    /// Of the line of an event that a service has not ended.
+    /// The previous version on the event's key that the service takes. Only for the line of an unhandled event.
     pub(super) fn previous(&self) -> Version {
         Version(self.number(4))
     }

@@ -1,19 +1,19 @@
 //! The store on PostgreSQL 15 and later: a [`Database`] for the buses of a [cluster](crate::cluster).
 //!
-//! Each log is a schema of its own. Every call is one unnamed statement that calls a function of that schema. So a call
-//! is one round trip and one transaction, and needs nothing of its session, which a pooler may exchange.
+//! Each log is a schema of its own, for which `@` stands in SQL text. Every call is one unnamed statement that calls a
+//! function there. So it is one round trip and one transaction, and needs no session state, which a pooler could lose.
 //!
 //! | module | what lives there |
 //! |---|---|
 //! | `connect` | addresses, passwords, TLS, connections, and which host is the primary |
 //! | `sql` | the tables and functions |
-//! | `schema` | making a log, and bringing an older one forward |
+//! | `schema` | creating a log, and migrating an older one |
 //! | `write` | a commit as the arguments of one call |
-//! | `read`, `line` | questions as calls, and their answers |
+//! | `read`, `line` | reads as calls, and decoding their results |
 //! | `replication` | which replicas a commit waits for |
 //! | `verify`, `verify_timers` | checking a whole log |
 //! | `copying` | a log as the source or the target of a copy |
-//! | `restored` | noticing that a log has come out of a dump |
+//! | `restored` | detecting that a log was restored from a dump |
 //! | `unfinished` | the marks of a restore that was interrupted |
 //! | `inspect` | servers and plans, for operators |
 
@@ -57,7 +57,7 @@ use crate::{
     port::Pending,
 };
 
-/// Making a log is a commit, which hangs while a synchronous replica is missing.
+/// Opening needs a deadline: creating a log is a commit, which hangs while a synchronous replica is missing.
 const OPENING_DEADLINE: Duration = Duration::from_secs(20);
 
 /// One log in PostgreSQL. Clones share their connections, which belong to the runtime that opened it.
@@ -67,11 +67,11 @@ pub struct Postgres(Arc<Log>);
 struct Log {
     address: Address,
     hosts: Hosts,
-    /// The row that this process wrote last, and the hash at its end: the next commit need not ask for it.
+    /// The row that this process wrote last, and the hash at its end, so that the next commit need not read that hash.
     written: Mutex<Option<(Row, [u8; 32])>>,
     /// Whether this is the handle that copies into the log. No other one can use it meanwhile.
     is_copying: bool,
-    /// As of the opening.
+    /// Whether the stored functions were up to date when the log was opened.
     has_current_functions: AtomicBool,
     /// The primary was seen to have the table of timers.
     has_timers: AtomicBool,
@@ -80,7 +80,7 @@ struct Log {
 }
 
 impl Postgres {
-    /// Opens the log, after making it or bringing it forward if that is needed. One that has come out of a dump gets the
+    /// Opens the log, after creating or migrating it if that is needed. A log that was restored from a dump gets the
     /// term of a restore.
     ///
     /// # Errors
@@ -89,24 +89,24 @@ impl Postgres {
         Log::new(address, false)?.open().await
     }
 
-    /// Opens a log without writing anything; a replica is enough. None if the database has no such log.
+    /// Opens a log without writing anything, so a replica is enough. Returns `None` if the database has no such log.
     pub async fn find(address: &Address) -> Result<Option<Self>, StoreError> {
         let log = Log::new(address, false)?;
-        Ok(log.in_time(log.exists()).await?.then(|| Self(Arc::new(log))))
+        Ok(log.timed(log.exists()).await?.then(|| Self(Arc::new(log))))
     }
 
     /// Asks the primary whether [`open`](Self::open) would make a new log.
     #[doc(hidden)]
     pub async fn is_missing(address: &Address) -> Result<bool, StoreError> {
         let log = Log::new(address, false)?;
-        Ok(matches!(log.in_time(log.version(Sight::End)).await?, None | Some(0)))
+        Ok(matches!(log.timed(log.version(Sight::End)).await?, None | Some(0)))
     }
 
     /// Asks the primary for its replicas, without making a log.
     #[doc(hidden)]
     pub async fn replication_at(address: &Address) -> Result<Replication, StoreError> {
         let log = Log::new(address, false)?;
-        log.in_time(log.replication()).await
+        log.timed(log.replication()).await
     }
 
     /// As [`find`](Self::find), for a log that must be there.
@@ -122,7 +122,7 @@ impl Postgres {
     /// Deletes a log for good, with its schema and all else that is in it.
     pub async fn remove(address: &Address) -> Result<(), StoreError> {
         let log = Log::new(address, false)?;
-        log.in_time(log.script(Sight::End, Purpose::Lead, "DROP SCHEMA IF EXISTS @ CASCADE")).await.map(drop)
+        log.timed(log.script(Sight::End, Purpose::Lead, "DROP SCHEMA IF EXISTS @ CASCADE")).await.map(drop)
     }
 
     /// Whether its stored functions are those of this build or a later one. A bus replaces older ones when it starts.
@@ -130,7 +130,7 @@ impl Postgres {
         self.0.has_current_functions.load(Ordering::Relaxed)
     }
 
-    /// Once a log is open, even a refused password may be mended while the bus waits.
+    /// Boxes a call, and makes its errors retryable. Once a log is open, even a refused password may be fixed while the bus waits.
     fn pending<T, F>(&self, call: impl FnOnce(Arc<Log>) -> F) -> Pending<T>
     where
         F: Future<Output = Result<T, StoreError>> + Send + 'static,
@@ -138,7 +138,7 @@ impl Postgres {
         let call = call(Arc::clone(&self.0));
         Box::pin(async move {
             call.await.map_err(|error| match error {
-                StoreError::NotAStore(sentence) => StoreError::Io(sentence),
+                StoreError::NotAStore(message) => StoreError::Io(message),
                 error => error,
             })
         })
@@ -147,11 +147,12 @@ impl Postgres {
 
 impl Log {
     fn new(address: &Address, is_copying: bool) -> Result<Self, StoreError> {
-        let (hosts, written, has_current_functions) = (Hosts::new(address)?, Mutex::default(), AtomicBool::new(false));
+        let (hosts, last_write, has_current_functions) =
+            (Hosts::new(address)?, Mutex::default(), AtomicBool::new(false));
         Ok(Self {
             address: address.clone(),
             hosts,
-            written,
+            written: last_write,
             is_copying,
             has_current_functions,
             has_timers: AtomicBool::new(false),
@@ -160,14 +161,14 @@ impl Log {
     }
 
     async fn open(self) -> Result<Postgres, StoreError> {
-        self.in_time(self.migrate()).await?;
+        self.timed(self.migrate()).await?;
         if !self.is_copying {
-            self.in_time(self.notice_restore()).await?;
+            self.timed(self.notice_restore()).await?;
         }
         Ok(Postgres(Arc::new(self)))
     }
 
-    async fn in_time<T>(&self, opening: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+    async fn timed<T>(&self, opening: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
         tokio::time::timeout(OPENING_DEADLINE, Box::pin(opening)).await.unwrap_or_else(|_| {
             let address = &self.address;
             Err(StoreError::Io(format!(

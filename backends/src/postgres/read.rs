@@ -1,4 +1,4 @@
-//! Questions as calls of functions, and their lines as answers.
+//! Turns reads into calls of stored functions, and the resulting lines into answers.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -28,7 +28,7 @@ use crate::{
     port::Pending,
 };
 
-/// What a function that reads has answered.
+/// The result of a stored function that reads.
 pub(super) struct Lines {
     pub(super) row: Row,
     /// The hash at the row's end.
@@ -40,7 +40,7 @@ pub(super) struct Lines {
 }
 
 impl Postgres {
-    /// What stands beside the log. Services and lanes have no history: they are those of the latest commit.
+    /// Reads the state apart from the log. Services and lanes have no history: they are those of the latest commit.
     pub fn standing(&self, sight: Sight) -> Pending<Snapshot<Standing>> {
         self.pending(|log| async move {
             let lines = log.ask(sight, Purpose::Query, &reads::STANDING, &[&true]).await?;
@@ -60,8 +60,8 @@ impl Log {
         let (address, is_shown) = (&self.address, sight != Sight::End);
         let (sql, arguments) = function.call(&address.schema(), &[&[&is_shown as Argument<'_>], arguments].concat());
         let rows = Box::pin(self.hosts.send(sight, purpose, Request::Statement(&sql, &arguments))).await?.rows;
-        let lead = Line::of(rows.first())?;
-        if lead.is_of_replica() && sight != Sight::Replica {
+        let lead = Line::decode(rows.first())?;
+        if lead.is_from_replica() && sight != Sight::Replica {
             self.hosts.disconnect();
             return Err(StoreError::Io(format!("{address} leads to a replica, and the primary is needed")));
         }
@@ -164,7 +164,7 @@ impl Log {
         self.ask(sight, Purpose::Page, &reads::LOG, &[&bound(after.0), &distinct(types), &most(limit)]).await
     }
 
-    /// `after` is a version in a lane, and else a position.
+    /// Reads a page of a service's unhandled events. `after` is a version if `lane` is given, and otherwise a position.
     async fn undone(
         &self,
         sight: Sight,
@@ -186,8 +186,8 @@ impl Log {
             self.ask(sight, Purpose::Page, &reads::UNDONE, arguments).await
         };
         let lines = ask(after, limit).await?;
-        let behind = |last: Arc<Event>| ask(if key.is_some() { last.version.0 } else { last.position.0 }, 1);
-        let (events, cut) = lines.page(limit, behind).await?;
+        let read_after = |last: Arc<Event>| ask(if key.is_some() { last.version.0 } else { last.position.0 }, 1);
+        let (events, cut) = lines.page(limit, read_after).await?;
         let previous = lines.all(Kind::Event, |line| Ok(line.previous()))?;
         let events = events.into_iter().zip(previous).map(|(event, previous)| UnhandledEvent { event, previous });
         let through = cut.unwrap_or(lines.end.min(through));
@@ -195,18 +195,18 @@ impl Log {
     }
 
     pub(super) async fn query(&self, sight: Sight, query: &Query) -> Result<Snapshot<QueryPage>, StoreError> {
-        let lines = self.found(sight, query).await?;
+        let lines = self.run_query(sight, query).await?;
         let found = lines.events()?;
         let events = Room::new(query.limit).fill(&found);
-        let behind = |last: Arc<Event>| async move {
-            self.found(sight, &Query { cursor: Some(last.position), limit: 1, ..query.clone() }).await
+        let read_after = |last: Arc<Event>| async move {
+            self.run_query(sight, &Query { cursor: Some(last.position), limit: 1, ..query.clone() }).await
         };
-        let is_cut = events.len() < found.len() || lines.goes_on(&events, behind).await?;
+        let is_cut = events.len() < found.len() || lines.has_more(&events, read_after).await?;
         let next = events.last().map(|event| event.position).filter(|_| is_cut);
         Ok(lines.with(QueryPage { events, next, read_at: lines.end }))
     }
 
-    async fn found(&self, sight: Sight, query: &Query) -> Result<Lines, StoreError> {
+    async fn run_query(&self, sight: Sight, query: &Query) -> Result<Lines, StoreError> {
         let Query { cursor, key, types, correlation, causation, source, id, from, until, newest_first, limit } = query;
         let arguments: &[Argument<'_>] = &[
             newest_first,
@@ -219,7 +219,7 @@ impl Log {
             &distinct(types),
             &from.map(|time| bound(time.0)),
             &until.map(|time| bound(time.0)),
-            // One more than fits tells whether there is a next page.
+            // Reading one more than fits shows whether there is a next page.
             &(most(*limit) + 1),
         ];
         self.ask(sight, Purpose::Query, &reads::QUERY, arguments).await
@@ -240,7 +240,7 @@ impl Log {
         Ok(AffectedKeys::new(keys, Position(column::<i64>(rows.first(), 0)? as u64)))
     }
 
-    /// Only those that the first so many commits have brought.
+    /// Reads the completions of these events, but only those from the log's first `commits` commits.
     pub(super) async fn completions(
         &self,
         sight: Sight,
@@ -260,7 +260,7 @@ impl Lines {
         decode: impl Fn(&Line<'a>) -> Result<T, StoreError>,
     ) -> Result<Vec<T>, StoreError> {
         let rows = self.rows.iter().map(Some).filter(|row| column(*row, 0) == Ok(kind as i32));
-        rows.map(|row| decode(&Line::of(row)?)).collect()
+        rows.map(|row| decode(&Line::decode(row)?)).collect()
     }
 
     pub(super) fn with<T>(&self, answer: T) -> Snapshot<T> {
@@ -288,31 +288,31 @@ impl Lines {
     async fn page<F: Future<Output = Result<Self, StoreError>>>(
         &self,
         limit: usize,
-        behind: impl FnOnce(Arc<Event>) -> F,
+        read_after: impl FnOnce(Arc<Event>) -> F,
     ) -> Result<(Vec<Arc<Event>>, Option<Position>), StoreError> {
         let mut room = Room::new(limit);
         let events = room.fill(&self.events()?);
-        let is_cut = room.is_full() || self.goes_on(&events, behind).await?;
+        let is_cut = room.is_full() || self.has_more(&events, read_after).await?;
         let cut = events.last().map(|event| event.position).filter(|_| is_cut);
         Ok((events, cut))
     }
 
-    /// Whether events follow those of a page that is not full. The database cuts a page by the sizes that events had when
-    /// they were written, so where values are missing, only asking for what is `behind` the last one tells.
-    async fn goes_on<F: Future<Output = Result<Self, StoreError>>>(
+    /// Whether more events follow a page that is not full. The database cuts a page by the events' sizes when they were
+    /// written. So if personal values are missing, only reading on after the last event can show that.
+    async fn has_more<F: Future<Output = Result<Self, StoreError>>>(
         &self,
         events: &[Arc<Event>],
-        behind: impl FnOnce(Arc<Event>) -> F,
+        read_after: impl FnOnce(Arc<Event>) -> F,
     ) -> Result<bool, StoreError> {
         let lacks_values = events.iter().flat_map(|event| personal::parts(event)).any(|part| part.value().is_none());
         let Some(last) = events.last().filter(|_| lacks_values) else { return Ok(false) };
-        let next = Box::pin(behind(Arc::clone(last))).await?;
-        // A replica that is further behind cannot tell.
+        let next = Box::pin(read_after(Arc::clone(last))).await?;
+        // A replica that is further behind cannot show that, so assume that there are more.
         Ok(next.end < self.end || next.events()?.first().is_some_and(|event| event.position <= self.end))
     }
 }
 
-/// A number to compare with: what a `bigint` cannot hold lies beyond everything.
+/// Converts a number to a `bigint` for comparisons. One that is too large becomes the maximum.
 fn bound(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -1,12 +1,12 @@
-//! Which replicas the primary has, and which of them a commit waits for.
+//! Finds the primary's replicas, and which of them a commit waits for.
 
 use dacapo_core::store::StoreError;
 
 use super::{Log, Purpose, connect::Request, line::column};
 use crate::cluster::{Replica, Replication, Sight};
 
-/// The last column says that it cannot be promoted: a sender with a database is a logical one, and an archiver replays
-/// nothing. A user without `pg_monitor` sees the names, and nulls for the rest.
+/// Lists the WAL senders. The last column is true if the receiver cannot be promoted: a sender with a database is logical,
+/// and an archiver replays nothing. A user without `pg_monitor` sees the names, and nulls for the rest.
 const SENDERS: &str = "
     SELECT current_setting('synchronous_standby_names'), current_setting('fsync')::boolean, r.application_name,
         r.sync_state IN ('sync', 'quorum'), (pg_current_wal_lsn() - r.replay_lsn)::bigint,
@@ -16,13 +16,13 @@ const SENDERS: &str = "
         ON r.state IS DISTINCT FROM 'backup' AND r.application_name <> 'pg_basebackup'
     ORDER BY r.application_name";
 
-/// They keep the write-ahead log, and are never promoted.
+/// The names of clients that only archive the write-ahead log, and are never promoted.
 const ARCHIVERS: &[&str] = &["pg_receivewal", "barman_receive_wal", "barman_streaming_backup"];
 
 impl Log {
     pub(super) async fn replication(&self) -> Result<Replication, StoreError> {
         let rows = self.hosts.send(Sight::End, Purpose::Lead, Request::Statement(SENDERS, &[])).await?.rows;
-        let (mut awaited, names) = awaited(column(rows.first(), 0)?);
+        let (mut awaited, names) = parse_standby_names(column(rows.first(), 0)?);
         let mut replicas = Vec::new();
         for row in rows.iter().map(Some) {
             let Some(name) = column::<Option<&str>>(row, 2)? else { continue };
@@ -30,7 +30,7 @@ impl Log {
             let is_synchronous = column::<Option<bool>>(row, 3)?.unwrap_or(is_named);
             let lag_bytes = column::<Option<i64>>(row, 4)?.map(|bytes| bytes.max(0) as u64);
             if ARCHIVERS.contains(&name) || column(row, 5)? {
-                // A commit that it has confirmed waits for one replica less.
+                // A commit that this archiver has confirmed waits for one replica less.
                 awaited = awaited.saturating_sub(is_synchronous.into());
             } else {
                 replicas.push(Replica { name: name.to_owned(), is_synchronous, lag_bytes });
@@ -41,8 +41,8 @@ impl Log {
     }
 }
 
-/// How many of which names, by `synchronous_standby_names`: `a, b`, `2 (a, b)`, `FIRST 1 (a)` or `ANY 2 ("a-1", *)`.
-fn awaited(setting: &str) -> (usize, Vec<String>) {
+/// Parses `synchronous_standby_names` into a count and names: `a, b`, `2 (a, b)`, `FIRST 1 (a)` or `ANY 2 ("a-1", *)`.
+fn parse_standby_names(setting: &str) -> (usize, Vec<String>) {
     let (mut count, mut words, mut word, mut is_quoted) = (None, Vec::<String>::new(), String::new(), false);
     let mut characters = setting.chars().chain([' ']).peekable();
     while let Some(character) = characters.next() {

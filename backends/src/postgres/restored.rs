@@ -1,12 +1,12 @@
-//! Noticing that a log has come out of a dump. It then gets the term of a restore, as a file does: at least the time in
+//! Detects that a log was restored from a dump. It then gets the term of a restore, as a file does: at least the time in
 //! milliseconds, from which buses know what may be handled again.
 //!
 //! * The *witness* is a row that holds the ids of its own transaction and table. Loading a dump mostly gives it other ids, and
 //!   `pg_repack` gives it another transaction. Replicas, `VACUUM FULL` and `pg_upgrade` keep both, and so does a physical backup,
 //!   whose restore is not noticed.
-//! * It stands in `terms`, under a number that no bus asks for. A new table would need new rights for whoever makes the dumps.
-//! * The empty type `after_tables` is made after the tables, and a dump makes it before them. That tells of a dump whatever its ids are.
-//!   A role that may not make it does without, and goes by the witness.
+//! * The witness is in `terms`, under the unused term -1. A new table would need new rights for whoever makes the dumps.
+//! * The empty type `after_tables` is created after the tables, but a dump creates it first. That reveals a dump, whatever its ids.
+//!   A role that may not create the type relies on the witness alone.
 //! * A dump loads its rows before it adds the keys. So a witness that is newer than its table's key has not come with one: it was
 //!   [inserted anew](crate::cluster), by maintenance or by a restore of data alone.
 //! * A log of release 0.6.0 or before has no witness. It counts as restored if its tables were made in the order of a dump,
@@ -32,7 +32,7 @@ use crate::{
     unfinished::{RestoreMark as _, UnfinishedRestore},
 };
 
-/// Whether the witness has other ids than it holds; null if there is none.
+/// Whether the witness's actual ids differ from those that it holds. Null if there is no witness.
 const WITNESS_HAS_MOVED: &str =
     "(SELECT numbers <> ARRAY[xmin::text::bigint, tableoid::bigint] FROM @.terms WHERE term = -1)";
 
@@ -46,7 +46,7 @@ const WITNESS_PRECEDES_KEY: &str = "
 
 const WITNESS_IS_IN_OTHER_TABLE: &str = "(SELECT numbers[2] <> tableoid::bigint FROM @.terms WHERE term = -1)";
 
-/// A bus makes `versions` before `lead`, and a dump goes by the alphabet.
+/// Recognises a dump without a witness: a bus creates `versions` before `lead`, but a dump goes alphabetically.
 const IS_UNTOUCHED_DUMP: &str = "
     (SELECT '@.versions'::regclass::oid > l.tableoid AND age(l.xmin) >= age(c.xmin)
      FROM @.lead l JOIN pg_constraint c ON c.conrelid = l.tableoid AND c.contype = 'p')";
@@ -69,7 +69,7 @@ impl Blocking<Postgres> {
     /// As [`recover_alone`](Self::recover_alone), for a log that its operator has restored, by whatever means.
     #[doc(hidden)]
     pub fn recover_as_restored(&mut self) -> Result<Recovered, StoreError> {
-        self.unled_row()?;
+        self.leaderless_row()?;
         if self.unfinished_restore()? != Some(UnfinishedRestore::Dump) {
             self.call(|postgres| postgres.pending(|log| async move { log.raise_term_if("true").await }))?;
         }
@@ -78,16 +78,16 @@ impl Blocking<Postgres> {
 }
 
 impl Log {
-    /// Only reads if the witness and the type are in their places.
+    /// Raises the term if the log certainly came from a dump. Writes nothing if the witness and the type are as they should be.
     pub(super) async fn notice_restore(&self) -> Result<(), StoreError> {
         self.notice_restore_if(&certain_restore()).await?;
         if self.holds(&format!("{TYPE_IS_BEFORE_TABLES} IS NOT FALSE")).await? {
-            self.make_type().await?;
+            self.create_marker_type().await?;
         }
         self.may_be_restored().await.map(drop)
     }
 
-    /// Whether the witness has moved, and this process has never seen it in its place.
+    /// Whether the witness has moved, and this process has never seen it unmoved.
     pub(super) async fn may_be_restored(&self) -> Result<bool, StoreError> {
         if self.has_seen_witness.load(Ordering::Relaxed) {
             return Ok(false);
@@ -97,7 +97,7 @@ impl Log {
         Ok(has_moved)
     }
 
-    /// Writes a witness anew that has moved, if the log continues this row.
+    /// Rewrites a witness that has moved, provided that the log continues this row.
     pub(super) async fn vouch_for(&self, row: &Row) -> Result<(), StoreError> {
         let (term, holder, writes) = (row.tenure.term, row.tenure.holder.cast_signed(), row.writes);
         let script = format!(
@@ -111,8 +111,8 @@ impl Log {
         self.script(Sight::End, Purpose::Query, &script).await.map(drop)
     }
 
-    /// It waits for no replica, since a lost type is made again. Where the ids of objects have wrapped around, there is none.
-    async fn make_type(&self) -> Result<(), StoreError> {
+    /// Recreates `after_tables`, unless object ids have wrapped around. It waits for no replica, as a lost type is made again.
+    async fn create_marker_type(&self) -> Result<(), StoreError> {
         let script = format!(
             "SET LOCAL lock_timeout = '1s'; SET LOCAL synchronous_commit = local; SET LOCAL client_min_messages = error;
              DO $$ BEGIN
@@ -140,7 +140,7 @@ impl Log {
         self.holds(&possible_restore()).await
     }
 
-    /// The condition is judged under the row's lock, so one of several buses raises the term.
+    /// Gives the log the term of a restore. The condition is checked under the row's lock, so only one of several buses does.
     async fn raise_term_if(&self, condition: &str) -> Result<(), StoreError> {
         let (term, holder) = (term_of_restore(), SystemEntropy::new().next_u64().cast_signed());
         let script = format!(
@@ -182,7 +182,7 @@ impl Log {
     }
 }
 
-/// By the clock of this process, since events have the times of buses, and not those of the database.
+/// The current time as a term. It uses this process's clock, since events have the times of buses, not of the database.
 pub(super) fn term_of_restore() -> Term {
     Term(SystemClock::new().now().wall.0 / 1_000)
 }

@@ -1,7 +1,7 @@
-//! Making a log, and bringing an older one forward.
+//! Creates a log's schema, and migrates an older one.
 //!
-//! All steps are one transaction, which begins by entering the next version into `versions`. Of several processes that
-//! try at once, the primary key lets one through; the others fail, and find the work done.
+//! All steps are one transaction, which begins by inserting the next version into `versions`. If several processes try
+//! at once, the primary key lets one through. The others fail, and then find the work done.
 
 use std::sync::atomic::Ordering;
 
@@ -17,35 +17,35 @@ use super::{
 };
 use crate::cluster::Sight;
 
-/// The schema that every log is brought to. One with [timers] is a step further.
+/// The schema version to which every log is migrated. A log with [timers] is one version further.
 const VERSION: usize = MIGRATIONS.len();
 
-/// As `server_version_num` counts.
+/// The oldest supported PostgreSQL, in the format of `server_version_num`.
 const SERVER_VERSION_MIN: i32 = 150_000;
 
-/// How the stored functions of a log are.
+/// The state of a log's stored functions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Functions {
     Current,
-    /// Of an earlier revision; they work.
+    /// They are of an earlier revision, but still work.
     Older,
     /// They name another schema, whose log they would read and write.
     Renamed,
 }
 
 impl Log {
-    /// Only reads if the log is of this version, and its functions are.
+    /// Migrates the schema and the functions. Writes nothing if both are current.
     pub(super) async fn migrate(&self) -> Result<(), StoreError> {
         let found = self.version(Sight::End).await?;
         if found < Some(VERSION)
-            && let Err(error) = self.script(Sight::End, Purpose::Lead, &self.steps(found)).await
+            && let Err(error) = self.script(Sight::End, Purpose::Lead, &self.migration(found)).await
             && self.version(Sight::End).await? < Some(VERSION)
         {
             return Err(error);
         }
         if self.functions(Sight::End).await? != Functions::Current {
-            let made = self.script(Sight::End, Purpose::Lead, &self.steps(found.max(Some(VERSION)))).await;
-            match (self.functions(Sight::End).await?, made) {
+            let result = self.script(Sight::End, Purpose::Lead, &self.migration(found.max(Some(VERSION)))).await;
+            match (self.functions(Sight::End).await?, result) {
                 (Functions::Older, Err(error @ StoreError::NotAStore(_))) => {
                     tracing::warn!(%error, "the log keeps the functions of an older Dacapo");
                 }
@@ -86,31 +86,31 @@ impl Log {
         }
     }
 
-    /// Runs statements about this log as one transaction; the first column of what they answer.
+    /// Runs `sql` as one transaction, with `@` replaced by the log's schema. Returns the first column of all result rows.
     pub(super) async fn script(&self, sight: Sight, purpose: Purpose, sql: &str) -> Result<Vec<String>, StoreError> {
         let sql = sql.replace('@', &self.address.schema());
         Ok(Box::pin(self.hosts.send(sight, purpose, Request::Script(&sql))).await?.texts)
     }
 
-    fn steps(&self, found: Option<usize>) -> String {
+    fn migration(&self, found: Option<usize>) -> String {
         let mut script = vec!["SET LOCAL lock_timeout = '10s';".to_owned()];
         // `IF NOT EXISTS` would need the right to make schemas even where an administrator has made this one.
         script.extend(found.is_none().then(|| "CREATE SCHEMA @;".to_owned()));
-        let taken = found.unwrap_or(0);
-        script.extend((taken == 0).then(|| "CREATE TABLE @.versions (version integer PRIMARY KEY);".to_owned()));
-        for (step, version) in MIGRATIONS.iter().zip(1..).skip(taken) {
+        let applied = found.unwrap_or(0);
+        script.extend((applied == 0).then(|| "CREATE TABLE @.versions (version integer PRIMARY KEY);".to_owned()));
+        for (step, version) in MIGRATIONS.iter().zip(1..).skip(applied) {
             script.push(format!("INSERT INTO @.versions VALUES ({version});\n{step}"));
         }
         script.push(sql::VALUES_AT.to_owned());
         script.extend(sql::functions().into_iter().map(sql::Function::definition));
-        if taken >= timers::VERSION {
+        if applied >= timers::VERSION {
             script.extend(sql::timer_functions().map(sql::Function::definition));
         }
-        script.extend((taken == 0 && self.is_copying).then(|| "UPDATE @.lead SET copying = true;".to_owned()));
+        script.extend((applied == 0 && self.is_copying).then(|| "UPDATE @.lead SET copying = true;".to_owned()));
         script.join("\n")
     }
 
-    /// None if there is no schema, 0 if it holds no log. Refuses a database or a log that this build cannot use.
+    /// The schema version: `None` without a schema, 0 if it holds no log. Fails for a database or log that this build cannot use.
     pub(super) async fn version(&self, sight: Sight) -> Result<Option<usize>, StoreError> {
         let (address, schema) = (&self.address, self.address.schema());
         let refuse = |why: String| Err(StoreError::NotAStore(format!("{address} {why}")));

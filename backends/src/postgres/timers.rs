@@ -1,7 +1,7 @@
 //! The index of waiting [timers](dacapo_core::timer) on PostgreSQL.
 //!
 //! A log gets the table, two functions and version 2 just before the commit of its first timer. An older bus that still
-//! runs then neither sets nor fires a timer, so the index stays true if it takes over.
+//! runs then neither sets nor fires a timer, so the index stays correct if it takes over.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 
@@ -34,7 +34,7 @@ const TABLE: &str = r#"
     ) WITH (vacuum_truncate = false);
     CREATE INDEX timers_by_due ON @.timers (due, position);"#;
 
-/// The last thing that a commit does to a timer.
+/// The state of a timer after a commit.
 pub(super) struct TimerRow {
     pub(super) timer: TimerId,
     /// None if it has ended.
@@ -43,7 +43,7 @@ pub(super) struct TimerRow {
 }
 
 impl Log {
-    /// The rows that a commit changes. Makes the table if they need it.
+    /// The timer rows that a commit changes. Creates the table if they need it.
     pub(super) async fn timer_rows(&self, commit: &Commit) -> Result<Vec<TimerRow>, StoreError> {
         let mut last = BTreeMap::new();
         for event in &commit.events {
@@ -68,7 +68,7 @@ impl Log {
         Ok(rows)
     }
 
-    /// Asks whether the table is there. Each new leader does, since a failover may have lost it.
+    /// Checks whether the table of timers exists. Each new leader checks again, since a failover may have lost it.
     pub(super) async fn finds_timers(&self, sight: Sight, purpose: Purpose) -> Result<bool, StoreError> {
         let is_there = self.script(sight, purpose, "SELECT to_regclass('@.timers') IS NOT NULL").await? == ["t"];
         if sight == Sight::End {
@@ -77,8 +77,8 @@ impl Log {
         Ok(is_there)
     }
 
-    /// None if there is no table, and this user could not make it. Timers have no history: those that the latest commit
-    /// has ended are missing, whatever the sight.
+    /// Reads the next timers. Returns `None` if there is no table, and this user could not create it. Timers have no
+    /// history: those that the latest commit has ended are missing, whatever the sight.
     pub(super) async fn next_timers(
         &self,
         sight: Sight,

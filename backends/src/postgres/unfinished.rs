@@ -8,7 +8,7 @@ use crate::{
     unfinished::{RestoreMark, TABLE, UnfinishedRestore},
 };
 
-/// Answers with the log's tables that lack a unique index. `events` has three, and each other table its primary key.
+/// Lists the log's tables that lack a unique index. `events` should have three, and each other table its primary key.
 const WITHOUT_INDEXES: &str = "
     SELECT relname FROM pg_class c
     WHERE relnamespace = to_regnamespace('@') AND relname IN ('versions', 'lead', 'terms', 'events', 'personal_values',
@@ -22,7 +22,7 @@ impl Postgres {
     #[doc(hidden)]
     pub async fn unfinished_restore(address: &Address) -> Result<Option<UnfinishedRestore>, StoreError> {
         let log = Log::new(address, false)?;
-        log.in_time(log.unfinished_restore()).await
+        log.timed(log.unfinished_restore()).await
     }
 }
 

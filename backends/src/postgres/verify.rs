@@ -1,4 +1,4 @@
-//! Checking a whole log: each event against the chain, and what stands beside the log against the events.
+//! Verifies a whole log: each event against the hash chain, and the other tables against the events.
 
 use std::collections::VecDeque;
 
@@ -10,8 +10,8 @@ use crate::{
     sqlite::{ChainHead, ChainReport, walk_chain},
 };
 
-/// Answers with the first thing that is wrong. It reads whole tables, as the planner thinks best.
-const FLAW: &str = "
+/// Returns a description of the first inconsistency, if any. It reads whole tables, as the planner thinks best.
+const FIND_FLAW: &str = "
     SET LOCAL statement_timeout = 0;
     WITH by_type AS (
         SELECT key, type, count(*) AS events, max(version) AS version, max(position) AS position
@@ -70,7 +70,7 @@ impl Blocking<Postgres> {
         self.ask(Postgres::standing)?;
         let flaws = |sight| {
             self.call_without_deadline(move |postgres| {
-                postgres.pending(|log| async move { log.script(sight, Purpose::Query, FLAW).await })
+                postgres.pending(|log| async move { log.script(sight, Purpose::Query, FIND_FLAW).await })
             })
         };
         // A replica cancels long reads that hold up its replay.

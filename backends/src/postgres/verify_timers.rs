@@ -1,4 +1,4 @@
-//! Checking the index of timers against the log, while a bus may be writing.
+//! Checks the index of timers against the log, while a bus may be writing.
 //!
 //! The index has no history. So one statement reads it together with the position up to which the log is shown, and the log
 //! is then folded up to there. Keys whose timers have changed beyond that position are left out.
@@ -15,7 +15,7 @@ use serde::Deserialize;
 use super::{Postgres, Purpose};
 use crate::{
     cluster::{Blocking, Sight},
-    sqlite::timers::Rebuilt,
+    sqlite::timers::RebuiltIndex,
 };
 
 /// Each row is a [`Line`].
@@ -84,8 +84,8 @@ impl Blocking<Postgres> {
         })
     }
 
-    fn rebuild_timers(&mut self, end: Position) -> Result<Rebuilt, StoreError> {
-        let mut rebuilt = Rebuilt::default();
+    fn rebuild_timers(&mut self, end: Position) -> Result<RebuiltIndex, StoreError> {
+        let mut rebuilt = RebuiltIndex::default();
         let mut query = Query { types: vec![EventType::of(timer::SET)], limit: 1, ..Query::default() };
         // From the first request on, an event of any type may end a timer.
         loop {

@@ -1,6 +1,6 @@
-//! A write as the arguments of one call, in the order in which `sql::writes` takes them.
+//! Encodes a write as the arguments of one call, in the order in which `sql::writes` takes them.
 //!
-//! What can be checked within a commit is checked here; what needs the log is checked by the function.
+//! What can be checked within a commit is checked here. What needs the log is checked by the stored function.
 
 use std::{
     borrow::Cow,
@@ -39,12 +39,12 @@ impl Log {
         let timers = Box::pin(self.timer_rows(commit)).await?;
         let mut arguments = Arguments::default();
         for row in [seen, &next] {
-            arguments.one(numbers(row)).one(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
+            arguments.push(numbers(row)).push(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
         }
-        arguments.one(commit.events.iter().filter(|event| event.version == Version(1)).count() as i64);
-        arguments.one(distinct(commit.events.iter().map(|event| &event.correlation)));
+        arguments.push(commit.events.iter().filter(|event| event.version == Version(1)).count() as i64);
+        arguments.push(distinct(commit.events.iter().map(|event| &event.correlation)));
         arguments.events(&commit.events, &stored, hash).heads(&heads).completions(&commit.completions);
-        arguments.services(commit).lanes(&commit.lanes).one(personal_rows(&commit.events));
+        arguments.services(commit).lanes(&commit.lanes).push(personal_rows(&commit.events));
         let function: &Function = if timers.is_empty() {
             &writes::WRITE
         } else {
@@ -66,12 +66,12 @@ impl Log {
         if reply.rows.is_empty() {
             return Ok(Written::TooLate);
         }
-        let lead = Line::of(reply.rows.first())?;
+        let lead = Line::decode(reply.rows.first())?;
         *self.written.lock().unwrap_or_else(PoisonError::into_inner) = Some((lead.row()?, lead.hash()?));
         Ok(reply.warning.map_or(Written::Acknowledged, Written::Warned))
     }
 
-    /// The hash at the end of this row; none if the row is another one by now.
+    /// The hash at the end of `seen`. `None` if the row has changed since.
     async fn hash_at(&self, seen: &Row) -> Result<Option<[u8; 32]>, StoreError> {
         if let Some((row, hash)) = &*self.written.lock().unwrap_or_else(PoisonError::into_inner)
             && row == seen
@@ -94,7 +94,7 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("names and numbers are always JSON")
 }
 
-/// The values of these events, and whom they forget at which position.
+/// JSON with the personal values of these events, and with the persons whom they forget at which position.
 fn personal_rows(events: &[Arc<Event>]) -> Option<String> {
     let (mut values, mut forgotten) = (Vec::new(), Vec::new());
     for event in events {
@@ -109,14 +109,14 @@ fn personal_rows(events: &[Arc<Event>]) -> Option<String> {
 }
 
 /// What a commit adds to a key.
-struct Advance<'a> {
+struct HeadUpdate<'a> {
     events: u64,
     last: &'a Event,
     by_type: BTreeMap<&'a EventType, Version>,
 }
 
-/// In the order of their keys.
-fn heads(mut end: Position, events: &[Arc<Event>]) -> Result<Vec<Advance<'_>>, StoreError> {
+/// Checks the events' positions and versions, and returns one update for each key, sorted by key.
+fn heads(mut end: Position, events: &[Arc<Event>]) -> Result<Vec<HeadUpdate<'_>>, StoreError> {
     let mut heads = BTreeMap::new();
     for event in events {
         let Event { position, id, key, version, event_type, .. } = &**event;
@@ -124,7 +124,7 @@ fn heads(mut end: Position, events: &[Arc<Event>]) -> Result<Vec<Advance<'_>>, S
         if *position != end {
             return Err(StoreError::Violation(format!("event {id} has position {position}, the next one is {end}")));
         }
-        let head = heads.entry(key.as_str()).or_insert(Advance { events: 0, last: event, by_type: BTreeMap::new() });
+        let head = heads.entry(key.as_str()).or_insert(HeadUpdate { events: 0, last: event, by_type: BTreeMap::new() });
         if head.events > 0 && *version != head.last.version.next() {
             return Err(StoreError::Violation(format!("event {id} does not have the next version of {key}")));
         }
@@ -138,13 +138,13 @@ fn heads(mut end: Position, events: &[Arc<Event>]) -> Result<Vec<Advance<'_>>, S
 struct Arguments<'a>(Vec<Box<dyn ToSql + Send + Sync + 'a>>);
 
 impl<'a> Arguments<'a> {
-    fn one(&mut self, value: impl ToSql + Send + Sync + 'a) -> &mut Self {
+    fn push(&mut self, value: impl ToSql + Send + Sync + 'a) -> &mut Self {
         self.0.push(Box::new(value));
         self
     }
 
-    fn each<'b, T, V: ToSql + Send + Sync + 'a>(&mut self, of: &'b [T], value: impl FnMut(&'b T) -> V) -> &mut Self {
-        self.one(of.iter().map(value).collect::<Vec<_>>())
+    fn each<'b, T, V: ToSql + Send + Sync + 'a>(&mut self, items: &'b [T], value: impl FnMut(&'b T) -> V) -> &mut Self {
+        self.push(items.iter().map(value).collect::<Vec<_>>())
     }
 
     fn events(&mut self, shown: &[Arc<Event>], events: &'a [Cow<'a, Event>], mut hash: [u8; 32]) -> &mut Self {
@@ -167,7 +167,7 @@ impl<'a> Arguments<'a> {
             })
     }
 
-    fn heads(&mut self, heads: &[Advance<'a>]) -> &mut Self {
+    fn heads(&mut self, heads: &[HeadUpdate<'a>]) -> &mut Self {
         self.each(heads, |head| head.events as i64)
             .each(heads, |head| head.last.version.0 as i64)
             .each(heads, |head| head.last.position.0 as i64)
@@ -186,7 +186,7 @@ impl<'a> Arguments<'a> {
             .each(all, |completion| completion.key.as_str())
             .each(all, |completion| completion.service.as_str())
             .each(all, |completion| completion.instance.as_ref().map(InstanceName::as_str))
-            // As literals, since the arrays within an array must have one length.
+            // Passed as array literals, since the arrays within an SQL array must all have the same length.
             .each(all, |completion| format!("{{{}}}", json(&completion.produced).trim_matches(['[', ']'])))
     }
 

@@ -1,4 +1,4 @@
-//! Accepting connections: how many there may be, and how long they may idle.
+//! Accepts connections, and limits their number and their idle time.
 //!
 //! Axum's own accept loop has neither a limit nor a deadline for headers. Here a connection beyond the limit is
 //! answered with 503, and one that sends nothing, or reads nothing, is closed.
@@ -29,11 +29,11 @@ use super::{
     shared::Shared,
 };
 
-/// Connections beyond the limit that are being answered with 503 at once, since a refusal must not cost what the limit
-/// saves. With one more, the one that has said nothing for the longest is dropped.
+/// At most this many connections beyond the limit are answered with 503 at once, since refusals must not use up what
+/// the limit saves. When one more arrives, the oldest is dropped.
 pub(super) const REFUSALS_MAX: usize = 64;
 
-/// A TCP listener whose connections send small messages at once, and leave the store the files that it needs.
+/// A TCP listener that sets `TCP_NODELAY`, and leaves the store the file descriptors that it needs.
 pub fn tcp(listener: TcpListener) -> impl Listener<Io = TcpStream, Addr = SocketAddr> {
     Tcp(listener)
 }
@@ -47,11 +47,11 @@ impl Listener for Tcp {
     async fn accept(&mut self) -> (TcpStream, SocketAddr) {
         loop {
             let (stream, address) = Listener::accept(&mut self.0).await;
-            if descriptors::is_among_the_last(&stream) {
+            if descriptors::is_reserved(&stream) {
                 tracing::debug!(%address, "a connection was dropped: this process has almost reached its limit of open files");
                 continue;
             }
-            // A connection without it works, only slower.
+            // A connection without `TCP_NODELAY` still works, only slower.
             let _ = stream.set_nodelay(true);
             return (stream, address);
         }
@@ -94,9 +94,9 @@ async fn serve_admitted<I>(io: I, service: AdmittedRouter, shared: Arc<Shared>)
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let of_follower = Arc::clone(&service.permit.of_follower);
+    let used_by_follower = Arc::clone(&service.permit.of_follower);
     let cut_off = async {
-        of_follower.notified().await;
+        used_by_follower.notified().await;
         shared.closing_to_followers().await;
     };
     tokio::select! {
@@ -118,7 +118,7 @@ where
     serve_connection(io, service, deadlines, dated, shared.closing_to_followers()).await;
 }
 
-/// How many connections there may be. What this machine allows is none of a simulation's business.
+/// How many connections there may be. A simulation ignores this machine's limits.
 fn room(shared: &Shared) -> Room {
     let wanted = shared.config.limits.connections_max;
     if shared.world.hooks.recording() {
@@ -152,7 +152,7 @@ impl Service<Request<Incoming>> for AdmittedRouter {
     }
 }
 
-/// The answer to a connection beyond the limit.
+/// Answers a connection beyond the limit with 503.
 struct RefusalService {
     connections_max: usize,
 }
@@ -164,8 +164,8 @@ impl Service<Request<Incoming>> for RefusalService {
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         let mut response = HttpError::too_many_connections(self.connections_max).into_response();
-        if event_source::asks(&request) {
-            response = event_source::invited(response);
+        if event_source::is_requested(&request) {
+            response = event_source::as_retry(response);
         }
         response.headers_mut().insert("connection", axum::http::HeaderValue::from_static("close"));
         std::future::ready(Ok(response.map(Body::new)))

@@ -1,4 +1,4 @@
-//! Who uses a connection, and what the token allows.
+//! Authentication and authorisation: who uses a connection (its *speaker*), and what their token allows.
 //!
 //! The rules are the core's ([`Speaker`], [`TokenBook`]); this module applies them. Tokens are read from the log at a
 //! recovery and followed commit by commit. A revoked token stops working before its revocation is acknowledged, and
@@ -34,7 +34,7 @@ use super::{
 };
 use crate::port::StorePort;
 
-/// The tokens of this bus, and what else decides or tells who reads.
+/// The tokens of this bus, and the other state that decides or records who reads.
 #[derive(Debug)]
 pub struct Access {
     tokens: Tokens,
@@ -42,13 +42,13 @@ pub struct Access {
     book: Mutex<TokenBook>,
     retirements: Mutex<Arc<Retirements>>,
     readings: Mutex<Readings>,
-    /// The log is a fork on which timers have no effect.
+    /// Whether the log is a fork on which timers have no effect.
     holds_timers: AtomicBool,
-    paces: Mutex<BTreeMap<TokenName, Arc<TokenUsage>>>,
+    usage: Mutex<BTreeMap<TokenName, Arc<TokenUsage>>>,
 }
 
 impl Access {
-    /// Fixed tokens count at once; those of the log count from the first recovery on.
+    /// Fixed tokens are valid at once. Those in the log are valid from the first recovery on.
     pub fn new(config: &ServerConfig) -> Self {
         let (tokens, limits) = (config.tokens.clone(), config.limits.clone());
         let book = if let Tokens::Fixed(book) = &tokens { TokenBook::clone(book) } else { TokenBook::default() };
@@ -59,12 +59,12 @@ impl Access {
             retirements: Mutex::default(),
             readings: Mutex::default(),
             holds_timers: AtomicBool::new(false),
-            paces: Mutex::default(),
+            usage: Mutex::default(),
         }
     }
 
     pub(super) fn book(&self) -> MutexGuard<'_, TokenBook> {
-        // Nothing panics while it holds this lock; if it did, the book would still be one.
+        // Nothing panics while it holds this lock, and the book would stay consistent even then.
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -81,7 +81,7 @@ impl Access {
         matches!(self.tokens, Tokens::Kept | Tokens::Demanded)
     }
 
-    /// Reads tokens and retirements from the log up to a position: all anew, or what has changed after another one.
+    /// Reads tokens and retirements from the log up to `through`: from scratch, or only the changes after `after`.
     pub(super) async fn load(
         &self,
         port: &dyn StorePort,
@@ -127,8 +127,8 @@ impl Access {
         Ok(())
     }
 
-    /// Follows the log; whether a token has changed.
-    pub(super) fn learn(&self, events: &[Arc<Event>]) -> bool {
+    /// Applies committed events, and returns whether a token has changed.
+    pub(super) fn apply(&self, events: &[Arc<Event>]) -> bool {
         let mut about_tokens = events.iter().filter(|event| event.key.is_reserved()).peekable();
         if about_tokens.peek().is_none() {
             return false;
@@ -137,36 +137,36 @@ impl Access {
             Arc::make_mut(&mut self.retirements.lock().unwrap_or_else(PoisonError::into_inner)).apply(event);
         }
         let mut book = self.book();
-        // Every one is taken in, not only the first that changes something.
+        // `count`, not `any`: every event must be applied, not only the first that changes something.
         about_tokens.filter_map(|event| book.apply(event)).count() > 0
     }
 
-    /// Who it is that shows this token, or none.
-    pub fn speaker(&self, shown: Option<&Secret>, now: WallTime) -> Result<Speaker, Denied> {
+    /// Identifies the speaker who presents this token, or who presents no token.
+    pub fn speaker(&self, secret: Option<&Secret>, now: WallTime) -> Result<Speaker, Denied> {
         if matches!(self.tokens, Tokens::Ignored | Tokens::Kept) {
             return Ok(Speaker::Anyone);
         }
-        let hash = shown.map(Secret::hash);
+        let hash = secret.map(Secret::hash);
         Speaker::of(&self.book(), hash.as_ref(), now)
     }
 
-    /// A share of what this speaker's token may have open; none if no token limits it.
+    /// Takes one of the connections that this speaker's token may have open. `None` if the speaker has no token.
     pub(super) fn share(&self, metrics: &Metrics, speaker: &Speaker) -> Result<Option<Arc<TokenShare>>, TooMany> {
         let Some(name) = speaker.name() else { return Ok(None) };
-        let pace = {
-            let mut paces = self.paces.lock().unwrap_or_else(PoisonError::into_inner);
-            Arc::clone(paces.entry(name.clone()).or_insert_with(|| Arc::new(TokenUsage::new(&self.limits))))
+        let usage = {
+            let mut by_token = self.usage.lock().unwrap_or_else(PoisonError::into_inner);
+            Arc::clone(by_token.entry(name.clone()).or_insert_with(|| Arc::new(TokenUsage::new(&self.limits))))
         };
-        let share = TokenShare::of(pace, self.limits.connections_per_token_max).map(Arc::new).map(Some);
+        let share = TokenShare::acquire(usage, self.limits.connections_per_token_max).map(Arc::new).map(Some);
         share.inspect_err(|_| metrics.token_limits.add(1))
     }
 
-    /// Whether the speaker's token is still the one that counts.
+    /// Whether the speaker's token has not been replaced or revoked.
     pub(super) fn is_current(&self, speaker: &Speaker) -> bool {
         speaker.is_current(&self.book())
     }
 
-    /// Whether a speaker who reads for long may go on.
+    /// Whether a speaker may continue a long-running read.
     pub(super) fn may_read(&self, world: &World, speaker: &Speaker) -> bool {
         self.is_current(speaker) && speaker.may_read(world.clock.now().wall).is_ok()
     }
@@ -177,7 +177,7 @@ impl Access {
 
     /// Refuses the requests of timers on a fork that holds them.
     pub(super) fn judge_timers(&self, publish: &Publish) -> Judgement {
-        if !(self.holds_timers() && publish.events.iter().any(is_of_a_timer)) {
+        if !(self.holds_timers() && publish.events.iter().any(is_timer_request)) {
             return Judgement::Pass;
         }
         let refused = Receipt::Refused { reason: Refusal::Forbidden, message: TIMERS_HELD.to_owned() };
@@ -185,7 +185,7 @@ impl Access {
     }
 }
 
-fn is_of_a_timer(event: &NewEvent) -> bool {
+fn is_timer_request(event: &NewEvent) -> bool {
     event.event_type.as_str() == REQUEST_ANSWERED
         && event.data.to::<Answered>().is_ok_and(|answered| answered.request.is_some_and(|it| it.is_timer()))
 }

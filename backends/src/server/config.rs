@@ -7,9 +7,9 @@ use dacapo_core::{access::TokenBook, limits::Limits, planted::Planted};
 /// What a server does about tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tokens {
-    /// Nothing: it does not even look for them in the log.
+    /// The server ignores tokens, and does not even read them from the log.
     Ignored,
-    /// It knows them, so that they can be made, listed and revoked; everyone may do everything without one.
+    /// Tokens can be created, listed and revoked, but everyone may do everything without one.
     Kept,
     /// Every request needs a token that allows it.
     Demanded,
@@ -28,9 +28,9 @@ pub struct ServerConfig {
     pub planted: Planted,
     /// Whether a token is demanded of everyone.
     pub tokens: Tokens,
-    /// Frames, or arrays of them, that wait for the machine; beyond it, connections are not read on.
+    /// How many frames, or arrays of them, may wait for the bus. Beyond that, the server stops reading from connections.
     pub inbox_max: usize,
-    /// Bytes of frames that wait for the machine: many large frames fill it before their number does.
+    /// How many bytes of frames may wait for the bus. Large frames reach this limit before `inbox_max`.
     pub inbox_bytes_max: usize,
     /// How long an HTTP request may take to arrive, and how long it waits for the bus. What became of a publish is
     /// unknown afterwards; repeating it with the same ids is harmless.
@@ -41,23 +41,23 @@ pub struct ServerConfig {
     pub close_deadline: Duration,
     /// Where spans of sampled traces go; nowhere by default.
     pub spans: Option<Spans>,
-    /// Origins whose pages may ask, such as `https://console.example`; none by default.
+    /// Origins whose pages may send requests, such as `https://console.example`; none by default.
     pub cors_origins: Vec<String>,
-    /// What the server may be called besides its addresses and `localhost`; none: anything. Where no token is demanded,
-    /// a browser could otherwise be led here by the page of an attacker.
+    /// The host names that the server accepts besides its addresses and `localhost`. `None` accepts any. Where no token is
+    /// demanded, this keeps an attacker's page from leading a browser here.
     pub hosts: Option<Vec<String>>,
-    /// How long a peer may take no byte of what is being written to it, before its connection is closed: longer than
-    /// any network that works, and short against holding on to what a client has long forgotten.
+    /// How long a peer may read nothing of what is written to it before its connection is closed. It is longer than any
+    /// working network needs, and short enough not to hold data for a client that is long gone.
     pub write_deadline: Duration,
     /// How long a shutdown waits for owners to answer what was delivered to them; nothing more is delivered meanwhile.
     pub drain_deadline: Duration,
-    /// How long a shutdown waits for commits under way, then for following backups, and then for connections to end.
+    /// How long a shutdown waits for commits in flight, then for followers, and then for connections to end.
     pub shutdown_deadline: Duration,
     /// The first wait before recovering a bus that stopped; it doubles up to `restart_max`.
     pub restart_first: Duration,
     /// The longest wait before recovering again.
     pub restart_max: Duration,
-    /// Messages in a row that are no frames, after which a connection is closed.
+    /// A connection is closed after this many consecutive messages that are not valid frames.
     pub malformed_messages_max: u32,
 }
 

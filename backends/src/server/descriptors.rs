@@ -1,4 +1,4 @@
-//! How many connections fit into the files that this process may have open.
+//! Computes how many connections fit into this process's limit of open files.
 //!
 //! Each connection is an open file, and so is everything that the store opens for a commit, a checkpoint or a backup. A
 //! commit that finds no descriptor fails, and with it the bus. So the store's are set aside before any connection gets
@@ -12,13 +12,13 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Set aside for the store, and for what else is opened now and then, such as a certificate that is read again.
 const RESERVED: u64 = 64;
 
-/// What was open at the start where the system does not tell: the store's connections and the runtime's own.
-const OPEN_USUALLY: u64 = 48;
+/// The assumed number of files open at the start, if the system does not report it: the store's and the runtime's.
+const ASSUMED_OPEN: u64 = 48;
 
 /// What fits into the files that this process may have open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Room {
-    /// How many files it may have open; none: as many as there is memory for.
+    /// The limit of open files. `None` means unlimited.
     pub files: Option<u64>,
     /// How many connections fit, of those that were wanted.
     pub connections: usize,
@@ -27,15 +27,15 @@ pub struct Room {
 }
 
 impl Room {
-    /// Makes room for so many connections, and for so many that are refused at once. The system's soft limit is raised
-    /// as far as that needs and the hard limit allows: it is kept low for programs that could not deal with more.
+    /// Makes room for `connections`, and for those that are being refused. It raises the soft limit as far as that needs
+    /// and the hard limit allows. Systems keep the soft limit low only for programs that cannot deal with more.
     pub fn make(connections: usize) -> Self {
-        let open = std::fs::read_dir("/dev/fd").map_or(OPEN_USUALLY, |open| open.count() as u64);
+        let open = std::fs::read_dir("/dev/fd").map_or(ASSUMED_OPEN, |open| open.count() as u64);
         let wanted = (connections as u64).saturating_add(super::accept::REFUSALS_MAX as u64 + RESERVED + open);
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         if current.is_some_and(|current| current < wanted) {
             let raised = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-            // Some systems allow less than their hard limit says. What counts is asked again.
+            // Some systems allow less than their hard limit says, so the limit is read again below.
             let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(raised), maximum });
         }
         Self::within(getrlimit(Resource::Nofile).current, open, connections)
@@ -46,19 +46,19 @@ impl Room {
         let Some(limit) = files else { return Self { files, connections, refusals: refusals_max } };
         let left = usize::try_from(limit.saturating_sub(open + RESERVED)).unwrap_or(usize::MAX);
         let refusals = refusals_max.min(left / 4).max(1);
-        // One that publishes and one that handles: with less there is no bus.
+        // At least two, one to publish and one to handle: a bus with fewer is useless.
         Self { files, connections: connections.min((left - refusals.min(left)).max(2)), refusals }
     }
 }
 
-/// Whether a file that was opened just now took one of the last descriptors. A system gives the lowest that is free.
-pub(super) fn is_among_the_last(file: &impl AsRawFd) -> bool {
+/// Whether a file that was just opened took one of the reserved descriptors. The system assigns the lowest free one.
+pub(super) fn is_reserved(file: &impl AsRawFd) -> bool {
     let limit = getrlimit(Resource::Nofile).current;
     limit.is_some_and(|limit| is_within_the_reserve(file.as_raw_fd(), limit))
 }
 
 fn is_within_the_reserve(file: RawFd, limit: u64) -> bool {
-    // Of a process that may have hardly any, the store gets half.
+    // If the limit is very low, the store gets half of it.
     u64::try_from(file).unwrap_or_default() + RESERVED.min(limit / 2) >= limit
 }
 

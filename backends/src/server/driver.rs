@@ -1,8 +1,7 @@
-//! The loop around the machine: take one input, carry out all its outputs in order, take the next.
+//! The loop around the bus's state machine: it takes one input, carries out all its outputs in order, and takes the next.
 //!
-//! Simulated faults strike here. Before each effect on the outside the hooks are asked; they may delay it (and all that
-//! follows), lose it, or stop the process. While the hooks pause the process, the loop takes no input and sees no
-//! time-out.
+//! Simulated faults are injected here. The hooks are consulted before each outside effect, and may delay it (and all that
+//! follows), lose it, or stop the process. While they pause the process, the loop takes no input and sees no time-out.
 
 use std::{future::ready, pin::Pin, sync::Arc, time::Duration};
 
@@ -30,41 +29,41 @@ use super::{
     points,
     shared::{Arrival, Phase, Shared},
     shutdown::Shutdown,
-    spans::Watch,
+    spans::SpanTracker,
     stop_cause::StopCause,
     transport::Outboxes,
 };
 
-/// Frames of one message that are taken in a row.
+/// At most this many frames of one message are processed in a row.
 const FRAMES_AT_ONCE: usize = 32;
-/// The runtime's timers are no finer.
+/// The resolution of the runtime's timers. The alarm is not reset for a smaller difference.
 const ALARM_STEP: Duration = Duration::from_micros(500);
 
-/// How one life of a bus ended.
+/// Why one incarnation of a bus ended.
 #[derive(Debug)]
 pub(super) enum DriverEnd {
-    /// It can go no further; another is to be recovered.
+    /// The bus cannot continue, and a new one is to be recovered.
     Stopped { reason: String, by_full_disk: bool },
     /// Another process has a newer term: recovering again would take the store back from it.
     TakenOver(StoreError),
-    /// A hook stopped the process dead.
+    /// A hook killed the process.
     Died,
-    /// It was asked to.
+    /// A shutdown was requested.
     ShutDown,
 }
 
-/// One life of a bus.
+/// Runs one incarnation of a bus.
 pub(super) struct Driver<'a> {
     shared: &'a Arc<Shared>,
     bus: Bus,
     connections: Connections<Arc<Outbox>>,
     outboxes: Outboxes<'a>,
     /// Answers of the store that are still to come.
-    answers: FuturesUnordered<BoxFuture<'static, StoreAnswer>>,
+    store_answers: FuturesUnordered<BoxFuture<'static, StoreAnswer>>,
     stop_cause: StopCause,
-    /// What is left of the last message.
+    /// The connection of the last message, and its frames that are not processed yet.
     message: (ConnId, std::vec::IntoIter<ToBus>),
-    /// Wakes the loop for the next time-out. It is set anew only for an earlier one.
+    /// Wakes the loop for the next time-out. It is reset only for an earlier one.
     alarm: Pin<Box<Sleep>>,
     is_alarm_set: bool,
 }
@@ -82,7 +81,7 @@ impl<'a> Driver<'a> {
     }
 
     /// For a bus that only answers reads.
-    pub(super) fn of_standby(shared: &'a Arc<Shared>, bus: Bus) -> Self {
+    pub(super) fn for_standby(shared: &'a Arc<Shared>, bus: Bus) -> Self {
         Self::in_mode(shared, bus, Term::default(), Mode::Standby(Position::ZERO))
     }
 
@@ -91,8 +90,8 @@ impl<'a> Driver<'a> {
             shared,
             bus,
             connections: Connections::new(&shared.access, &shared.config.limits, mode),
-            outboxes: Outboxes::new(shared, Watch::new(shared.config.spans.clone())),
-            answers: FuturesUnordered::new(),
+            outboxes: Outboxes::new(shared, SpanTracker::new(shared.config.spans.clone())),
+            store_answers: FuturesUnordered::new(),
             stop_cause: StopCause::new(term),
             message: (ConnId(0), Vec::new().into_iter()),
             alarm: Box::pin(sleep(Duration::ZERO)),
@@ -118,13 +117,13 @@ impl<'a> Driver<'a> {
                 }
                 Some(input) = self.next_input(inbox, &mut never) => input,
             };
-            if let Err(ended) = self.turn(input).await {
+            if let Err(ended) = self.step(input).await {
                 return ended;
             }
         }
     }
 
-    /// Runs the bus to its end. On the way out everyone who is connected has been told, unless the process died.
+    /// Runs the bus to its end. Before returning it notifies every connected client, unless the process died.
     pub(super) async fn run(mut self, inbox: &mut mpsc::Receiver<Arrival>, shutdown: &mut Shutdown) -> DriverEnd {
         let shared = self.shared;
         let ended = tokio::select! {
@@ -151,14 +150,14 @@ impl<'a> Driver<'a> {
             // A machine whose time-out is always due must not starve the other tasks of this thread.
             tokio::task::consume_budget().await;
             let Some(input) = self.next_input(inbox, shutdown).await else { break };
-            self.turn(input).await?;
+            self.step(input).await?;
         }
         self.finish_deliveries(inbox).await?;
         self.shared.phase.set(Phase::Closing);
         self.finish_commits().await
     }
 
-    /// In a cluster a bus that may not write any more stands by; alone it ends.
+    /// How a bus ends that may no longer write. In a cluster the server then stands by. A single server exits.
     fn deposed(&self, error: StoreError) -> DriverEnd {
         let reason = match error {
             _ if self.shared.node().is_none() => return DriverEnd::TakenOver(error),
@@ -174,7 +173,7 @@ impl<'a> Driver<'a> {
             if let Some(input) = self.connections.poll_caused() {
                 return Some(input);
             }
-            // Within a long message, the store and the clock are looked at now and then.
+            // Within a long message, the store and the clock are checked only every `FRAMES_AT_ONCE` frames.
             if !self.message.1.len().is_multiple_of(FRAMES_AT_ONCE) {
                 match self.next_frame() {
                     Some(input) => return Some(input),
@@ -183,8 +182,8 @@ impl<'a> Driver<'a> {
             }
             let due = self.bus.poll_timeout().map(|due| due.since(self.shared.world.clock.now().monotonic));
             if due == Some(Duration::ZERO) {
-                // Before the inbox, or a busy one would put off every deadline.
-                if let Some(Some(answer)) = self.answers.next().now_or_never() {
+                // Time-outs come before the inbox, or a busy inbox would put off every deadline.
+                if let Some(Some(answer)) = self.store_answers.next().now_or_never() {
                     return Some(self.take_answer(answer));
                 }
                 return Some(Input::Timeout);
@@ -199,8 +198,8 @@ impl<'a> Driver<'a> {
             let input = tokio::select! {
                 biased;
                 () = shutdown.requested() => return None,
-                Some(answer) = self.answers.next() => return Some(self.take_answer(answer)),
-                // The clock may drift against the runtime's: the loop looks again.
+                Some(answer) = self.store_answers.next() => return Some(self.take_answer(answer)),
+                // The bus's clock may drift against the runtime's, so the loop checks the time-out again.
                 () = &mut self.alarm, if self.is_alarm_set => {
                     self.is_alarm_set = false;
                     self.connections.resume_reads(&mut self.outboxes);
@@ -216,13 +215,13 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// What the next frame of the last message means to the bus.
+    /// Converts the next frame of the last message into an input for the bus.
     fn next_frame(&mut self) -> Option<Input> {
         let (conn, frames) = &mut self.message;
         self.connections.receive(&mut self.outboxes, &self.bus, *conn, frames.next()?)
     }
 
-    /// What an arrival means to the bus; nothing if its connection is not of this life.
+    /// Converts an arrival into an input for the bus. `None` if its connection belongs to an earlier incarnation.
     fn arrive(&mut self, arrival: Arrival) -> Option<Input> {
         let Self { connections, outboxes, bus, .. } = self;
         match arrival {
@@ -241,12 +240,12 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Takes note of an answer of the store on its way to the bus.
+    /// Updates the metrics and shared state with an answer of the store, and returns it as an input for the bus.
     fn take_answer(&mut self, answer: StoreAnswer) -> Input {
         if let Some(commit) = answer.commit {
             let now = self.shared.world.clock.now();
             self.shared.metrics.committed(&commit, now.monotonic);
-            self.shared.sightings.update(|sightings| sightings.committed(&commit.events));
+            self.shared.sightings.update(|sightings| sightings.record(&commit.events));
             for notice in commit.events.iter().filter_map(|event| dacapo_core::notice::Notice::of(event)) {
                 if notice.needs_action {
                     tracing::warn!("{}", notice.sentence);
@@ -254,7 +253,7 @@ impl<'a> Driver<'a> {
                     tracing::info!("{}", notice.sentence);
                 }
             }
-            let dropped = self.outboxes.watch.committed(&commit, now.wall);
+            let dropped = self.outboxes.watch.on_committed(&commit, now.wall);
             self.shared.metrics.spans_dropped.add(dropped);
             if let Some(last) = commit.events.last() {
                 self.connections.committed(&mut self.outboxes, &commit.events);
@@ -268,7 +267,7 @@ impl<'a> Driver<'a> {
         answer.input
     }
 
-    async fn turn(&mut self, input: Input) -> Result<(), DriverEnd> {
+    async fn step(&mut self, input: Input) -> Result<(), DriverEnd> {
         self.shared.pause().await;
         let now = self.shared.world.clock.now();
         if let Some(jump) = self.shared.clock_watch().observe(now, || self.shared.position.get()) {
@@ -289,7 +288,7 @@ impl<'a> Driver<'a> {
     async fn drain(&mut self) -> Result<(), DriverEnd> {
         while let Some((output, about)) = self.bus.poll_said() {
             if let Some(point) = points::of(&output) {
-                let lost = interfere(self.shared, point).await?;
+                let lost = apply_hooks(self.shared, point).await?;
                 if lost && matches!(output, Output::Send { .. }) {
                     continue;
                 }
@@ -310,7 +309,7 @@ impl<'a> Driver<'a> {
                 self.shared.world.record(What::CommitSubmitted { sequence, events, completions });
                 self.shared.metrics.submitted(self.shared.world.clock.now().monotonic);
                 let pending = port.commit(Arc::clone(&commit));
-                self.answers.push(Box::pin(async move {
+                self.store_answers.push(Box::pin(async move {
                     match pending.await {
                         Ok(()) => StoreAnswer { input: Input::Committed { sequence }, commit: Some(commit) },
                         Err(error) => StoreAnswer { input: Input::CommitFailed { sequence, error }, commit: None },
@@ -319,17 +318,17 @@ impl<'a> Driver<'a> {
             }
             Output::LookUp { id, look_up } => {
                 let pending = port.look_up(look_up);
-                self.ask(async move { Input::LookedUp { id, found: pending.await } });
+                self.track(async move { Input::LookedUp { id, found: pending.await } });
             }
             Output::Read { id, read } => {
                 let pending = port.read(read);
-                self.ask(async move { Input::ReadDone { id, page: pending.await } });
+                self.track(async move { Input::ReadDone { id, page: pending.await } });
             }
             Output::CheckTerm if self.connections.shown().is_some() => {}
             Output::CheckTerm => {
-                self.note_readings();
+                self.log_readings();
                 let pending = port.current_term();
-                self.ask(async move { Input::TermIs { term: pending.await } });
+                self.track(async move { Input::TermIs { term: pending.await } });
             }
             Output::Record(what) => self.shared.world.record(what),
             Output::Stop { reason } => {
@@ -342,8 +341,8 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// No connection has the number 0, so the answer goes nowhere.
-    fn note_readings(&mut self) {
+    /// When it is due, records in the log who has read which types. No connection has the number 0, so the answer goes nowhere.
+    fn log_readings(&mut self) {
         let Shared { access, world, .. } = &**self.shared;
         if access.is_from_the_log()
             && let Some(event) = access.readings().note(world.clock.now().wall)
@@ -352,8 +351,8 @@ impl<'a> Driver<'a> {
         }
     }
 
-    fn ask(&mut self, question: impl Future<Output = Input> + Send + 'static) {
-        self.answers.push(Box::pin(async move { StoreAnswer { input: question.await, commit: None } }));
+    fn track(&mut self, request: impl Future<Output = Input> + Send + 'static) {
+        self.store_answers.push(Box::pin(async move { StoreAnswer { input: request.await, commit: None } }));
     }
 
     /// Before a shutdown: delivers nothing more, and lets owners answer what they have, so that it is not handled again
@@ -361,17 +360,17 @@ impl<'a> Driver<'a> {
     async fn finish_deliveries(&mut self, inbox: &mut mpsc::Receiver<Arrival>) -> Result<(), DriverEnd> {
         self.shared.phase.set(Phase::Draining);
         self.shared.world.record(What::Draining {});
-        self.turn(Input::Drain).await?;
+        self.step(Input::Drain).await?;
         let deadline = sleep(self.shared.config.drain_deadline);
         pin!(deadline);
-        let mut already_asked = Shutdown::never();
+        let mut never = Shutdown::never();
         while self.bus.open_deliveries() > 0 {
             let input = tokio::select! {
                 biased;
                 () = &mut deadline => return Ok(()),
-                Some(input) = self.next_input(inbox, &mut already_asked) => input,
+                Some(input) = self.next_input(inbox, &mut never) => input,
             };
-            self.turn(input).await?;
+            self.step(input).await?;
         }
         Ok(())
     }
@@ -383,27 +382,27 @@ impl<'a> Driver<'a> {
         loop {
             let input = tokio::select! {
                 biased;
-                Some(answer) = self.answers.next() => self.take_answer(answer),
-                () = ready(()), if self.answers.is_empty() => return Ok(()),
+                Some(answer) = self.store_answers.next() => self.take_answer(answer),
+                () = ready(()), if self.store_answers.is_empty() => return Ok(()),
                 () = &mut deadline => return Ok(()),
             };
-            self.turn(input).await?;
+            self.step(input).await?;
         }
     }
 
-    /// Tells everyone why, and closes.
+    /// Sends every client the reason, and closes its connection.
     pub(super) async fn close_all(&mut self, reason: &str) -> Result<(), DriverEnd> {
         for conn in self.connections.open() {
             let frame = FromBus::from(Closing { reason: reason.to_owned() });
-            let is_lost = interfere(self.shared, points::of_frame(&frame)).await?;
+            let is_lost = apply_hooks(self.shared, points::of_frame(&frame)).await?;
             self.connections.dismiss(&mut self.outboxes, conn, (!is_lost).then_some(frame));
         }
         Ok(())
     }
 }
 
-/// Asks the hooks; whether this one thing is lost.
-async fn interfere(shared: &Shared, point: Point) -> Result<bool, DriverEnd> {
+/// Consults the hooks about one effect. Returns whether the effect is lost.
+async fn apply_hooks(shared: &Shared, point: Point) -> Result<bool, DriverEnd> {
     match shared.world.hooks.before(point) {
         Verdict::Go | Verdict::Twice | Verdict::Fail(_) => Ok(false),
         Verdict::Lose => Ok(true),

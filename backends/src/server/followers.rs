@@ -1,4 +1,4 @@
-//! Letting following backups catch up when the bus stops in order.
+//! Lets followers (`dacapo backup --follow`) catch up when the bus shuts down gracefully.
 //!
 //! After its last commit, the bus goes on answering followers, and nobody else. A follower's next request shows what it
 //! holds durably. A bus that no backup follows ends at once.
@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use super::shared::Shared;
 use crate::sqlite::following::{Outcome, Request, Summary};
 
-/// A follower that has not asked for so long is not waited for. One that runs asks three times a second.
+/// A follower that has sent no request for this long is not waited for. A running one sends three per second.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// Beyond so many followers, the one that has been silent for the longest is forgotten.
+/// Beyond this many followers, the one that has been silent for the longest is forgotten.
 const FOLLOWERS_MAX: usize = 16;
 
 /// The followers that a server knows of.
@@ -29,17 +29,17 @@ pub(super) struct Followers {
 struct Follower {
     position: Position,
     awaited_until: Timestamp,
-    /// Its last request; none if it has only asked a former bus.
+    /// Its last request. `None` if it has only contacted a previous bus.
     request: Option<Request>,
 }
 
 impl Follower {
     fn holds(&self, store: &Summary) -> bool {
-        self.request.as_ref().is_some_and(|request| request.holds(store))
+        self.request.as_ref().is_some_and(|request| request.is_current_with(store))
     }
 
-    /// Says what its backup lacks of a log with this end.
-    fn lack(&self, end: Position) -> String {
+    /// Describes what its backup lacks of a log that ends at `end`.
+    fn describe_gap(&self, end: Position) -> String {
         match &self.request {
             Some(request) if request.lag_ms.is_none() => format!("has not caught up with the log, which ends at {end}"),
             _ if self.position < end => format!("may lack the events at positions {} to {end}", self.position.next()),
@@ -49,7 +49,7 @@ impl Follower {
 }
 
 impl Followers {
-    /// Returns those that were heard of lately; if there are none, the one that was heard of last.
+    /// The followers that were heard from recently or, if there are none, the one that was heard from last.
     fn relevant(&self, now: Timestamp) -> impl Iterator<Item = (&String, &Follower)> {
         let latest = self.by_name.values().map(|follower| follower.awaited_until).max().unwrap_or(now);
         self.by_name.iter().filter(move |(_, follower)| follower.awaited_until >= latest.min(now))
@@ -61,7 +61,7 @@ impl Followers {
 }
 
 impl Shared {
-    /// Notes the follower of the former bus, which may not have asked this one when it stops.
+    /// Registers the previous bus's follower, which may not have contacted this bus by the time that it stops.
     pub(super) fn expect_follower(&self) {
         let Some(backup) = self.port.latest_backup() else { return };
         let now = self.world.clock.now();
@@ -72,8 +72,8 @@ impl Shared {
         });
     }
 
-    /// Notes a request that has got rows.
-    pub(super) fn note_follower(&self, request: Request) {
+    /// Records a follower's request that was answered with rows.
+    pub(super) fn record_follower(&self, request: Request) {
         let (name, awaited_until) = (request.name.clone(), self.world.clock.now().monotonic + SILENCE_MAX);
         let follower = Follower { position: request.position(), awaited_until, request: Some(request) };
         self.followers.update(|Followers { by_name, .. }| {
@@ -110,7 +110,7 @@ impl Shared {
                 self.followers.wait_until(|followers| followers.have_caught_up(store, now)).await;
             }
         };
-        // What has come of it is told below.
+        // The outcome is logged below.
         let _ = timeout(self.config.shutdown_deadline, catching_up).await;
         let (followers, end) = (self.followers.get(), self.position.get());
         for (name, follower) in followers.relevant(now) {
@@ -120,7 +120,7 @@ impl Shared {
                 tracing::warn!(
                     "the backup {name} {}; keep this store until its follower has caught up with a bus, or copy it with \
                      `dacapo backup --db`",
-                    follower.lack(end)
+                    follower.describe_gap(end)
                 );
             }
         }

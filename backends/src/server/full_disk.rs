@@ -18,11 +18,11 @@ use super::{
     outbox::Outbox,
     shared::{Arrival, Shared},
     shutdown::Shutdown,
-    spans::Watch,
+    spans::SpanTracker,
     transport::Outboxes,
 };
 
-/// Reads what a recovery would have told: the tokens, and where the log ends. That needs no space.
+/// Reads what a recovery would have provided: the tokens, and where the log ends. That needs no disk space.
 pub(super) async fn read_log(shared: &Shared) -> Result<(), StoreError> {
     if shared.access.is_from_the_log() {
         let end = shared.port.query(Query { limit: 1, ..Query::default() }).await?.read_at;
@@ -32,7 +32,7 @@ pub(super) async fn read_log(shared: &Shared) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// The one who answers meanwhile.
+/// Answers requests in place of a bus while the disk is full.
 pub(super) struct FullDisk<'a> {
     connections: Connections<Arc<Outbox>>,
     outboxes: Outboxes<'a>,
@@ -43,30 +43,30 @@ impl<'a> FullDisk<'a> {
         shared.world.record(What::Full {});
         let connections = Connections::new(&shared.access, &shared.config.limits, Mode::DiskFull);
         // Nothing is handled meanwhile, so there are no spans.
-        Self { connections, outboxes: Outboxes::new(shared, Watch::new(None)) }
+        Self { connections, outboxes: Outboxes::new(shared, SpanTracker::new(None)) }
     }
 
-    /// Answers for so long; whether to go on, which is not so if a shutdown was requested meanwhile.
+    /// Answers requests for `time`. Returns `false` if a shutdown was requested meanwhile.
     pub(super) async fn answer(
         &mut self,
         inbox: &mut mpsc::Receiver<Arrival>,
         time: Duration,
         shutdown: &mut Shutdown,
     ) -> bool {
-        let over = sleep(time);
-        pin!(over);
+        let deadline = sleep(time);
+        pin!(deadline);
         loop {
             let arrival = tokio::select! {
                 biased;
                 () = shutdown.requested() => return false,
-                () = &mut over => return true,
+                () = &mut deadline => return true,
                 Some(arrival) = inbox.recv() => arrival,
             };
-            self.take(arrival);
+            self.handle(arrival);
         }
     }
 
-    fn take(&mut self, arrival: Arrival) {
+    fn handle(&mut self, arrival: Arrival) {
         let Self { connections, outboxes } = self;
         match arrival {
             Arrival::Connected { conn, outbox, speaker } => _ = connections.connect(outboxes, conn, outbox, speaker),
@@ -85,7 +85,7 @@ impl<'a> FullDisk<'a> {
         }
     }
 
-    /// Lets everyone go: a bus begins that knows none of them.
+    /// Disconnects all clients, because the next bus knows none of them.
     pub(super) fn disconnect_all(mut self) {
         self.connections.dismiss_all_after_full_disk(&mut self.outboxes);
     }

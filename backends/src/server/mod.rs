@@ -1,19 +1,19 @@
-//! The production server: the bus machine, driven over axum on any listener, store, clock, entropy and hooks.
+//! The production server. It drives the bus's state machine over axum, with any listener, store, clock, entropy and hooks.
 //!
 //! [`serve`] starts it. `dacapo serve` and the simulator both run it, with different parts.
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `driver` | the loop around the machine |
+//! | `driver` | the loop around the state machine |
 //! | `admission` | admission, rights and queue overflow, without IO; the simulator's event engine runs it too |
 //! | `transport` | carrying out what `admission` decides |
 //! | `stop_cause` | why a bus stops |
 //! | `accept` | accepting connections, within limits |
-//! | `descriptors` | how many connections fit into the files that a process may have open |
+//! | `descriptors` | how many connections fit into the process's limit of open files |
 //! | `access` | tokens, and what they allow |
 //! | `read_filter` | what a reader is shown |
 //! | `socket` | one WebSocket: frames in, frames out |
-//! | `old` | the protocol of the platform that Dacapo succeeds |
+//! | `old` | the protocol of the older platform that Dacapo replaces |
 //! | `outbox` | frames that wait to be sent on a connection |
 //! | `full_disk` | what is answered while the disk is full |
 //! | `followers` | letting following backups catch up at a shutdown |
@@ -100,13 +100,13 @@ pub struct Parts<L> {
     pub port: Arc<dyn StorePort>,
     /// Name, clock, entropy and hooks.
     pub world: World,
-    /// Limits and patience.
+    /// Limits and timeouts.
     pub config: ServerConfig,
     /// When to end.
     pub shutdown: Shutdown,
 }
 
-/// Why a server ended that was not asked to.
+/// Why a server ended without being asked to.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, thiserror::Error)]
@@ -124,11 +124,10 @@ pub enum ServeError {
 
 /// Serves until it is asked to end, or until it must.
 ///
-/// A bus that can go no further is dropped, with all its connections, and recovered from the store after a back-off;
-/// meanwhile `/readyz` says 503. When asked to end, the server takes nothing new, waits for the commits under way,
-/// says `closing` to everyone, lets following backups catch up, and returns.
-/// When a hook says [`Verdict::Die`] it returns at once and does nothing more
-/// at all. Dropping the future ends the server the same way, like a kill.
+/// A bus that cannot continue is dropped, with all its connections, and recovered from the store after a back-off;
+/// meanwhile `/readyz` returns 503. When asked to end, the server accepts nothing new, waits for the commits in flight,
+/// sends `closing` to everyone, lets followers catch up, and returns. When a hook returns [`Verdict::Die`], the server
+/// returns at once and does nothing more. Dropping the future ends it the same way, like a kill.
 ///
 /// With a [`Member`](crate::cluster::Member) as its port the server stands by whenever it does not lead.
 pub async fn serve<L: Listener>(parts: Parts<L>) -> Result<(), ServeError> {
@@ -160,15 +159,15 @@ async fn run<L: Listener>(
     boxed(Parts { listener: Box::new(accept), port, world, config, shutdown }, old_clients).await
 }
 
-/// Starts to take connections, from whatever listener.
+/// Starts accepting connections. It hides the listener's type.
 type Accept = Box<dyn FnOnce(axum::Router, Arc<Shared>) -> BoxFuture<'static, ()> + Send>;
 
 /// A future is compiled in the crate that polls it, and again for each listener. This one is compiled here, and once.
 fn boxed(parts: Parts<Accept>, old_clients: Option<OldClients>) -> BoxFuture<'static, Result<(), ServeError>> {
-    Box::pin(live(parts, old_clients))
+    Box::pin(serve_loop(parts, old_clients))
 }
 
-async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(), ServeError> {
+async fn serve_loop(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(), ServeError> {
     let Parts { listener: accept, port, world, config, mut shutdown } = parts;
     if world.hooks.recording() {
         world.record(What::Started { incarnation: world.entropy.next_u64() });
@@ -176,9 +175,9 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
     let (inbox_sender, mut inbox) = mpsc::channel::<Arrival>(config.inbox_max);
     let shared = Arc::new(Shared::new(config, world, port, inbox_sender));
 
-    // Both are dropped on every way out: with the one go the listener and all connections that speak HTTP, at the
-    // other's word everything else.
-    let _presence = Presence(Arc::clone(&shared));
+    // Both are dropped on every way out. Dropping `accepting` closes the listener and all HTTP connections, and
+    // dropping the guard stops everything else.
+    let _guard = AliveGuard(Arc::clone(&shared));
     let mut accepting = JoinSet::new();
     let mut router = http::router(Arc::clone(&shared));
     if let Some(old_clients) = old_clients {
@@ -186,13 +185,13 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
     }
     accepting.spawn(accept(router, Arc::clone(&shared)));
 
-    let mut writing = JoinSet::new();
+    let mut writer_task = JoinSet::new();
     if let Some(member) = shared.port.member() {
-        writing.spawn(member.work());
+        writer_task.spawn(member.writer_task());
     }
 
     let mut back_off = BackOff::new(&shared.config);
-    // There while the disk is full.
+    // Set while the disk is full.
     let mut full_disk: Option<FullDisk<'_>> = None;
     let result = loop {
         shared.phase.set(if full_disk.is_some() { Phase::Full } else { Phase::Recovering });
@@ -282,9 +281,9 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
             DriverEnd::Stopped { reason, by_full_disk } => {
                 tracing::warn!(%reason, "the bus has stopped and recovers");
                 shared.metrics.restarts.add(1);
-                back_off.lived(shared.world.clock.now().monotonic.since(began.monotonic));
-                let goes_on = if by_full_disk {
-                    // However long the next bus is waited for, reads go on.
+                back_off.record_uptime(shared.world.clock.now().monotonic.since(began.monotonic));
+                let resumes = if by_full_disk {
+                    // Reads are still served while the server waits for the next bus.
                     shared.phase.set(Phase::Full);
                     let full_disk = full_disk.insert(FullDisk::open(&shared));
                     full_disk.answer(&mut inbox, back_off.next(), &mut shutdown).await
@@ -292,7 +291,7 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
                     shared.phase.set(Phase::Recovering);
                     back_off.wait(&mut shutdown).await
                 };
-                if !goes_on {
+                if !resumes {
                     break Ok(());
                 }
             }
@@ -345,10 +344,10 @@ fn new_bus(shared: &Shared, recovered: Recovered, now: dacapo_core::Now) -> Bus 
     bus
 }
 
-/// A server that is there. Dropped with it, however it ends: then nothing of it may act or speak any more.
-struct Presence(Arc<Shared>);
+/// Marks the server as dead when it is dropped, however the server ends. Then no part of it may act or send any more.
+struct AliveGuard(Arc<Shared>);
 
-impl Drop for Presence {
+impl Drop for AliveGuard {
     fn drop(&mut self) {
         self.0.phase.set(Phase::Dead);
     }
@@ -357,7 +356,7 @@ impl Drop for Presence {
 async fn close_inbox(mut inbox: mpsc::Receiver<Arrival>) {
     inbox.close();
     while let Some(arrival) = inbox.recv().await {
-        // It came too late for the bus; nobody waits for an answer that cannot come.
+        // This connection came too late for the bus. Close it, so that it does not wait for an answer that cannot come.
         if let Arrival::Connected { outbox, .. } = arrival {
             outbox.close(CloseReason { code: 1_001, reason: "closing" });
         }
@@ -385,7 +384,7 @@ async fn recover(shared: &Shared) -> Result<Recovered, ServeError> {
     shared.port.recover().await.map_err(ServeError::Store)
 }
 
-/// How long to wait before recovering again: doubling, and from the start once a bus has lived for the longest wait.
+/// The wait before the next recovery. It doubles, and starts over once a bus has run for longer than the maximum wait.
 struct BackOff {
     first: std::time::Duration,
     max: std::time::Duration,
@@ -397,7 +396,7 @@ impl BackOff {
         Self { first: config.restart_first, max: config.restart_max, next: config.restart_first }
     }
 
-    fn lived(&mut self, uptime: std::time::Duration) {
+    fn record_uptime(&mut self, uptime: std::time::Duration) {
         if uptime > self.max {
             self.next = self.first;
         }
@@ -410,7 +409,7 @@ impl BackOff {
         wait
     }
 
-    /// Whether to go on; not if a shutdown was requested meanwhile.
+    /// Waits out the back-off. Returns `false` if a shutdown was requested meanwhile.
     async fn wait(&mut self, shutdown: &mut Shutdown) -> bool {
         let wait = self.next();
         tokio::select! {

@@ -1,5 +1,4 @@
-//! What waits to be sent on one connection. It is bounded in bytes, so that a client that does not read costs only
-//! itself.
+//! The send queue of one connection. It is bounded in bytes, so that a client that does not read harms only itself.
 
 use std::{
     collections::VecDeque,
@@ -14,17 +13,17 @@ use tokio::sync::Notify;
 
 use super::admission::{self, FRAME, Full, weight_of};
 
-/// Something for the connection.
+/// Something to send on the connection.
 #[derive(Debug)]
 pub(super) enum Item {
     Frame(FromBus),
     /// An error that names a delivery.
     Refused(Refused),
-    /// To an administrator's question, which only comes by HTTP.
+    /// The answer to an administrator's request, which only arrives by HTTP.
     Answer(AdminAnswer),
 }
 
-/// How a connection is to end, in WebSocket's words.
+/// The code and reason of a WebSocket close frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CloseReason {
     pub(super) code: u16,
@@ -59,11 +58,11 @@ impl Outbox {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while it holds this lock; if it did, the queue would still be one.
+        // Nothing panics while it holds this lock, and the queue would stay consistent even then.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts something behind what waits, also the item that passes the limit. After the end, nothing is put any more.
+    /// Appends an item, even the one that exceeds the limit. Once the outbox is closed, items are dropped.
     pub(super) fn push(&self, item: Item) -> Result<(), Full> {
         let weight = waiting_weight(&item);
         let mut state = self.state();
@@ -75,33 +74,33 @@ impl Outbox {
         state.bytes += bytes;
         state.items.push_back((item, bytes));
         drop(state);
-        // The connection waits only when it has found nothing.
+        // The connection only waits when it has found the queue empty.
         if queued.is_none() {
             self.changed.notify_one();
         }
         fits
     }
 
-    /// How much waits.
+    /// The number of queued bytes.
     pub(super) fn bytes(&self) -> usize {
         self.state().bytes
     }
 
-    /// Ends the connection after what waits.
+    /// Ends the connection once the queued items are sent.
     pub(super) fn close(&self, end: CloseReason) {
         self.state().end.get_or_insert(end);
         self.changed.notify_one();
         self.ended.notify_one();
     }
 
-    /// Ends a full connection after what waits and this item. Its peer may well read, and only have asked for many pages
-    /// at once: if it got none of them, it would ask for the same on its next connection, for ever.
+    /// Ends a full connection after the queued items and this one. Its peer may be reading, and merely have requested many
+    /// pages at once. If it got none of them, it would request the same on every new connection.
     pub(super) fn cut(&self, item: Item, end: CloseReason) {
         let (Ok(()) | Err(Full)) = self.push(item);
         self.close(end);
     }
 
-    /// The next items, at least one and about so many bytes; none when the connection is to end.
+    /// Waits for the next batch: at least one item, and about `bytes_max` bytes. `None` when the connection is to end.
     pub(super) async fn next(&self, bytes_max: usize) -> Option<Vec<Item>> {
         loop {
             {
@@ -141,7 +140,7 @@ impl Outbox {
     }
 }
 
-/// About how many bytes it has as JSON.
+/// The item's approximate size as JSON.
 pub(super) fn weight(item: &Item) -> usize {
     match item {
         Item::Frame(frame) => weight_of(frame),

@@ -1,4 +1,4 @@
-//! The places at which hooks are asked: one for each thing that the bus does to the outside.
+//! The points at which the simulator's hooks are consulted: one for each outside effect of the bus.
 
 use dacapo_core::{
     bus::Output,
@@ -29,8 +29,8 @@ pub fn of(output: &Output) -> Option<Point> {
     Some(Point { name, identity })
 }
 
-/// The point before a frame: answers are known by the request's number, what concerns a delivery by the event's
-/// position and the attempt (0 where the frame does not tell it).
+/// The point before a frame. An answer is identified by its request's number, and a frame about a delivery by the
+/// event's position and the attempt (0 if the frame has none).
 pub fn of_frame(frame: &FromBus) -> Point {
     let delivery = |position: Position, attempt: u32| Identity::Delivery(position, attempt);
     let (name, identity) = match frame {

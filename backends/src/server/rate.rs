@@ -13,37 +13,37 @@ use std::{
 
 use dacapo_core::{limits::Limits, time::Timestamp};
 
-/// How much may come at once after a pause: what a second allows.
+/// The burst that is allowed after a pause, as a time's worth of the rate.
 const BURST: Duration = Duration::from_secs(1);
 
-/// So many a second.
+/// A limit on some quantity per second.
 #[derive(Debug)]
 struct Rate {
-    /// 0: as many as come.
+    /// 0 means unlimited.
     per_second: u64,
-    /// When all that was taken is paid for.
-    paid: Mutex<Timestamp>,
+    /// The time at which everything taken so far will have been paid for at this rate.
+    paid_until: Mutex<Timestamp>,
 }
 
 impl Rate {
     fn new(per_second: u64) -> Self {
-        Self { per_second, paid: Mutex::default() }
+        Self { per_second, paid_until: Mutex::default() }
     }
 
-    /// Takes so many; how long to wait for it.
+    /// Charges `count` units, and returns how long the sender must wait.
     fn take(&self, now: Timestamp, count: u64) -> Duration {
         if self.per_second == 0 || count == 0 {
             return Duration::ZERO;
         }
         let cost_us = u128::from(count) * 1_000_000 / u128::from(self.per_second);
         let cost = Duration::from_micros(u64::try_from(cost_us).unwrap_or(u64::MAX));
-        let mut paid = self.paid.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut paid = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
         *paid = (*paid).max(now) + cost;
         paid.since(now).saturating_sub(BURST)
     }
 }
 
-/// So many frames and so many bytes a second.
+/// Limits on frames and bytes per second.
 #[derive(Debug)]
 pub(super) struct RateLimits {
     frames: Rate,
@@ -55,48 +55,48 @@ impl RateLimits {
         Self { frames: Rate::new(frames_per_second), bytes: Rate::new(bytes_per_second) }
     }
 
-    /// Takes so many; how long to wait for it.
+    /// Charges frames and bytes, and returns how long the sender must wait.
     pub(super) fn take(&self, now: Timestamp, frames: u64, bytes: u64) -> Duration {
         self.frames.take(now, frames).max(self.bytes.take(now, bytes))
     }
 }
 
-/// What all who show the same token use up together.
+/// The combined usage of all clients that present the same token.
 #[derive(Debug)]
 pub(super) struct TokenUsage {
-    pace: RateLimits,
+    rates: RateLimits,
     open: AtomicUsize,
 }
 
 impl TokenUsage {
     pub(super) fn new(limits: &Limits) -> Self {
-        let pace = RateLimits::new(limits.token_frames_per_second_max, limits.token_bytes_per_second_max);
-        Self { pace, open: AtomicUsize::new(0) }
+        let rates = RateLimits::new(limits.token_frames_per_second_max, limits.token_bytes_per_second_max);
+        Self { rates, open: AtomicUsize::new(0) }
     }
 }
 
-/// One token has as much open as it may.
+/// A token has reached its limit of open connections and requests.
 #[derive(Debug, thiserror::Error)]
 #[error("{open_max} connections and requests are open with this token, which is the limit")]
 pub(super) struct TooMany {
     open_max: usize,
 }
 
-/// One connection or request of a token, given back when it is dropped.
+/// One slot in a token's limit of open connections and requests. It is released on drop.
 #[derive(Debug)]
 pub(super) struct TokenShare(Arc<TokenUsage>);
 
 impl TokenShare {
-    pub(super) fn of(pace: Arc<TokenUsage>, open_max: usize) -> Result<Self, TooMany> {
+    pub(super) fn acquire(usage: Arc<TokenUsage>, open_max: usize) -> Result<Self, TooMany> {
         let more = |open| (open < open_max).then_some(open + 1);
-        match pace.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more) {
-            Ok(_) => Ok(Self(pace)),
+        match usage.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more) {
+            Ok(_) => Ok(Self(usage)),
             Err(_) => Err(TooMany { open_max }),
         }
     }
 
-    pub(super) fn pace(&self) -> &RateLimits {
-        &self.0.pace
+    pub(super) fn rates(&self) -> &RateLimits {
+        &self.0.rates
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_token_has_so_many_open_and_not_one_more() {
         let pace = Arc::new(TokenUsage::new(&Limits::default()));
-        let share = || TokenShare::of(Arc::clone(&pace), 2);
+        let share = || TokenShare::acquire(Arc::clone(&pace), 2);
         let (one, other) = (share().expect("first"), share().expect("second"));
         assert!(share().expect_err("third").to_string().contains("2 connections"));
         drop(one);

@@ -1,4 +1,4 @@
-//! What a reader is shown: the limit of its token, and retired types. Every way of reading the log asks here.
+//! Filters what a reader sees, by the event types of its token and by retired types. Every way of reading the log uses it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,16 +20,17 @@ use dacapo_core::{
 
 use super::{access::Access, shared::Shared};
 
-/// Pages of the log that one request looks through for what its token may see. Then it answers with a cursor.
+/// One request scans at most this many pages for events that its token may see. Then it answers with a cursor.
 const PAGES_MAX: usize = 20;
 
-/// One reader's, for one request or page.
+/// The filter of one reader, for one request or page.
 pub(super) struct ReadFilter<'a> {
     access: &'a Access,
     speaker: &'a Speaker,
     now: WallTime,
+    /// Set if the token may read only certain event types.
     limit: Option<Arc<Grant>>,
-    /// A token that was made anew since it was shown may have had another limit.
+    /// False if the token was revoked or replaced since it was presented. It may then have had another limit.
     is_current: bool,
 }
 
@@ -59,8 +60,8 @@ impl<'a> ReadFilter<'a> {
         Self { access, speaker, now, limit, is_current: speaker.is_current(&book) }
     }
 
-    /// Refuses a limited token what cannot be limited to types.
-    pub(super) fn is_unlimited(&self, what: &str) -> Result<(), Denied> {
+    /// Fails for a token that is limited to event types. It guards operations that cannot be filtered by type.
+    pub(super) fn check_unlimited(&self, what: &str) -> Result<(), Denied> {
         match (self.speaker.name(), &self.limit) {
             _ if !self.is_current => Err(Denied::UnknownToken),
             (Some(name), Some(grant)) => {
@@ -72,10 +73,10 @@ impl<'a> ReadFilter<'a> {
 
     fn may_name<'t>(&self, mut types: impl Iterator<Item = &'t EventType>) -> Result<(), Denied> {
         let hidden = self.limit.as_ref().and_then(|grant| types.find(|it| !grant.names(it)));
-        hidden.map_or(Ok(()), |hidden| self.is_unlimited(&format!("reading {hidden}")))
+        hidden.map_or(Ok(()), |hidden| self.check_unlimited(&format!("reading {hidden}")))
     }
 
-    /// Whether a read of these types may begin; none stands for all that it may see.
+    /// Checks that a read of these types may begin. An empty list stands for all types that the reader may see.
     pub(super) fn admit(&self, types: &[EventType]) -> Result<(), Unreadable> {
         // A list in a URL is also taken as one name. Whatever passes here is still filtered.
         let named = || types.iter().filter(|it| !is_bookkeeping(it) && !it.as_str().contains(','));
@@ -99,13 +100,13 @@ impl<'a> ReadFilter<'a> {
         self.is_current && self.limit.as_ref().is_none_or(|grant| grant.shows(event))
     }
 
-    /// Leaves what it may see, and notes that it has read that.
+    /// Removes the events that the reader may not see, and records that it has read the others.
     pub(super) fn show(&self, events: &mut Vec<Arc<Event>>) {
         events.retain(|event| self.shows(event));
-        self.note(&self.reader(), events.iter());
+        self.record(&self.reader(), events.iter());
     }
 
-    /// Answers a query with what it may see.
+    /// Answers a query with the events that the reader may see. It reads on to refill a page that filtering has shortened.
     pub(super) async fn query(&self, shared: &Shared, query: Query) -> Result<QueryPage, StoreError> {
         let mut page = shared.port.query(query.clone()).await?;
         let read = page.events.len();
@@ -125,7 +126,7 @@ impl<'a> ReadFilter<'a> {
             }
         }
         let reader = self.reader();
-        self.note(&reader, page.events.iter());
+        self.record(&reader, page.events.iter());
         if self.limit.is_some() || !query.types.is_empty() {
             self.access.readings().asked(&reader, &query.types, self.now);
         }
@@ -136,7 +137,7 @@ impl<'a> ReadFilter<'a> {
         self.speaker.name().map_or_else(|| "anonymous".to_owned(), |name| format!("token {name}"))
     }
 
-    fn note<'e>(&self, reader: &str, events: impl Iterator<Item = &'e Arc<Event>>) {
+    fn record<'e>(&self, reader: &str, events: impl Iterator<Item = &'e Arc<Event>>) {
         let mut newest: BTreeMap<&EventType, &Event> = BTreeMap::new();
         for event in events.filter(|event| !is_bookkeeping(&event.event_type)) {
             let known = newest.entry(&event.event_type).or_insert(event);
@@ -151,11 +152,11 @@ impl<'a> ReadFilter<'a> {
     }
 }
 
-/// How a connection to the machine reads.
+/// The read state of one connection to the bus. It checks read requests, and filters the resulting pages.
 #[derive(Debug, Default)]
 pub(super) struct FrameReader {
     service: Option<ServiceName>,
-    /// What an instance follows without taking it, for a view.
+    /// The types that an instance reads for a view, without its service taking them.
     viewed: BTreeSet<EventType>,
 }
 
@@ -166,7 +167,7 @@ impl FrameReader {
             ToBus::Hello(hello) => return self.hello(filter, bus, hello),
             ToBus::Rebuild(rebuild) => (rebuild.request, &rebuild.types),
             ToBus::Read(Read { request, what: ReadWhat::Key { types, .. } }) => (*request, types),
-            // Instances ask for all keys now and then, and would take an error for a refusal of themselves.
+            // Instances request all keys now and then, and would mistake an error for their own rejection. Send an empty page.
             ToBus::Read(Read { request, .. }) if filter.limit.is_some() => {
                 let (request, position) = (*request, durable);
                 return Judgement::Answer(
@@ -186,8 +187,8 @@ impl FrameReader {
         if self.service.is_some() && read.is_empty() {
             return Judgement::Pass;
         }
-        if let Err(why) = filter.admit(&read) {
-            return Judgement::Answer(why.into_frame(Some(request)).into());
+        if let Err(reason) = filter.admit(&read) {
+            return Judgement::Answer(reason.into_frame(Some(request)).into());
         }
         let room = TYPES_PER_SERVICE_MAX.saturating_sub(self.viewed.len());
         self.viewed.extend(read.into_iter().take(room));
@@ -203,8 +204,8 @@ impl FrameReader {
             .map_or(Judgement::Pass, Judgement::End)
     }
 
-    /// Leaves in a page what may be seen. If that is nothing of a key that has more, the reader could not say where to
-    /// go on: then this returns the read that takes the page's place.
+    /// Filters a page. If nothing is left, but the key has more events, the reader would not know where to continue.
+    /// In that case this returns the read to run in place of sending the page.
     pub(super) fn show(&self, filter: &ReadFilter<'_>, page: &mut Events) -> Option<Read> {
         let after = page.events.last()?.version;
         match &self.service {
@@ -217,7 +218,7 @@ impl FrameReader {
                 page.events.retain(|event| filter.shows(event) || is_notice(event));
                 if !self.viewed.is_empty() {
                     let viewed = page.events.iter().filter(|event| self.viewed.contains(&event.event_type));
-                    filter.note(&format!("service {service}"), viewed);
+                    filter.record(&format!("service {service}"), viewed);
                 }
             }
         }
@@ -226,7 +227,7 @@ impl FrameReader {
     }
 }
 
-/// Why an administrator may not do this, if it adds a retired type to a service.
+/// Returns an error if the administrator's request would add a retired type to a service.
 pub(super) fn change_refused(access: &Access, bus: &Bus, admin: &Admin) -> Option<Error> {
     match admin {
         Admin::ChangeTypes { service, types, .. } => subscription_refused(access, bus, service, types),
@@ -242,11 +243,11 @@ fn subscription_refused(access: &Access, bus: &Bus, service: &ServiceName, types
 }
 
 /// What a retirement forbids, as an error.
-pub(super) fn retired(retirement: &Retirement, so: &str) -> Error {
+pub(super) fn retired(retirement: &Retirement, effect: &str) -> Error {
     let Retirement { types, on, migration, .. } = retirement;
     Error {
         code: ErrorCode::Forbidden,
-        message: format!("{types} is retired on {}, so {so}", rfc3339_millis(*on)),
+        message: format!("{types} is retired on {}, so {effect}", rfc3339_millis(*on)),
         help: format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
         request: None,
     }

@@ -36,24 +36,24 @@ use crate::{
 pub(super) enum Phase {
     /// There is no bus; one is being recovered from the store.
     Recovering,
-    /// There is no bus, since the disk is full: questions about the log are answered, and nothing is accepted.
+    /// There is no bus, since the disk is full. Reads are answered, and no writes are accepted.
     Full,
-    /// Another bus leads: questions about the log are answered, and writers are redirected.
+    /// Another bus leads. Reads are answered, and writers are redirected.
     Standby,
     /// The bus runs.
     Ready {
         /// Its term.
         term: Term,
     },
-    /// The server is about to end: nothing is delivered any more, and what is delivered is being answered.
+    /// The server is about to end. It delivers nothing more, and waits for the answers to open deliveries.
     Draining,
     /// The server ends and takes nothing new.
     Closing,
-    /// The server is gone. Nothing may be said any more.
+    /// The server is gone, and nothing may be sent any more.
     Dead,
 }
 
-/// What a connection hands to the driver. One of each connection comes in the order in which it was sent.
+/// What a connection hands to the driver. The arrivals of each connection keep their order.
 pub(super) enum Arrival {
     Connected {
         conn: ConnId,
@@ -82,7 +82,7 @@ pub(super) enum Arrival {
     },
 }
 
-/// Known to every connection and route.
+/// The state that every connection and route can reach.
 pub(super) struct Shared {
     pub(super) config: ServerConfig,
     pub(super) world: World,
@@ -90,9 +90,9 @@ pub(super) struct Shared {
     pub(super) metrics: Metrics,
     pub(super) access: Arc<Access>,
     pub(super) phase: FairWatch<Phase>,
-    /// The end of what is durable, as the driver has heard.
+    /// The last durable position that the driver knows of.
     pub(super) position: FairWatch<Position>,
-    /// Of a standby: it knows every revocation that the log showed at this time.
+    /// On a standby: it knows every revocation that the log showed at this time.
     pub(super) tokens_as_of: FairWatch<Option<dacapo_core::Timestamp>>,
     pub(super) sightings: FairWatch<Sightings>,
     pub(super) followers: FairWatch<Followers>,
@@ -160,14 +160,14 @@ impl Shared {
         }
     }
 
-    /// Numbers a connection, and tells the hooks whose it is.
-    pub(super) fn conn_of(&self, permit: &Permit) -> ConnId {
+    /// Assigns a number to a connection, and reports its peer to the hooks.
+    pub(super) fn register_conn(&self, permit: &Permit) -> ConnId {
         let conn = self.next_conn();
         permit.peer.into_iter().for_each(|peer| self.world.hooks.connects(conn.0, peer));
         conn
     }
 
-    /// A number that no connection of this server had before, over all lives of its bus.
+    /// A number that no connection of this server has had before, across all incarnations of its bus.
     pub(super) fn next_conn(&self) -> ConnId {
         ConnId(self.conns.fetch_add(1, Ordering::Relaxed))
     }
@@ -194,19 +194,19 @@ impl Shared {
         self.inbox.send(arrival).await.map_err(|_| DriverGone)
     }
 
-    /// Waits until a message of so many bytes has room in the inbox.
+    /// Waits until a message of `bytes` bytes has room in the inbox.
     pub(super) async fn room(&self, bytes: usize) -> Result<OwnedSemaphorePermit, DriverGone> {
         let bytes = bytes.clamp(1, self.config.inbox_bytes_max);
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
         Arc::clone(&self.inbox_room).acquire_many_owned(permits).await.map_err(|_| DriverGone)
     }
 
-    /// Returns at once unless the hooks have stopped this process; then when it goes on.
+    /// Waits for as long as the hooks keep this process paused.
     pub(super) async fn pause(&self) {
-        crate::clock::pause(&self.world).await;
+        crate::clock::wait_while_paused(&self.world).await;
     }
 
-    /// Returns when the server takes nothing new; never if it died without a word.
+    /// Returns when the server stops accepting anything new. Never returns if the server was killed.
     pub(super) async fn closing(&self) {
         self.phase.wait_until(|phase| *phase == Phase::Closing).await;
     }
@@ -216,7 +216,7 @@ impl Shared {
         self.phase.wait_until(|phase| matches!(phase, Phase::Closing | Phase::Standby)).await;
     }
 
-    /// Returns when the server is dead: it was dropped, and nothing may be said any more.
+    /// Returns when the server is dead: it was dropped, and nothing may be sent any more.
     pub(super) async fn dead(&self) {
         self.phase.wait_until(|phase| *phase == Phase::Dead).await;
     }
@@ -251,7 +251,7 @@ impl Shared {
         self.ask(permit, bytes, move |conn, room| Arrival::Frame { conn, frame, room: Some(room) }, pick).await
     }
 
-    /// Asks as a connection of its own.
+    /// Sends an administrator's request as a connection of its own.
     pub(super) async fn admin(self: &Arc<Self>, permit: Permit, admin: Admin) -> Result<AdminAnswer, NoAnswer> {
         let pick = |item| match item {
             Item::Answer(answer) => Some(Ok(answer)),
@@ -263,7 +263,7 @@ impl Shared {
         self.ask(permit, 0, move |conn, _room| Arrival::Admin { conn, admin, by }, pick).await
     }
 
-    /// Runs on a task of its own: a client that goes away must not leave half a connection behind.
+    /// Sends one request and awaits its answer. It has its own task, so a client that leaves cannot leave a connection half open.
     async fn ask<A: Send + 'static>(
         self: &Arc<Self>,
         permit: Permit,
@@ -274,7 +274,7 @@ impl Shared {
         let shared = Arc::clone(self);
         let (answer, answered) = oneshot::channel();
         tokio::spawn(async move {
-            let conn = shared.conn_of(&permit);
+            let conn = shared.register_conn(&permit);
             let outbox = Arc::new(Outbox::new(shared.config.limits.send_queue_bytes_max));
             let exchange = async {
                 shared
@@ -299,7 +299,7 @@ impl Shared {
                 Ok(Err(DriverGone)) => Err(NoAnswer::Closed),
                 Err(_) => Err(NoAnswer::TimedOut),
             };
-            // Whoever asked may be gone; the bus must hear of the end in any case.
+            // The client may be gone. The bus must learn of the disconnect in any case.
             let _ = answer.send(result);
             let _ = shared.hand_in(Arrival::Disconnected { conn }).await;
         });
@@ -307,7 +307,7 @@ impl Shared {
     }
 }
 
-/// The bus gives up a connection that waits silently for longer than the heartbeat deadline.
+/// Turns the error `Silent` into a time-out. The bus sends it to a connection that is quiet beyond the heartbeat deadline.
 fn unless_silent(error: wire::Error) -> Result<wire::Error, NoAnswer> {
     if error.code == ErrorCode::Silent { Err(NoAnswer::TimedOut) } else { Ok(error) }
 }

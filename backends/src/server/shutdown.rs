@@ -2,22 +2,22 @@
 
 use tokio::sync::watch;
 
-/// Asks a server to end. Dropping it asks nothing.
+/// Asks a server to end. Dropping it does not.
 #[derive(Debug, Clone)]
 pub struct Trigger(watch::Sender<bool>);
 
-/// Hears when the server is to end.
+/// Receives the request of a `Trigger`.
 #[derive(Debug, Clone)]
 pub struct Shutdown(watch::Receiver<bool>);
 
 impl Trigger {
-    /// A trigger, and what hears it.
+    /// Creates a trigger and its receiver.
     pub fn new() -> (Self, Shutdown) {
         let (sender, receiver) = watch::channel(false);
         (Self(sender), Shutdown(receiver))
     }
 
-    /// Asks the server to end: nothing new, flush, say `closing`, return.
+    /// Asks the server to end: to accept nothing new, flush, send `closing`, and return.
     pub fn pull(&self) {
         self.0.send_replace(true);
     }

@@ -27,8 +27,8 @@ use super::{
     shared::{Arrival, DriverGone, Shared},
 };
 
-/// Frames that are ready together go as one message of about this size: fewer system calls, and a page of events does
-/// not wait for another.
+/// Frames that are ready together are sent as one message of about this size. That saves system calls, and one page of
+/// events still does not wait for another.
 const MESSAGE_BYTES: usize = 64 << 10;
 
 /// Runs a connection to its end.
@@ -36,40 +36,40 @@ pub(super) async fn run(socket: WebSocket, shared: Arc<Shared>, permit: Permit) 
     let _counted = shared.count_socket();
     tokio::select! {
         biased;
-        // A dead process says no more: the socket is dropped as it is.
+        // A dead process sends nothing more, so the socket is dropped without a closing handshake.
         () = shared.dead() => {}
-        () = converse(socket, &shared, &permit) => {}
+        () = serve(socket, &shared, &permit) => {}
     }
 }
 
-async fn converse(socket: WebSocket, shared: &Arc<Shared>, permit: &Permit) {
-    let conn = shared.conn_of(permit);
+async fn serve(socket: WebSocket, shared: &Arc<Shared>, permit: &Permit) {
+    let conn = shared.register_conn(permit);
     let outbox = Arc::new(Outbox::new(shared.config.limits.send_queue_bytes_max));
     let speaker = permit.speaker.clone();
     if shared.hand_in(Arrival::Connected { conn, outbox: Arc::clone(&outbox), speaker }).await.is_err() {
         return;
     }
     let (mut sink, mut stream) = socket.split();
-    let said = tokio::select! {
+    let ending = tokio::select! {
         biased;
         written = write(&mut sink, &outbox) => written,
         () = read(&mut stream, shared, conn, &outbox, permit) => Err(WriteFailure),
-        () = patience(shared, &outbox) => Err(WriteFailure),
+        () = close_timeout(shared, &outbox) => Err(WriteFailure),
     };
-    // Together, for the inbox may be full until another bus has recovered.
+    // These run concurrently, because the inbox may be full until another bus has recovered.
     let notified = shared.hand_in(Arrival::Disconnected { conn });
-    let parted = async {
-        if let Ok(end) = said {
-            // Whoever does not take leave in time is cut.
+    let closed = async {
+        if let Ok(end) = ending {
+            // A peer that does not finish the closing handshake in time is cut off.
             let _ = timeout(shared.config.close_deadline, close_socket(&mut sink, &mut stream, end, shared)).await;
         }
     };
-    if join(parted, notified).await.1.is_err() {
+    if join(closed, notified).await.1.is_err() {
         tracing::debug!(conn = conn.0, "a connection was still open when the bus ended");
     }
 }
 
-/// Says the last word, and waits until the peer has closed too, so that what was written is read and not reset.
+/// Sends the close frame, and waits until the peer has closed too, so that what was written is read and not reset.
 async fn close_socket<S>(sink: &mut (impl Sink<Message> + Unpin), stream: &mut S, end: CloseReason, shared: &Shared)
 where
     S: Stream<Item = Result<Message, axum::Error>> + Unpin,
@@ -80,14 +80,14 @@ where
     }
     while let Some(received) = stream.next().await {
         if received.is_err() {
-            // What cannot be read cannot be waited out; closing over unread bytes would reset the connection.
+            // The peer's close frame cannot be read any more. Wait anyway, since closing with unread bytes resets the connection.
             sleep(shared.config.close_deadline).await;
         }
     }
 }
 
 /// Returns some time after the connection was told to end: a peer that does not read is not waited for.
-async fn patience(shared: &Shared, outbox: &Outbox) {
+async fn close_timeout(shared: &Shared, outbox: &Outbox) {
     outbox.ended().await;
     sleep(shared.config.close_deadline).await;
 }
@@ -95,7 +95,7 @@ async fn patience(shared: &Shared, outbox: &Outbox) {
 /// The connection cannot be written to any more.
 struct WriteFailure;
 
-/// Writes what waits; returns how the connection is to end once all is written.
+/// Writes the queued items. Once all are written, returns how the connection is to end.
 async fn write(sink: &mut (impl Sink<Message> + Unpin), outbox: &Outbox) -> Result<CloseReason, WriteFailure> {
     while let Some(items) = outbox.next(MESSAGE_BYTES).await {
         let message = encode(&items);
@@ -127,15 +127,15 @@ fn encode(items: &[Item]) -> String {
     String::from_utf8(text).unwrap_or_default()
 }
 
-/// Hands in what comes; returns when nothing more can come. A connection that is told to end goes on being read only
-/// by whoever waits for its end.
+/// Passes incoming messages to the driver, and returns when no more can come. After it has closed the outbox, it never
+/// returns, and leaves the rest of the stream to `close_socket`.
 async fn read<S>(stream: &mut S, shared: &Shared, conn: ConnId, outbox: &Outbox, permit: &Permit)
 where
     S: Stream<Item = Result<Message, axum::Error>> + Unpin,
 {
     let mut malformed_messages = 0;
-    let pace = RateLimits::new(limits_of(shared).frames_per_second_max, limits_of(shared).bytes_per_second_max);
-    let mut of_token = permit.of_token.clone();
+    let rates = RateLimits::new(limits_of(shared).frames_per_second_max, limits_of(shared).bytes_per_second_max);
+    let mut share = permit.token_share.clone();
     while let Some(message) = stream.next().await {
         let (refused, end) = match message {
             Ok(Message::Text(text)) => match ToBus::decode(&text) {
@@ -143,14 +143,14 @@ where
                     malformed_messages = 0;
                     match token_of(shared, &frames) {
                         Ok(None) => {}
-                        Ok(shown) => of_token = shown,
+                        Ok(new_share) => share = new_share,
                         Err(error) => {
                             send_refusal(shared, conn, outbox, error.into(), None);
                             outbox.close(CloseReason { code: 1_008, reason: "too many connections" });
                             return std::future::pending().await;
                         }
                     }
-                    wait_for_rate(shared, &pace, of_token.as_deref(), frames.len(), text.len()).await;
+                    wait_for_rate(shared, &rates, share.as_deref(), frames.len(), text.len()).await;
                     if hand_in(shared, conn, frames, text.len()).await.is_err() {
                         return;
                     }
@@ -172,7 +172,7 @@ where
             }
             // Pings are answered, and the closing handshake is finished, by reading on.
             Ok(Message::Ping(_) | Message::Pong(_) | Message::Close(_)) => continue,
-            Err(error) => match broken(error) {
+            Err(error) => match protocol_error(error) {
                 Some((error, end)) => (vec![error.into()], Some(end)),
                 None => return,
             },
@@ -183,7 +183,7 @@ where
         }
         if let Some(end) = end {
             outbox.close(end);
-            // Whoever writes ends this.
+            // The writer ends the connection.
             return std::future::pending().await;
         }
     }
@@ -193,13 +193,13 @@ fn limits_of(shared: &Shared) -> &Limits {
     &shared.config.limits
 }
 
-/// The share of a token that is shown in a hello. Whether it counts at all is the driver's to judge.
+/// Takes a slot of the token that a hello presents. The driver decides whether that token is valid.
 fn token_of(shared: &Shared, frames: &[ToBus]) -> Result<Option<Arc<TokenShare>>, Error> {
-    let shown = frames.iter().find_map(|frame| match frame {
+    let token = frames.iter().find_map(|frame| match frame {
         ToBus::Hello(hello) => hello.bearer.as_ref(),
         _ => None,
     });
-    let Some(Ok(speaker)) = shown.map(|shown| shared.access.speaker(Some(shown), shared.world.clock.now().wall)) else {
+    let Some(Ok(speaker)) = token.map(|token| shared.access.speaker(Some(token), shared.world.clock.now().wall)) else {
         return Ok(None);
     };
     shared.access.share(&shared.metrics, &speaker).map_err(|error| Error {
@@ -213,15 +213,15 @@ fn token_of(shared: &Shared, frames: &[ToBus]) -> Result<Option<Arc<TokenShare>>
 /// Waits until the rate limits allow more: a client that is too fast is read more slowly, and loses nothing.
 pub(super) async fn wait_for_rate(
     shared: &Shared,
-    pace: &RateLimits,
-    of_token: Option<&TokenShare>,
+    rates: &RateLimits,
+    share: Option<&TokenShare>,
     frames: usize,
     bytes: usize,
 ) {
     let now = shared.world.clock.now().monotonic;
-    let mut wait = pace.take(now, frames as u64, bytes as u64);
-    if let Some(of_token) = of_token {
-        wait = wait.max(of_token.pace().take(now, frames as u64, bytes as u64));
+    let mut wait = rates.take(now, frames as u64, bytes as u64);
+    if let Some(share) = share {
+        wait = wait.max(share.rates().take(now, frames as u64, bytes as u64));
     }
     if !wait.is_zero() {
         shared.metrics.paced.add(1);
@@ -240,7 +240,7 @@ fn send_refusal(shared: &Shared, conn: ConnId, outbox: &Outbox, refused: Refused
         shared.world.record(What::FrameSent { connection: conn.0, frame });
     }
     if outbox.push(refused.into()).is_err() && end.is_none() {
-        // It sends nonsense and does not read the answers.
+        // The peer sends malformed messages, and does not read the answers.
         outbox.close(CloseReason { code: 1_008, reason: "slow_reader" });
     }
 }
@@ -249,8 +249,8 @@ fn malformed(message: &str, help: &str) -> Error {
     Error { code: ErrorCode::Malformed, message: message.to_owned(), help: help.to_owned(), request: None }
 }
 
-/// What to say to a peer that broke the WebSocket itself; nothing if it is simply gone.
-fn broken(error: axum::Error) -> Option<(Error, CloseReason)> {
+/// The error and close reason for a peer that violated the WebSocket protocol. `None` if the peer is simply gone.
+fn protocol_error(error: axum::Error) -> Option<(Error, CloseReason)> {
     use tungstenite::error::{CapacityError, Error as Ws};
     let error = error.into_inner().downcast::<Ws>().ok()?;
     Some(match *error {

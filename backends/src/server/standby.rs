@@ -27,7 +27,7 @@ use crate::cluster::{ClockSkew, Node, Role};
 const TOKENS_COMPARED_EVERY: Duration = Duration::from_millis(200);
 const TOKENS_TRUSTED_FOR: Duration = Duration::from_millis(1_200);
 
-/// How long the leader waits for that. The margin is for clocks that differ in speed.
+/// How long the leader waits for that trust to expire. The margin is for clocks that differ in speed.
 const REVOCATION_WAIT: Duration = Duration::from_millis(1_400);
 
 /// Stands by until `until` has its result.
@@ -40,7 +40,7 @@ pub(super) async fn stand_by<T>(
     let mut until = pin!(until);
     loop {
         let bus = Bus::new(shared.bus_config(), Recovered::default(), shared.world.clock.now());
-        let mut driver = Driver::of_standby(shared, bus);
+        let mut driver = Driver::for_standby(shared, bus);
         let result = tokio::select! {
             biased;
             result = &mut until => Some(result),
@@ -113,7 +113,7 @@ impl Shared {
         as_of.map_or(Duration::ZERO, |as_of| (as_of + TOKENS_TRUSTED_FOR).since(self.world.clock.now().monotonic))
     }
 
-    /// Whether every revocation that was answered is known here. A standby may have to wait for that.
+    /// Whether this server knows every revocation that the leader has acknowledged. A standby may have to wait for that.
     pub(super) async fn may_trust_tokens(&self) -> bool {
         let Some(node) = self.node().filter(|_| self.config.tokens == Tokens::Demanded) else { return true };
         if self.phase() != Phase::Standby {
@@ -123,7 +123,7 @@ impl Shared {
         timeout(node.config.call_deadline, trusted).await.is_ok()
     }
 
-    /// Waits until no standby takes a token that is revoked by now. False if that cannot be made sure.
+    /// Waits until no standby accepts a token that has been revoked. Returns `false` if that cannot be ensured.
     pub(super) async fn outwait_standbys(&self) -> bool {
         let Some(node) = self.node().filter(|_| self.config.tokens == Tokens::Demanded) else { return true };
         let end = node.knowledge.get().row.end;
@@ -138,7 +138,7 @@ impl Shared {
         self.port.member().map(|member| &*member.node)
     }
 
-    /// None unless this server's clock is far from that of its database.
+    /// `None` unless this server's clock is far from that of its database.
     pub(super) fn clock_skew(&self) -> Option<ClockSkew> {
         self.node()?.clock_skew(self.world.clock.now())
     }
@@ -148,7 +148,7 @@ impl Shared {
         self.node().map_or(0, |node| node.losses.get())
     }
 
-    /// Returns when there were more losses: then positions that were read before mean nothing.
+    /// Returns when the count of losses differs from `losses`. Positions that were read before are then meaningless.
     pub(super) async fn lost_since(&self, losses: u64) {
         let Some(node) = self.node() else { return pending().await };
         node.losses.wait_until(|now| *now != losses).await;

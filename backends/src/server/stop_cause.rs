@@ -1,8 +1,8 @@
-//! Why a bus stops, as the answers of its store tell. The server and the simulator's event engine both ask here.
+//! Derives from the store's answers why a bus has stopped. The server and the simulator's event engine both use it.
 
 use dacapo_core::{Term, bus::Input, store::StoreError};
 
-/// What the store has answered to one life of a bus.
+/// The store errors that one incarnation of a bus has received.
 #[derive(Debug)]
 pub struct StopCause {
     term: Term,
@@ -16,7 +16,7 @@ impl StopCause {
         Self { term, taken_over: None, found_no_space: false }
     }
 
-    /// Takes note of an answer of the store on its way to the bus.
+    /// Inspects an answer of the store on its way to the bus.
     pub fn note(&mut self, answer: &Input) {
         match answer {
             Input::CommitFailed { error: StoreError::Full(_), .. } => self.found_no_space = true,
@@ -30,7 +30,7 @@ impl StopCause {
         }
     }
 
-    /// The error that tells of a newer term. Recovering again would take the store back from its bus.
+    /// The error that showed a newer term, if any. Recovering again would take the store back from the newer bus.
     pub fn taken_over(&self) -> Option<StoreError> {
         self.taken_over.clone()
     }

@@ -13,17 +13,17 @@ use super::{
     admission::{Ending, Full, Transport},
     outbox::{CloseReason, Item, Outbox},
     shared::Shared,
-    spans::Watch,
+    spans::SpanTracker,
 };
 
 /// The server's side of its connections.
 pub(super) struct Outboxes<'a> {
     shared: &'a Shared,
-    pub(super) watch: Watch,
+    pub(super) watch: SpanTracker,
 }
 
 impl<'a> Outboxes<'a> {
-    pub(super) fn new(shared: &'a Shared, watch: Watch) -> Self {
+    pub(super) fn new(shared: &'a Shared, watch: SpanTracker) -> Self {
         Self { shared, watch }
     }
 }
@@ -51,7 +51,7 @@ impl Transport for Outboxes<'_> {
         self.shared.metrics.sent(&frame);
         if self.shared.config.spans.is_some() {
             let now = self.now();
-            self.shared.metrics.spans_dropped.add(self.watch.sent(conn, &frame, now));
+            self.shared.metrics.spans_dropped.add(self.watch.on_sent(conn, &frame, now));
         }
         if self.is_recording() {
             self.record(What::FrameSent { connection: conn.0, frame: Frame::from(frame.clone()) });
@@ -86,7 +86,7 @@ impl Transport for Outboxes<'_> {
         self.shared.metrics.received(frame);
         if self.shared.config.spans.is_some() {
             let now = self.now();
-            self.shared.metrics.spans_dropped.add(self.watch.received(conn, frame, now));
+            self.shared.metrics.spans_dropped.add(self.watch.on_received(conn, frame, now));
         }
     }
 
@@ -96,6 +96,6 @@ impl Transport for Outboxes<'_> {
 
     fn left(&mut self, conn: ConnId) {
         let now = self.now();
-        self.watch.parted(conn, now);
+        self.watch.on_disconnected(conn, now);
     }
 }

@@ -1,4 +1,4 @@
-//! What a bus answers before it has its store.
+//! Answers HTTP requests while a bus is still waiting for its store.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -15,14 +15,14 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// A store that is there takes less to open, and who has called meanwhile is served by the bus.
+/// Nothing is answered during this time. An available store opens sooner, and the bus then serves the waiting clients.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// How long a connection may last, and how many there may be.
 const DEADLINE: Duration = Duration::from_secs(5);
 const CONNECTIONS_MAX: usize = 256;
 
-/// Says 200 on `/healthz` and 503 to all else, until it is dropped.
+/// Answers `/healthz` with 200 and everything else with 503, until it is dropped.
 #[doc(hidden)]
 pub async fn while_waiting<L: Listener>(listener: &mut L) -> Infallible {
     sleep(GRACE).await;
@@ -37,7 +37,7 @@ pub async fn while_waiting<L: Listener>(listener: &mut L) -> Infallible {
             Ok::<_, Infallible>(match request.uri().path() {
                 "/healthz" => (StatusCode::OK, Json(serde_json::json!({ "status": "ok" }))).into_response(),
                 "/readyz" => super::http::unavailable("the bus waits for its database"),
-                // Clients know by these words that nothing was done.
+                // Clients recognise by this text that nothing was done.
                 _ => super::http::unavailable(super::RECOVERING),
             })
         });

@@ -28,14 +28,14 @@ use rusqlite::{Connection, OpenFlags};
 
 use super::{
     Db, Options, Snapshot, SqliteReader, error,
-    files::{self, Files, Pace, STEPS},
-    wal::spare::{BESIDE, beside, io_error},
+    files::{self, Files, PROGRESS_STEPS, Pace},
+    wal::spare::{SUFFIXES, beside, io_error},
 };
 
-/// What SQLite may keep back of a copy with a rate, in KiB: all of that is written at once, when the copy ends.
-const KEPT_BACK_KIB: i64 = 256;
+/// The page cache during a rate-limited copy, in KiB. All that is in it is written at once when the copy ends.
+const COPY_CACHE_KIB: i64 = 256;
 
-/// How much there is. None of it ever becomes less, but the lanes.
+/// The size of a store's contents. These numbers never decrease, except for `lanes`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Counts {
     end: Position,
@@ -45,7 +45,7 @@ struct Counts {
     lanes: u64,
 }
 
-/// Makes a backup of the store behind this connection, for as long as `go_on` says so; with personal values `apart`.
+/// Backs up a store, and stops if `go_on` returns false. With `apart`, personal values go into a file of their own.
 pub(super) fn back_up(
     from: &mut Db,
     (to, apart): (&Path, bool),
@@ -57,11 +57,11 @@ pub(super) fn back_up(
     if !go_on() {
         return Err(stopped());
     }
-    // SQLite tells of an interruption in many ways.
-    make(from, (to, apart), options, bytes_per_second, go_on).map_err(|error| if go_on() { error } else { stopped() })
+    // SQLite reports an interruption as many different errors.
+    run(from, (to, apart), options, bytes_per_second, go_on).map_err(|error| if go_on() { error } else { stopped() })
 }
 
-fn make(
+fn run(
     from: &mut Db,
     (to, apart): (&Path, bool),
     options: &Options,
@@ -70,7 +70,7 @@ fn make(
 ) -> Result<BackedUp, StoreError> {
     let files = options.files();
     if files.exists(to) {
-        return Err(taken(to));
+        return Err(exists_error(to));
     }
     let mode = from.connection.path().map_or(0o600, |store| crate::location::mode(Path::new(store)));
     let partial = Partial::beside(to, options, mode)?;
@@ -78,12 +78,12 @@ fn make(
     copy(&mut from.connection, &partial, bytes_per_second, go_on)?;
     let after = from.snapshot(counts)?;
     let mut copied = SqliteReader::open_read_only_with(&partial.path, options)?;
-    let wanted = Arc::clone(go_on);
-    copied.db.lock().connection.progress_handler(STEPS, Some(move || !wanted())).map_err(error::map)?;
+    let is_wanted = Arc::clone(go_on);
+    copied.db.lock().connection.progress_handler(PROGRESS_STEPS, Some(move || !is_wanted())).map_err(error::map)?;
     copied.check()?;
     let copy_counts = copied.db.lock().snapshot(counts)?;
-    between(before, copy_counts, after)?;
-    same_end(from, &mut copied, copy_counts.end)?;
+    check_counts(before, copy_counts, after)?;
+    check_last_event(from, &mut copied, copy_counts.end)?;
     drop(copied);
     if apart {
         // The original may be a backup itself, such as a following one.
@@ -97,7 +97,7 @@ fn make(
     }
     files.sync(&partial.path).map_err(|error| io_error(to, &error))?;
     let bytes = files.size(&partial.path).map_err(|error| io_error(to, &error))?;
-    partial.name(to)?;
+    partial.rename_to(to)?;
     let Counts { end, completions, keys, services, lanes } = copy_counts;
     Ok(BackedUp { path: to.to_owned(), position: end, completions, keys, services, lanes, bytes })
 }
@@ -115,16 +115,16 @@ pub fn check_name(to: &Path) -> Result<(), StoreError> {
     if to.is_dir() {
         return refuse(format!("{shown} is a directory; give the backup a name in it, such as {shown}/monday.db"));
     }
-    // A link that leads nowhere is there, too.
+    // A dangling symbolic link counts as an existing file.
     if to.symlink_metadata().is_ok() {
-        return Err(taken(to));
+        return Err(exists_error(to));
     }
     let name = name.as_encoded_bytes();
-    let of_store = BESIDE.iter().find(|ending| {
+    let reserved_suffix = SUFFIXES.iter().find(|ending| {
         let store = name.strip_suffix(ending.as_bytes());
         store.is_some_and(|store| to.with_file_name(OsStr::from_bytes(store)).is_file())
     });
-    if let Some(ending) = of_store {
+    if let Some(ending) = reserved_suffix {
         return refuse(format!(
             "{shown} is the name of a file that belongs to the store beside it, which would take it for its own; give the \
              backup a name that does not end in {ending}"
@@ -133,8 +133,8 @@ pub fn check_name(to: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// A name beside the store, which belongs to it like that of its log: whoever asks for a backup over the wire has it
-/// sent, and it goes.
+/// The path for a backup that is requested over the network, and is removed once it is sent.
+/// The name belongs to the store, like that of its write-ahead log.
 pub(super) fn name_beside(store: &Path, options: &Options) -> PathBuf {
     let mut name = store.as_os_str().to_owned();
     name.push("-backup");
@@ -144,31 +144,31 @@ pub(super) fn name_beside(store: &Path, options: &Options) -> PathBuf {
     path
 }
 
-/// Copies at most so many bytes a second; commits never wait for it, but they share a disk.
+/// Copies at most `bytes_per_second`. Commits never wait for the copy, but they share a disk with it.
 fn copy(from: &mut Connection, to: &Partial, bytes_per_second: Option<u64>, go_on: &GoOn) -> Result<(), StoreError> {
-    let shown = to.path.to_str().ok_or_else(|| {
+    let path = to.path.to_str().ok_or_else(|| {
         StoreError::NotAStore(format!("{} is not valid UTF-8; give the backup another name", to.path.display()))
     })?;
-    // A copy has as large a cache as its original, and its rate is measured by what has reached the file.
-    let cache: Option<i64> = match bytes_per_second {
+    // The copy's cache is as large as the original's, and the rate counts only what has reached the file. So shrink it.
+    let old_cache: Option<i64> = match bytes_per_second {
         Some(_) => Some(from.pragma_query_value(None, "cache_size", |row| row.get(0)).map_err(error::map)?),
         None => None,
     };
-    if cache.is_some() {
-        set_cache(from, -KEPT_BACK_KIB)?;
+    if old_cache.is_some() {
+        set_cache(from, -COPY_CACHE_KIB)?;
     }
     let pace = to.files.pace_while(&to.path, bytes_per_second, go_on);
-    let Pace { steps, mut between } = pace.unwrap_or_else(|| Pace { steps: STEPS, between: Box::new(|| ()) });
+    let Pace { steps, mut between } = pace.unwrap_or_else(|| Pace { steps: PROGRESS_STEPS, between: Box::new(|| ()) });
     let go_on = Arc::clone(go_on);
     let throttle = move || {
         between();
         !go_on() // Whether to stop.
     };
     from.progress_handler(steps, Some(throttle)).map_err(error::map)?;
-    let copied = from.execute("VACUUM INTO ?1", [shown]).map_err(error::map);
+    let copied = from.execute("VACUUM INTO ?1", [path]).map_err(error::map);
     from.progress_handler(0, None::<fn() -> bool>).map_err(error::map)?;
-    if let Some(cache) = cache {
-        set_cache(from, cache)?;
+    if let Some(old_cache) = old_cache {
+        set_cache(from, old_cache)?;
     }
     copied.map(drop)
 }
@@ -177,8 +177,8 @@ fn set_cache(connection: &Connection, size: i64) -> Result<(), StoreError> {
     connection.pragma_update(None, "cache_size", size).map_err(error::map)
 }
 
-/// What was counted in the copy lies between what was counted before and after it was made.
-fn between(before: Counts, copied: Counts, after: Counts) -> Result<(), StoreError> {
+/// Checks that the counts of the copy lie between those of the store before and after copying.
+fn check_counts(before: Counts, copied: Counts, after: Counts) -> Result<(), StoreError> {
     let fits = |least: u64, it: u64, most: u64| (least..=most).contains(&it);
     if fits(before.end.0, copied.end.0, after.end.0)
         && fits(before.completions, copied.completions, after.completions)
@@ -192,8 +192,8 @@ fn between(before: Counts, copied: Counts, after: Counts) -> Result<(), StoreErr
     )))
 }
 
-/// The last event of the copy is the one that the store has there.
-fn same_end(from: &mut Db, copied: &mut SqliteReader, end: Position) -> Result<(), StoreError> {
+/// Checks that the copy's last event equals the store's event at that position.
+fn check_last_event(from: &mut Db, copied: &mut SqliteReader, end: Position) -> Result<(), StoreError> {
     if end == Position::ZERO {
         return Ok(());
     }
@@ -219,14 +219,14 @@ fn counts(snapshot: &mut Snapshot<'_>) -> Result<Counts, StoreError> {
     })
 }
 
-/// A file that is not finished; gone unless it got its name.
+/// An unfinished file under a temporary name. It is removed on drop, unless it has got its final name.
 pub(super) struct Partial {
     pub(super) path: PathBuf,
     files: Arc<dyn Files>,
 }
 
 impl Partial {
-    /// Among the system's files it is made at once, with this mode, which SQLite leaves as it is.
+    /// On the operating system's file system, the file is created at once with this mode, which SQLite does not change.
     pub(super) fn beside(to: &Path, options: &Options, mode: u32) -> Result<Self, StoreError> {
         let mut name = to.as_os_str().to_owned();
         if options.vfs.is_none() {
@@ -235,17 +235,17 @@ impl Partial {
                 let shown = directory.display();
                 return Err(StoreError::NotAStore(format!("there is no directory {shown}; make it first")));
             }
-            // SQLite takes some names for more than names.
-            name = files::resolved(to).into_os_string();
+            // SQLite gives some names a special meaning, so use the resolved path.
+            name = files::resolve(to).into_os_string();
             name.push(format!(".{}", std::process::id()));
         }
         name.push(".partial");
         let partial = Self { path: PathBuf::from(name), files: options.files() };
-        // Left by a process of this number that is gone.
+        // A dead process with the same pid may have left one.
         partial.remove().map_err(|error| io_error(&partial.path, &error))?;
         if options.vfs.is_none() {
-            let made = File::options().write(true).create_new(true).mode(mode).open(&partial.path);
-            made.map_err(|error| match error.kind() {
+            let created = File::options().write(true).create_new(true).mode(mode).open(&partial.path);
+            created.map_err(|error| match error.kind() {
                 ErrorKind::StorageFull => io_error(to, &error),
                 _ => StoreError::NotAStore(format!("{} cannot be written: {error}; check its directory", to.display())),
             })?;
@@ -253,17 +253,17 @@ impl Partial {
         Ok(partial)
     }
 
-    /// Removes it, and the journal that SQLite leaves beside it where it could not even roll back.
+    /// Removes the file, and the journal that SQLite leaves beside it if even a rollback fails.
     fn remove(&self) -> io::Result<()> {
         self.files.remove(&beside(&self.path, "-journal"))?;
         self.files.remove(&self.path)
     }
 
-    /// Gives it its name, if no file has it. Told only once that is durable; else the name is taken back.
-    pub(super) fn name(self, to: &Path) -> Result<(), StoreError> {
+    /// Gives the file its final name, unless that is taken. If the name cannot be made durable, it is removed again.
+    pub(super) fn rename_to(self, to: &Path) -> Result<(), StoreError> {
         match self.files.link(&self.path, to) {
             Ok(()) => {}
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(taken(to)),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(exists_error(to)),
             Err(error) => return Err(io_error(to, &error)),
         }
         // Also makes the new name durable, which is in the same directory.
@@ -281,6 +281,6 @@ impl Drop for Partial {
     }
 }
 
-fn taken(to: &Path) -> StoreError {
+fn exists_error(to: &Path) -> StoreError {
     StoreError::NotAStore(format!("{} exists already, and a backup overwrites nothing; use another name", to.display()))
 }

@@ -22,10 +22,10 @@ use super::{Db, Snapshot, SqliteReader, error, rows::cache::RowCache};
 /// A hash of the chain.
 pub(super) type Hash = [u8; 32];
 
-/// Before the first event.
-const BEGINNING: Hash = [0; 32];
+/// The hash that precedes the first event.
+const INITIAL_HASH: Hash = [0; 32];
 
-/// A place of the chain: the hash covers everything up to the position.
+/// A point in the chain. The hash covers all events up to the position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChainHead {
     /// The last event that it covers.
@@ -55,7 +55,7 @@ impl std::str::FromStr for ChainHead {
     fn from_str(text: &str) -> Result<Self, ChainHeadError> {
         let parse = || {
             let (position, digits) = text.split_once(':')?;
-            let mut hash = BEGINNING;
+            let mut hash = INITIAL_HASH;
             if digits.len() != 2 * hash.len() || !digits.is_ascii() {
                 return None;
             }
@@ -73,7 +73,7 @@ impl std::str::FromStr for ChainHead {
 pub struct ChainReport {
     /// Where the chain ends, as it follows from the events.
     pub head: ChainHead,
-    /// Up to here, events are covered as a whole: they are older than the chain.
+    /// The events up to this position are older than the chain, so one hash covers them all.
     pub covered_as_a_whole: Position,
     /// The first thing that is not as it was written.
     pub altered: Option<Altered>,
@@ -114,14 +114,14 @@ pub fn follow(before: &[u8; 32], event: &Event) -> [u8; 32] {
     hasher.finalize().into()
 }
 
-/// The hash that the next event follows, when the log ends here.
-pub(super) fn end(connection: &Connection, end: Position) -> Result<Hash, StoreError> {
-    stored(connection, end)?.ok_or_else(|| StoreError::Damaged(format!("the hash of the event at {end} is missing")))
+/// Returns the hash at the end of the log, to which the next event is chained.
+pub(super) fn hash_at_end(connection: &Connection, end: Position) -> Result<Hash, StoreError> {
+    hash_at(connection, end)?.ok_or_else(|| StoreError::Damaged(format!("the hash of the event at {end} is missing")))
 }
 
 /// The hash that is stored for a position; none for events that are older than the chain.
-fn stored(connection: &Connection, position: Position) -> Result<Option<Hash>, StoreError> {
-    let (began, hash) = beginning(connection)?;
+fn hash_at(connection: &Connection, position: Position) -> Result<Option<Hash>, StoreError> {
+    let (began, hash) = chain_start(connection)?;
     if position <= began {
         return Ok((position == began).then_some(hash));
     }
@@ -132,7 +132,8 @@ fn stored(connection: &Connection, position: Position) -> Result<Option<Hash>, S
         .map_err(error::map)
 }
 
-fn beginning(connection: &Connection) -> Result<(Position, Hash), StoreError> {
+/// Returns the position at which the chain began, and the hash of all events up to there.
+fn chain_start(connection: &Connection) -> Result<(Position, Hash), StoreError> {
     connection
         .prepare_cached("SELECT position, hash FROM chain")
         .and_then(|mut statement| {
@@ -141,15 +142,16 @@ fn beginning(connection: &Connection) -> Result<(Position, Hash), StoreError> {
         .map_err(error::map)
 }
 
-/// Begins the chain of a store that has none: behind whatever it holds.
+/// Starts the chain of a store that has none, with one hash over all events that it holds.
 pub(super) fn begin(connection: &Connection) -> Result<(), StoreError> {
-    let begun: i64 = connection.query_row("SELECT count(*) FROM chain", [], |row| row.get(0)).map_err(error::map)?;
-    if begun > 0 {
+    let row_count: i64 =
+        connection.query_row("SELECT count(*) FROM chain", [], |row| row.get(0)).map_err(error::map)?;
+    if row_count > 0 {
         return Ok(());
     }
     let mut cache = RowCache::default();
     let mut snapshot = Snapshot { connection, cache: &mut cache };
-    let (end, mut hash) = (snapshot.end()?, BEGINNING);
+    let (end, mut hash) = (snapshot.end()?, INITIAL_HASH);
     for position in 1..=end.0 {
         hash = follow(&hash, &*snapshot.event(Position(position))?);
     }
@@ -177,9 +179,9 @@ impl Db {
 
 impl Snapshot<'_> {
     fn walk_chain(&mut self, expected: Option<ChainHead>) -> Result<ChainReport, StoreError> {
-        let (covered_as_a_whole, _) = beginning(self.connection)?;
+        let (covered_as_a_whole, _) = chain_start(self.connection)?;
         walk(self.end()?, covered_as_a_whole, expected, |position| {
-            Ok((self.event(position)?, stored(self.connection, position)?))
+            Ok((self.event(position)?, hash_at(self.connection, position)?))
         })
     }
 }
@@ -191,7 +193,7 @@ pub(crate) fn walk(
     expected: Option<ChainHead>,
     mut read: impl FnMut(Position) -> Result<(Arc<Event>, Option<Hash>), StoreError>,
 ) -> Result<ChainReport, StoreError> {
-    let mut head = ChainHead { position: Position::ZERO, hash: BEGINNING };
+    let mut head = ChainHead { position: Position::ZERO, hash: INITIAL_HASH };
     let report = |head: ChainHead, found: Option<(Position, String)>| {
         let altered = found.map(|(position, why)| Altered { position, why });
         Ok(ChainReport { head, covered_as_a_whole, altered })

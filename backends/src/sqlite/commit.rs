@@ -15,12 +15,12 @@ use super::{
 };
 
 impl Db {
-    /// Applies the commit, or nothing of it. After [`StoreError::Io`] it is unknown which, and everything is refused
-    /// until the store has recovered; so it is where the disk fills up at the very end, though what is read says no.
+    /// Applies the whole commit or nothing. After [`StoreError::Io`] it is unknown which, and commits are refused until
+    /// a recovery. That also holds if the disk fills up during `COMMIT`, although reads then do not show the commit.
     pub(super) fn commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
-        if let Some(why) = &self.unknown_ground {
+        if let Some(reason) = &self.needs_recovery {
             return Err(StoreError::Io(format!(
-                "it is unknown what the file holds after an earlier commit ({why}); recover first"
+                "it is unknown what the file holds after an earlier commit ({reason}); recover first"
             )));
         }
         if let Some(ids) = &self.ids {
@@ -29,26 +29,26 @@ impl Db {
         self.try_commit(commit).inspect_err(|error| {
             self.cache.clear();
             self.heads.clear();
-            if let StoreError::Io(why) = error {
-                self.unknown_ground = Some(why.clone());
+            if let StoreError::Io(reason) = error {
+                self.needs_recovery = Some(reason.clone());
             }
         })?;
         if let Some(ids) = &self.ids {
             ids.committed(commit);
         }
-        // The commit stands, whatever becomes of the checkpoint.
+        // The commit has succeeded, even if the checkpoint fails.
         if let Some(Err(error)) = self.log.as_ref().map(|log| log.checkpoint_if_due(&self.connection)) {
-            self.unknown_ground = Some(error.to_string());
+            self.needs_recovery = Some(error.to_string());
         }
         Ok(())
     }
 
     fn try_commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
-        let transaction = Transaction::to_write(&self.connection)?;
+        let transaction = Transaction::begin_write(&self.connection)?;
         let mut writer = Writer { connection: &self.connection, cache: &mut self.cache, heads: &mut self.heads };
         writer.check_term(commit)?;
         writer.append(commit)?;
-        complete::all(writer.connection, writer.cache, &commit.completions)?;
+        complete::put(writer.connection, writer.cache, &commit.completions)?;
         for service in &commit.services {
             writer.put_service(service)?;
         }
@@ -64,7 +64,7 @@ impl Db {
         transaction.commit().inspect_err(|error| {
             // The disk filled up in the midst of the commit itself: whether a crash would bring it back is unknown.
             if let StoreError::Full(why) = error {
-                self.unknown_ground = Some(why.clone());
+                self.needs_recovery = Some(why.clone());
             }
         })
     }
@@ -94,9 +94,9 @@ impl Writer<'_> {
             return Ok(());
         }
         let mut end = row::end(self.connection)?;
-        let mut hash = chain::end(self.connection, end)?;
+        let mut hash = chain::hash_at_end(self.connection, end)?;
         let mut correlations = BTreeMap::new();
-        let mut begun = 0;
+        let mut new_correlations = 0;
         let mut insert = self
             .connection
             .prepare_cached("INSERT INTO events VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)")
@@ -108,7 +108,7 @@ impl Writer<'_> {
             }
             let correlation = match correlations.entry(&event.correlation) {
                 Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(correlation::of(self.connection, event, &mut begun)?),
+                Entry::Vacant(entry) => entry.insert(correlation::get(self.connection, event, &mut new_correlations)?),
             };
             let stored = dacapo_core::personal::stored(event);
             hash = chain::follow(&hash, &stored);
@@ -116,8 +116,8 @@ impl Writer<'_> {
             super::personal::write(self.connection, event)?;
             super::timers::write(self.connection, event)?;
         }
-        self.heads.put(self.connection, commit)?;
-        correlation::count(self.connection, begun)
+        self.heads.write_rows(self.connection, commit)?;
+        correlation::add_count(self.connection, new_correlations)
     }
 
     fn append_event(
@@ -128,7 +128,7 @@ impl Writer<'_> {
         hash: &chain::Hash,
     ) -> Result<(), StoreError> {
         let Event { position, id, event_type, version, causation, time, source, data, attributes, .. } = event;
-        let head = self.heads.of(&mut Snapshot { connection: self.connection, cache: self.cache }, &event.key)?;
+        let head = self.heads.head(&mut Snapshot { connection: self.connection, cache: self.cache }, &event.key)?;
         let next = head.version.next();
         if *version != next {
             return violation(format!("event {id} has version {version} of {}, the next one is {next}", event.key));
@@ -170,7 +170,7 @@ impl Writer<'_> {
             .prepare_cached("INSERT OR REPLACE INTO services VALUES (?1, ?2, ?3, ?4, ?5)")
             .and_then(|mut statement| {
                 let (name, frontier) = (service.name.as_str(), service.frontier.0 as i64);
-                let seals = (seal::service(name, &types).close(), seal::frontier(name, frontier).close());
+                let seals = (seal::service(name, &types).value(), seal::frontier(name, frontier).value());
                 statement.execute((name, types, frontier, seals.0, seals.1))
             })
             .map_err(error::map)?;
@@ -185,7 +185,7 @@ impl Writer<'_> {
             )
             .and_then(|mut statement| {
                 let (name, frontier) = (service.as_str(), frontier.0 as i64);
-                statement.execute((name, frontier, seal::frontier(name, frontier).close()))
+                statement.execute((name, frontier, seal::frontier(name, frontier).value()))
             })
             .map_err(error::map)?;
         if moved == 1 {
@@ -200,7 +200,7 @@ impl Writer<'_> {
                 let (service, key, next) = (lane.service.as_str(), lane.key.as_str(), lane.next_version.0 as i64);
                 self.connection.prepare_cached("INSERT OR REPLACE INTO lanes VALUES (?1, ?2, ?3, ?4, ?5, ?6)").and_then(
                     |mut statement| {
-                        let checksum = seal::lane(service, key, next, lane.failures, lane.parked.as_deref()).close();
+                        let checksum = seal::lane(service, key, next, lane.failures, lane.parked.as_deref()).value();
                         statement.execute((service, key, next, lane.failures, &lane.parked, checksum))
                     },
                 )
@@ -215,6 +215,6 @@ impl Writer<'_> {
     }
 }
 
-fn violation(sentence: String) -> Result<(), StoreError> {
-    Err(StoreError::Violation(sentence))
+fn violation(message: String) -> Result<(), StoreError> {
+    Err(StoreError::Violation(message))
 }

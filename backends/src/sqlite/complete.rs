@@ -1,4 +1,4 @@
-//! The completions of a commit: sorted, checked against the log in one walk, and inserted many at once.
+//! Writes the completions of a commit: sorts them, checks them against the log in one scan, and inserts them in batches.
 
 use std::sync::LazyLock;
 
@@ -8,46 +8,45 @@ use rusqlite::{Connection, ErrorCode, ToSql};
 use super::{
     error,
     reads::completions::encode_produced,
-    rows::{cache::RowCache, seal::CompletionSeal},
+    rows::{cache::RowCache, seal::CompletionRow},
 };
 
-/// Rows of one statement.
-const AT_ONCE: usize = 16;
-/// Positions so far apart are checked in one walk.
-const NEAR: u64 = 3;
+const INSERT_ROWS: usize = 16;
+/// Positions that are at most this far apart are checked by one range scan.
+const GAP_MAX: u64 = 3;
 const ROW: &str = "(?, ?, ?, ?, ?, ?, ?, ?, ?)";
-/// For one row, and for many. A failure ends the whole transaction, so `OR FAIL` saves SQLite a journal of the statement.
+/// `INSERT` for one row, and for a batch. A failure ends the whole transaction, so `OR FAIL` saves a statement journal.
 static INSERT: LazyLock<[String; 2]> = LazyLock::new(|| {
-    [1, AT_ONCE].map(|rows| format!("INSERT OR FAIL INTO completions VALUES {}", vec![ROW; rows].join(", ")))
+    [1, INSERT_ROWS].map(|rows| format!("INSERT OR FAIL INTO completions VALUES {}", vec![ROW; rows].join(", ")))
 });
 
-/// Writes them, within the transaction of their commit.
-pub(super) fn all(connection: &Connection, cache: &mut RowCache, completions: &[Completion]) -> Result<(), StoreError> {
+/// Writes the completions, within the transaction of their commit.
+pub(super) fn put(connection: &Connection, cache: &mut RowCache, completions: &[Completion]) -> Result<(), StoreError> {
     if completions.is_empty() {
         return Ok(());
     }
     let mut sorted: Vec<&Completion> = completions.iter().collect();
     sorted.sort_by_key(|completion| completion.position);
     if let Some(Completion { service, key, version, position, .. }) =
-        misplaced(connection, &sorted).map_err(error::map)?
+        mismatch(connection, &sorted).map_err(error::map)?
     {
         return Err(StoreError::Violation(format!(
             "{service} completes {key}@{version} at {position}, where it does not stand"
         )));
     }
-    let (many, rest) = sorted.split_at(sorted.len() / AT_ONCE * AT_ONCE);
-    many.chunks(AT_ONCE).chain(rest.chunks(1)).try_for_each(|rows| insert(connection, cache, rows))
+    let (many, rest) = sorted.split_at(sorted.len() / INSERT_ROWS * INSERT_ROWS);
+    many.chunks(INSERT_ROWS).chain(rest.chunks(1)).try_for_each(|rows| insert(connection, cache, rows))
 }
 
-/// The first one whose event is not in the log as it says.
-fn misplaced<'a>(connection: &Connection, sorted: &[&'a Completion]) -> rusqlite::Result<Option<&'a Completion>> {
+/// Returns the first completion whose key and version differ from those of the event at its position.
+fn mismatch<'a>(connection: &Connection, sorted: &[&'a Completion]) -> rusqlite::Result<Option<&'a Completion>> {
     let mut statement = connection.prepare_cached(
         "SELECT position, events.version, keys.key FROM events CROSS JOIN keys ON keys.id = events.key
          WHERE position BETWEEN ?1 AND ?2 ORDER BY position",
     )?;
-    for near in sorted.chunk_by(|one, next| next.position.0 - one.position.0 <= NEAR) {
-        let mut rows = statement.query([near[0].position.0 as i64, near[near.len() - 1].position.0 as i64])?;
-        let mut unchecked = near.iter().copied().peekable();
+    for run in sorted.chunk_by(|one, next| next.position.0 - one.position.0 <= GAP_MAX) {
+        let mut rows = statement.query([run[0].position.0 as i64, run[run.len() - 1].position.0 as i64])?;
+        let mut unchecked = run.iter().copied().peekable();
         while unchecked.peek().is_some()
             && let Some(row) = rows.next()?
         {
@@ -64,9 +63,9 @@ fn misplaced<'a>(connection: &Connection, sorted: &[&'a Completion]) -> rusqlite
 
 fn insert(connection: &Connection, cache: &mut RowCache, rows: &[&Completion]) -> Result<(), StoreError> {
     let mut statement = connection.prepare_cached(&INSERT[usize::from(rows.len() > 1)]).map_err(error::map)?;
-    let mut places = 1..;
+    let mut indexes = 1..;
     for Completion { service, position, ended, instance, epoch, attempt, time, produced, .. } in rows {
-        let row = CompletionSeal {
+        let row = CompletionRow {
             position: position.0 as i64,
             service: cache.intern(connection, service.as_str())?,
             skipped: *ended == Ended::Skipped,
@@ -76,11 +75,11 @@ fn insert(connection: &Connection, cache: &mut RowCache, rows: &[&Completion]) -
             time: time.0 as i64,
             produced: &encode_produced(produced),
         };
-        let CompletionSeal { position, service, skipped, instance, epoch, attempt, time, produced } = &row;
+        let CompletionRow { position, service, skipped, instance, epoch, attempt, time, produced } = &row;
         let values: [&dyn ToSql; 9] =
-            [position, service, skipped, instance, epoch, attempt, time, produced, &row.seal().close()];
-        for (value, place) in values.into_iter().zip(&mut places) {
-            statement.raw_bind_parameter::<usize, _>(place, value).map_err(error::map)?;
+            [position, service, skipped, instance, epoch, attempt, time, produced, &row.seal().value()];
+        for (value, index) in values.into_iter().zip(&mut indexes) {
+            statement.raw_bind_parameter::<usize, _>(index, value).map_err(error::map)?;
         }
     }
     statement.raw_execute().map(drop).map_err(|error| {

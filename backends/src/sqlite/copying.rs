@@ -13,27 +13,27 @@ use crate::copy::{Source, SourceStore, TargetStore};
 /// Holds the pages that one large commit changes.
 const CACHE_KIB: u32 = 128 << 10;
 
-/// One read transaction lasts as long as the source. Meanwhile the write-ahead log of a bus cannot be emptied.
+/// Opens a file as a source, in one read transaction. While that lasts, a bus cannot empty its write-ahead log.
 pub(crate) fn source(path: &Path) -> Result<Source, StoreError> {
     let mut reader = SqliteReader::open_read_only(path)?;
-    reader.has_its_values()?;
+    reader.check_has_values()?;
     let head = {
         let mut db = reader.db.lock();
         db.connection.execute_batch("BEGIN").map_err(error::map)?;
         db.is_frozen = true;
-        db.snapshot(head)?
+        db.snapshot(chain_head)?
     };
     let standing = reader.standing()?;
     Ok(Source::new(reader, standing, head.hash))
 }
 
-fn head(snapshot: &mut Snapshot<'_>) -> Result<ChainHead, StoreError> {
+fn chain_head(snapshot: &mut Snapshot<'_>) -> Result<ChainHead, StoreError> {
     let position = snapshot.end()?;
-    Ok(ChainHead { position, hash: chain::end(snapshot.connection, position)? })
+    Ok(ChainHead { position, hash: chain::hash_at_end(snapshot.connection, position)? })
 }
 
 impl SqliteReader {
-    /// Its file; none in memory.
+    /// The store's file. `None` for a store in memory.
     pub(crate) fn path(&self) -> Option<&Path> {
         match &self.place {
             Place::Memory => None,
@@ -42,8 +42,8 @@ impl SqliteReader {
     }
 
     /// Refuses a backup whose personal values are in a file of their own.
-    pub(crate) fn has_its_values(&self) -> Result<(), StoreError> {
-        self.path().map_or(Ok(()), |path| super::personal::backup::has_its_values(&self.db.lock().connection, path))
+    pub(crate) fn check_has_values(&self) -> Result<(), StoreError> {
+        self.path().map_or(Ok(()), |path| super::personal::backup::check_has_values(&self.db.lock().connection, path))
     }
 }
 
@@ -67,10 +67,10 @@ impl TargetStore for UnnamedStore {
     }
 
     fn head(&mut self) -> Result<ChainHead, StoreError> {
-        self.store.db.lock().snapshot(head)
+        self.store.db.lock().snapshot(chain_head)
     }
 
     fn finish(self: Box<Self>) -> Result<(), StoreError> {
-        self.name(|_| Ok(()))
+        self.publish(|_| Ok(()))
     }
 }

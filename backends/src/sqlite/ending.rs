@@ -1,7 +1,7 @@
 //! Closing a store: the write-ahead log is merged into the file, and the files beside it are removed.
 //!
-//! The file then says that it needs no log. So a copy of it is complete, it can be read on a read-only disk, and it can
-//! be told from a copy that somebody made of a running store without its log.
+//! The file's header then says that it needs no log. So a copy of the file is complete, can be read on a read-only disk, and
+//! can be distinguished from a copy that somebody made of a running store without its log.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -9,33 +9,31 @@ use dacapo_core::store::StoreError;
 use rusqlite::{Connection, config::DbConfig};
 
 use super::{
-    Options, Shared, Synchronous, error,
+    Options, SharedDb, Synchronous, error,
     files::Files,
     moved::{FileProblem, OpenFiles},
     open,
     wal::{checkpoint, spare::Spare},
 };
 
-/// How long to wait for others who are reading an old state of the store. Then the log stays, and the next start takes
-/// it.
-const READERS_WAIT: Duration = Duration::from_secs(1);
+/// How long to wait for readers of an old state of the store. After that the log stays, and the next start merges it.
+const READERS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What is done when the last handle on a store goes.
+/// Closes the store when its last handle is dropped.
 #[derive(Debug)]
-pub(super) struct Ending {
-    pub(super) db: Shared,
+pub(super) struct Closer {
+    pub(super) db: SharedDb,
     pub(super) path: PathBuf,
     pub(super) options: Options,
-    /// None where the store is on no file system of the operating system's.
+    /// `None` for a store on a custom file system.
     pub(super) files: Option<Arc<OpenFiles>>,
-    /// Nothing is left to be done.
-    pub(super) is_over: bool,
+    pub(super) is_closed: bool,
 }
 
-impl Drop for Ending {
+impl Drop for Closer {
     fn drop(&mut self) {
-        if !self.is_over
-            && let Err(error) = self.end()
+        if !self.is_closed
+            && let Err(error) = self.merge_and_clean_up()
         {
             let store = self.path.display();
             tracing::warn!(%store, %error, "the store was not merged into one file; the next start does it");
@@ -43,58 +41,58 @@ impl Drop for Ending {
     }
 }
 
-impl Ending {
-    /// Ends it now, and tells what came of it.
-    pub(super) fn conclude(mut self) -> Result<(), StoreError> {
-        self.is_over = true;
-        self.end()
+impl Closer {
+    /// Closes the store now, and returns the result, which `drop` can only log.
+    pub(super) fn close(mut self) -> Result<(), StoreError> {
+        self.is_closed = true;
+        self.merge_and_clean_up()
     }
 
-    fn end(&self) -> Result<(), StoreError> {
+    fn merge_and_clean_up(&self) -> Result<(), StoreError> {
         let mut db = self.db.lock();
         let files: Arc<dyn Files> = self.options.files();
-        let spare = Spare::of(&self.path, Arc::clone(&files));
+        let spare = Spare::new(&self.path, Arc::clone(&files));
         match self.files.as_ref().map_or(Ok(()), |files| files.are_whole(|| db.pages_seen())) {
             Ok(()) => {}
-            Err(FileProblem::Away(why)) => {
-                // By what it has open, SQLite still reaches the file, wherever it is; by names, nothing may be touched.
-                checkpoint::all(&db.connection)?;
+            Err(FileProblem::Moved(why)) => {
+                // SQLite still reaches the file through its open descriptors, wherever it is. Nothing may be touched by path.
+                checkpoint::merge_all(&db.connection)?;
                 tracing::warn!(%why, "if the file was moved, it has all accepted events");
                 return Ok(());
             }
             Err(FileProblem::Overwritten(why)) => {
                 keep_log(&db.connection)?;
-                let aside = self.files.as_ref().map(|files| files.put_log_aside()).transpose()?.flatten();
+                let aside = self.files.as_ref().map(|files| files.move_log_aside()).transpose()?.flatten();
                 let log = aside.unwrap_or_default();
                 tracing::warn!(%why, log = %log.display(), "the write-ahead log of the former file was moved aside");
                 return Ok(());
             }
             Err(FileProblem::Unknown(error)) => return Err(error),
         }
-        if db.unknown_ground.is_some() {
-            // An opening does not believe it before it is written anew.
+        if db.needs_recovery.is_some() {
+            // The last commit's outcome is unknown. The next opening trusts the log only after it has written it again.
             return keep_log(&db.connection);
         }
         db.hold = None;
-        // Others who have the store open close it.
-        let Some(alone) = spare.alone()? else { return Ok(()) };
-        db.connection.busy_timeout(READERS_WAIT).map_err(error::map)?;
-        checkpoint::all(&db.connection)?;
+        // If another process has the store open, that one closes it.
+        let Some(exclusive) = spare.try_lock()? else { return Ok(()) };
+        db.connection.busy_timeout(READERS_TIMEOUT).map_err(error::map)?;
+        checkpoint::merge_all(&db.connection)?;
         if self.options.synchronous != Synchronous::Off {
-            spare.log_is_empty()?;
+            spare.sync_empty_log()?;
         }
         db.connection.busy_timeout(Duration::ZERO).map_err(error::map)?;
         match open::set_journal_mode(&db.connection, "delete") {
             Ok(_) => {}
-            // Somebody looks on: the empty log is theirs.
+            // A reader is still connected, so leave the empty log to it.
             Err(error) if error.sqlite_error_code() == Some(rusqlite::ErrorCode::DatabaseBusy) => {}
             Err(error) => return Err(error::map(error)),
         }
-        spare.remove(alone)
+        spare.remove(exclusive)
     }
 }
 
-/// Has SQLite leave the log where it is when the connection is closed.
+/// Makes SQLite leave the write-ahead log as it is when the connection is closed.
 fn keep_log(connection: &Connection) -> Result<(), StoreError> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true).map(drop).map_err(error::map)
 }

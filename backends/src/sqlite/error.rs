@@ -1,9 +1,9 @@
-//! SQLite's errors as the store's.
+//! Converts SQLite's errors to `StoreError`.
 
 use dacapo_core::store::StoreError;
 use rusqlite::{Error, ErrorCode};
 
-/// Maps an error to what it means for the bus. Whatever is not known to have written nothing is [`StoreError::Io`].
+/// Maps an error to its meaning for the bus. An error after which something may have been written is [`StoreError::Io`].
 #[expect(clippy::needless_pass_by_value, reason = "it stands in `map_err`")]
 pub(super) fn map(error: Error) -> StoreError {
     match error.sqlite_error_code() {

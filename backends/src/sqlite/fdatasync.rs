@@ -1,4 +1,4 @@
-//! A commit is one write and one `fdatasync` of the write-ahead log.
+//! A VFS (SQLite's file system interface) that makes a commit one write and one `fdatasync` of the write-ahead log.
 //!
 //! SQLite syncs with `fsync` unless it was compiled with `HAVE_FDATASYNC`, which a crate cannot pass to the build of
 //! `libsqlite3-sys`. And it writes each page and its header with a system call each. So the connection that writes opens
@@ -19,28 +19,28 @@ use std::{
 
 use rusqlite::ffi;
 
-/// SQLite's VFS for Unix, which does the work.
-const SYSTEM: &CStr = c"unix";
+/// The name of SQLite's own VFS for Unix, to which ours delegates.
+const SYSTEM_VFS: &CStr = c"unix";
 
-/// What SQLite knows ours by.
+/// The name under which our VFS is registered.
 const NAME: &CStr = c"dacapo-fdatasync";
 
 /// A write-ahead log that is open. SQLite's file points to `methods`, which must stay the first field: that is how the
 /// functions below find the rest.
 #[repr(C)]
 struct OpenLog {
-    /// SQLite's, with the functions below in place of its own.
+    /// SQLite's methods, some of which are replaced by the functions below.
     methods: ffi::sqlite3_io_methods,
     system: *const ffi::sqlite3_io_methods,
     file: File,
-    /// SQLite has synced the log once, and with it the directory that it is in.
-    is_in_directory: bool,
+    /// SQLite has synced the log once, and with it the log's directory.
+    is_dir_synced: bool,
 }
 
 /// SQLite's own function writes less than 128 KiB at once.
 const WRITE_BYTES_MAX: usize = (128 << 10) - 1;
 
-/// Bytes for one place of a log.
+/// Buffered bytes for one contiguous range of a log.
 #[derive(Default)]
 struct WriteBuffer {
     offset: i64,
@@ -48,15 +48,15 @@ struct WriteBuffer {
 }
 
 thread_local! {
-    /// None outside of a [`Gathering`].
+    /// `None` unless a [`Gathering`] is alive.
     static BUFFER: RefCell<Option<WriteBuffer>> = const { RefCell::new(None) };
 }
 
-/// While it lives, this thread's writes to a log wait until it is synced or read.
+/// While this guard lives, this thread's writes to a log are buffered until the log is synced or read.
 ///
-/// It must span one `COMMIT` of a connection that syncs, and no more. SQLite shows a commit to others after its sync, so
-/// nobody misses what waits. What still waits at the end is of a commit that has failed, and is dropped: by then another
-/// process may be writing to that place.
+/// It must span exactly one `COMMIT` of a connection that syncs. SQLite shows a commit to others only after its sync, so
+/// nobody misses the buffered bytes. Bytes that are still buffered at the end belong to a failed commit, and are dropped:
+/// by then another process may be writing to that offset.
 pub(super) struct Gathering(());
 
 impl Gathering {
@@ -72,7 +72,7 @@ impl Drop for Gathering {
     }
 }
 
-/// The name of the VFS for connections that write; none if SQLite refuses it, and syncs in its own way.
+/// The name of the VFS for connections that write. `None` if SQLite refuses it; SQLite then syncs in its own way.
 pub(super) fn vfs() -> Option<&'static str> {
     static IS_REGISTERED: OnceLock<bool> = OnceLock::new();
     IS_REGISTERED.get_or_init(register).then(|| NAME.to_str().expect("the name is ASCII"))
@@ -82,7 +82,7 @@ fn register() -> bool {
     // SAFETY: SQLite allows both calls at any time, and its own VFS is never freed. Ours is a copy of it, so that all
     // functions find what they look for, and is leaked.
     unsafe {
-        let system = ffi::sqlite3_vfs_find(SYSTEM.as_ptr());
+        let system = ffi::sqlite3_vfs_find(SYSTEM_VFS.as_ptr());
         if system.is_null() {
             return false;
         }
@@ -101,7 +101,7 @@ unsafe extern "C" fn open(
     // SAFETY: SQLite's own VFS was there when ours was registered, and nothing unregisters it. The arguments go on to
     // it unchanged, and `file` has its size, since ours copied `szOsFile`.
     let code = unsafe {
-        let system = ffi::sqlite3_vfs_find(SYSTEM.as_ptr());
+        let system = ffi::sqlite3_vfs_find(SYSTEM_VFS.as_ptr());
         let Some(open) = (*system).xOpen else { return ffi::SQLITE_CANTOPEN };
         open(system, name, file, flags, out_flags)
     };
@@ -110,19 +110,19 @@ unsafe extern "C" fn open(
     }
     // SAFETY: the name is not null, and SQLite ends it with a zero.
     let name = OsStr::from_bytes(unsafe { CStr::from_ptr(name) }.to_bytes());
-    // Without a second descriptor the log stays with SQLite's way, which is slower and as safe.
+    // Without a second descriptor the log keeps SQLite's methods, which are slower and just as safe.
     if let Ok(log) = File::open(name) {
         // SAFETY: the file was opened, so `pMethods` points to SQLite's methods. An `OpenLog` begins with a copy of
         // them, and lives until `close`.
         unsafe {
             let system = (*file).pMethods;
             let mut methods = ffi::sqlite3_io_methods { xClose: Some(close), xSync: Some(sync), ..*system };
-            // Otherwise SQLite fills a sector up after the sync, and that write would wait for ever.
+            // Without this capability SQLite pads a sector after the sync, and that write would never be flushed.
             if methods.xDeviceCharacteristics.is_some_and(|of| of(file) & ffi::SQLITE_IOCAP_POWERSAFE_OVERWRITE != 0) {
                 methods.xWrite = Some(write);
                 methods.xRead = Some(read);
             }
-            let log = Box::into_raw(Box::new(OpenLog { methods, system, file: log, is_in_directory: false }));
+            let log = Box::into_raw(Box::new(OpenLog { methods, system, file: log, is_dir_synced: false }));
             (*file).pMethods = log.cast();
         }
     }
@@ -138,7 +138,7 @@ unsafe fn system(file: *mut ffi::sqlite3_file) -> &'static ffi::sqlite3_io_metho
     unsafe { &*(*(*file).pMethods.cast::<OpenLog>()).system }
 }
 
-/// Writes at once.
+/// Writes without buffering.
 ///
 /// # Safety
 /// [`open`] must have given the file its methods, and the file must not be closed.
@@ -150,21 +150,21 @@ unsafe fn write_now(file: *mut ffi::sqlite3_file, bytes: &[u8], offset: i64) -> 
     unsafe { system(file).xWrite.map_or(ffi::SQLITE_IOERR_WRITE, |write| write(file, data, length, offset)) }
 }
 
-/// Writes what waits, and goes on if that succeeds.
+/// Writes the buffered bytes, and calls `then` if that succeeds.
 ///
 /// # Safety
 /// [`open`] must have given the file its methods, and the file must not be closed.
-unsafe fn flushed(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) -> c_int {
-    let waiting = BUFFER.with_borrow_mut(|buffer| buffer.as_mut().map(std::mem::take));
+unsafe fn flush_then(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) -> c_int {
+    let pending = BUFFER.with_borrow_mut(|buffer| buffer.as_mut().map(std::mem::take));
     // SAFETY: the file is an open log whose `pMethods` points to an `OpenLog`.
-    match waiting.filter(|it| !it.bytes.is_empty()).map(|it| unsafe { write_now(file, &it.bytes, it.offset) }) {
+    match pending.filter(|it| !it.bytes.is_empty()).map(|it| unsafe { write_now(file, &it.bytes, it.offset) }) {
         None | Some(ffi::SQLITE_OK) => then(),
         Some(failure) => failure,
     }
 }
 
-/// Lets bytes wait, if writes are gathered and these fit behind what waits.
-fn gather(bytes: &[u8], offset: i64) -> bool {
+/// Appends bytes to the buffer and returns true, if buffering is on, they follow its contents, and there is room.
+fn buffer(bytes: &[u8], offset: i64) -> bool {
     BUFFER.with_borrow_mut(|buffer| {
         let Some(buffer) = buffer else { return false };
         if buffer.bytes.is_empty() {
@@ -180,26 +180,26 @@ fn gather(bytes: &[u8], offset: i64) -> bool {
 }
 
 unsafe extern "C" fn write(file: *mut ffi::sqlite3_file, data: *const c_void, length: c_int, offset: i64) -> c_int {
-    // SAFETY: SQLite hands over so many bytes, and only `open` gives this function to a file.
+    // SAFETY: SQLite hands over `length` bytes, and only `open` gives this function to a file.
     unsafe {
         let bytes = slice::from_raw_parts(data.cast(), length as usize);
-        if gather(bytes, offset) {
+        if buffer(bytes, offset) {
             return ffi::SQLITE_OK;
         }
-        flushed(file, || if gather(bytes, offset) { ffi::SQLITE_OK } else { write_now(file, bytes, offset) })
+        flush_then(file, || if buffer(bytes, offset) { ffi::SQLITE_OK } else { write_now(file, bytes, offset) })
     }
 }
 
 unsafe extern "C" fn read(file: *mut ffi::sqlite3_file, to: *mut c_void, length: c_int, offset: i64) -> c_int {
     // SAFETY: only `open` gives this function to a file, and SQLite hands over a buffer of `length` bytes.
     unsafe {
-        flushed(file, || system(file).xRead.map_or(ffi::SQLITE_IOERR_READ, |read| read(file, to, length, offset)))
+        flush_then(file, || system(file).xRead.map_or(ffi::SQLITE_IOERR_READ, |read| read(file, to, length, offset)))
     }
 }
 
 unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
     // SAFETY: only `open` gives this function to a file, and SQLite calls it before `close`.
-    unsafe { flushed(file, || sync_now(file, flags)) }
+    unsafe { flush_then(file, || sync_now(file, flags)) }
 }
 
 /// Syncs what was written.
@@ -209,14 +209,14 @@ unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
 unsafe fn sync_now(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
     // SAFETY: an `OpenLog` begins with its methods; SQLite uses a file from one thread at a time.
     let log = unsafe { &mut *(*file).pMethods.cast_mut().cast::<OpenLog>() };
-    if log.is_in_directory {
+    if log.is_dir_synced {
         #[cfg(test)]
         tests::SYNCS.set(tests::SYNCS.get() + 1);
         return log.file.sync_data().map_or(ffi::SQLITE_IOERR_FSYNC, |()| ffi::SQLITE_OK);
     }
     // SAFETY: these are the methods with which SQLite opened the file.
     let code = unsafe { (*log.system).xSync.map_or(ffi::SQLITE_IOERR_FSYNC, |sync| sync(file, flags)) };
-    log.is_in_directory = code == ffi::SQLITE_OK;
+    log.is_dir_synced = code == ffi::SQLITE_OK;
     code
 }
 

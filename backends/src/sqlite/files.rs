@@ -1,7 +1,7 @@
-//! What the store does with files beside SQLite, and on which file system.
+//! The file operations that the store does without SQLite, as a trait that a simulated disk can implement.
 //!
-//! SQLite reaches its files through a VFS, which cannot do everything that is needed here; so whoever brings a VFS
-//! brings this as well, over the same files.
+//! SQLite reaches its files through a VFS (virtual file system), which cannot do everything that is needed here. So whoever
+//! supplies a VFS also supplies a `Files` over the same files.
 
 use std::{
     ffi::OsStr,
@@ -17,31 +17,31 @@ use std::{
 
 use dacapo_core::{hooks::Clock as _, store::GoOn};
 
-use super::wal::spare::BESIDE;
+use super::wal::spare::SUFFIXES;
 use crate::clock::SystemClock;
 
-/// Steps of SQLite's machine between two looks at the clock, and at whether the copy is still wanted. They copy some
-/// thirty rows, which is quick even where each is as large as an event may be.
-pub(super) const STEPS: i32 = 100;
+/// A copy checks the clock, and whether it is cancelled, after this many instructions of SQLite's virtual machine.
+/// They copy about thirty rows, which is quick even if each is as large as an event may be.
+pub(super) const PROGRESS_STEPS: i32 = 100;
 
-/// A copy that waits for its rate looks so often whether it is still wanted.
+/// A copy that sleeps to keep its rate checks at least this often whether it is cancelled.
 const SLEEP_MS_MAX: u64 = 100;
 
-/// A file system, in a few verbs. What was changed without an error is durable.
+/// The file operations that a store needs. A change that returns no error is durable.
 pub trait Files: fmt::Debug + Send + Sync {
     /// The content of a file; none if there is no such file.
     fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>>;
 
-    /// So many bytes of a file from there on, or fewer if it ends before; none if there is no such file.
+    /// Reads `length` bytes from offset `at`, or fewer if the file ends before. `None` if there is no such file.
     fn read_at(&self, path: &Path, at: u64, length: usize) -> io::Result<Option<Vec<u8>>>;
 
-    /// Writes over the beginning of a file, which is made if there is none. What lies behind stays.
+    /// Overwrites the beginning of a file, and leaves the rest. Creates the file if there is none.
     fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()>;
 
-    /// What others have written to a file is durable from now on.
+    /// Makes durable what others have written to a file.
     fn sync(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a file; if there is none, makes sure that there will be none.
+    /// Removes a file. If it is already gone, makes that removal durable.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
     /// Whether there is such a file.
@@ -50,10 +50,10 @@ pub trait Files: fmt::Debug + Send + Sync {
     /// How many bytes a file has.
     fn size(&self, path: &Path) -> io::Result<u64>;
 
-    /// Gives a file another name besides, unless some file has that one. Neither need be durable.
+    /// Creates a hard link `name` to a file, and fails if that name exists. Neither name has to be durable afterwards.
     fn link(&self, path: &Path, name: &Path) -> io::Result<()>;
 
-    /// Moves a file to another name in one step, in the place of a file that has it. Only a follower needs it.
+    /// Renames a file atomically, and replaces any file of that name. Only a follower needs it.
     fn rename(&self, path: &Path, name: &Path) -> io::Result<()> {
         let _ = (path, name);
         Err(ErrorKind::Unsupported.into())
@@ -70,30 +70,30 @@ pub trait Files: fmt::Debug + Send + Sync {
         false
     }
 
-    /// What is done between two pieces of this copy while it is written; nothing if it need not stop.
+    /// Returns how to throttle the writing of this copy. `None` if it does not need to pause.
     fn pace(&self, copy: &Path, bytes_per_second: Option<u64>) -> Option<Pace>;
 
-    /// The pace of a copy that may be stopped: once `go_on` says no, no pause lasts.
+    /// Like `pace`, for a copy that can be cancelled: once `go_on` returns false, every pause ends.
     fn pace_while(&self, copy: &Path, bytes_per_second: Option<u64>, go_on: &GoOn) -> Option<Pace> {
         let _ = go_on;
         self.pace(copy, bytes_per_second)
     }
 
-    /// Locks a file exclusively, and creates it if there is none; nothing if another process has locked it.
+    /// Locks a file exclusively, and creates it if there is none. `None` if another process has locked it.
     fn hold_alone(&self, path: &Path) -> io::Result<Option<Held>>;
 
-    /// Locks a file together with others, once no process has an exclusive lock.
+    /// Takes a shared lock on a file. Waits while another process has an exclusive one.
     fn hold_together(&self, path: &Path) -> io::Result<Held>;
 }
 
-/// A hold on a file, until this is dropped or the process dies.
+/// A lock on a file, which lasts until it is dropped or the process dies.
 pub type Held = Box<dyn fmt::Debug + Send + Sync>;
 
-/// What is done between two pieces of a copy.
+/// Throttles a copy by pausing between its pieces.
 pub struct Pace {
-    /// How large a piece is, in steps of SQLite's machine.
+    /// The size of a piece, in instructions of SQLite's virtual machine.
     pub steps: i32,
-    /// It may take its time.
+    /// Is called between two pieces, and may block.
     pub between: Box<dyn FnMut() + Send>,
 }
 
@@ -108,7 +108,7 @@ impl fmt::Debug for Pace {
 pub struct Vfs {
     /// The name of a registered SQLite VFS.
     pub name: String,
-    /// The files of that VFS, for what SQLite has no part in.
+    /// The files of that VFS, for operations that do not go through SQLite.
     pub files: Arc<dyn Files>,
 }
 
@@ -139,7 +139,7 @@ impl Files for SystemFiles {
     }
 
     fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let mut file = made(path)?;
+        let mut file = open_or_create(path)?;
         file.write_all(content)?;
         file.sync_all()?;
         sync_directory(path)
@@ -152,7 +152,7 @@ impl Files for SystemFiles {
     fn remove(&self, path: &Path) -> io::Result<()> {
         match fs::remove_file(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            // Whoever removed it before may not have lived to see it durable.
+            // A process that removed it earlier may have died before the removal was durable.
             _ => sync_directory(path),
         }
     }
@@ -166,7 +166,7 @@ impl Files for SystemFiles {
     }
 
     fn link(&self, path: &Path, name: &Path) -> io::Result<()> {
-        // Where a renaming would overwrite, this fails.
+        // Unlike a rename, this never overwrites a file.
         fs::hard_link(path, name)
     }
 
@@ -196,7 +196,7 @@ impl Files for SystemFiles {
             clippy::disallowed_methods,
             reason = "SQLite asks on the thread that copies, which nothing else needs"
         )]
-        let sleeps = move || {
+        let throttle = move || {
             let bytes = fs::metadata(&copy).map_or(0, |file| file.len());
             let due_ms = bytes.saturating_mul(1_000) / rate.max(1);
             while go_on() {
@@ -207,14 +207,14 @@ impl Files for SystemFiles {
                 std::thread::sleep(Duration::from_millis(ahead_ms.min(SLEEP_MS_MAX)));
             }
         };
-        Some(Pace { steps: STEPS, between: Box::new(sleeps) })
+        Some(Pace { steps: PROGRESS_STEPS, between: Box::new(throttle) })
     }
 
     fn hold_alone(&self, path: &Path) -> io::Result<Option<Held>> {
         loop {
-            let file = made(path)?;
+            let file = open_or_create(path)?;
             match file.try_lock() {
-                Ok(()) if is_at(&file, path)? => return Ok(Some(Box::new(file))),
+                Ok(()) if is_still_at(&file, path)? => return Ok(Some(Box::new(file))),
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => return Ok(None),
                 Err(TryLockError::Error(error)) => return Err(error),
@@ -224,45 +224,45 @@ impl Files for SystemFiles {
 
     fn hold_together(&self, path: &Path) -> io::Result<Held> {
         loop {
-            let file = made(path)?;
+            let file = open_or_create(path)?;
             file.lock_shared()?;
-            if is_at(&file, path)? {
+            if is_still_at(&file, path)? {
                 return Ok(Box::new(file));
             }
         }
     }
 }
 
-/// For what is never stopped.
+/// A `GoOn` that never asks to stop.
 pub(super) fn always() -> GoOn {
     Arc::new(|| true)
 }
 
-/// Whether a file that was just locked still has its name. If the former holder removed it, the next process would lock
-/// another.
-fn is_at(file: &File, path: &Path) -> io::Result<bool> {
+/// Whether a file that was just locked is still at its path. If the previous holder removed it, the next process would
+/// lock a different file.
+fn is_still_at(file: &File, path: &Path) -> io::Result<bool> {
     let held = file.metadata()?;
     match fs::metadata(path) {
-        Ok(there) => Ok((there.dev(), there.ino()) == (held.dev(), held.ino())),
+        Ok(at_path) => Ok((at_path.dev(), at_path.ino()) == (held.dev(), held.ino())),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }
 }
 
 /// Whether a process has locked a file. It is neither created nor changed.
-pub(super) fn is_held(path: &Path) -> bool {
+pub(super) fn is_locked(path: &Path) -> bool {
     File::open(path).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
-/// Where a store's file really is. SQLite keeps what belongs to it beside the file, not beside a link that leads there;
-/// and it takes some names for more than names.
-pub(super) fn resolved(path: &Path) -> PathBuf {
+/// Follows symbolic links, since SQLite keeps a store's other files beside the real file, not beside a link to it.
+/// A name that is special to SQLite (`file:…`, `:memory:`) gets the prefix `./` instead.
+pub(super) fn resolve(path: &Path) -> PathBuf {
     let bytes = path.as_os_str().as_encoded_bytes();
     if bytes.starts_with(b"file:") || bytes.starts_with(b":") {
         return Path::new(".").join(path);
     }
     let mut path = path.to_owned();
-    // As many as the system follows.
+    // Linux follows at most 40 links.
     for _ in 0..40 {
         match fs::read_link(&path) {
             Ok(target) => path = directory_of(&path).join(target),
@@ -272,24 +272,24 @@ pub(super) fn resolved(path: &Path) -> PathBuf {
     path
 }
 
-/// Opens a file to write to, and makes it if there is none. One that belongs to a store gets that store's owner, and is
-/// open to nobody else than the store is.
-fn made(path: &Path) -> io::Result<File> {
+/// Opens a file for writing, and creates it if there is none. A file that belongs to a store gets that store's owner,
+/// and gives other users no more access than the store does.
+fn open_or_create(path: &Path) -> io::Result<File> {
     let name = path.as_os_str().as_bytes();
-    let store = BESIDE.iter().chain(&[".forgotten"]).find_map(|ending| name.strip_suffix(ending.as_bytes()));
+    let store = SUFFIXES.iter().chain(&[".forgotten"]).find_map(|ending| name.strip_suffix(ending.as_bytes()));
     let store = store.and_then(|store| fs::metadata(OsStr::from_bytes(store)).ok());
     let (mode, is_new) = (store.as_ref().map_or(0o666, |store| store.mode() & 0o666 | 0o600), !path.exists());
     let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
     if let Some(store) = store {
-        restrict(&file, mode);
-        // Only root can, and only root needs to.
+        restrict_mode(&file, mode);
+        // Only root can change the owner, and only root needs to.
         let _ = is_new.then(|| fchown(&file, Some(store.uid()), Some(store.gid())));
     }
     Ok(file)
 }
 
-/// Takes from a plain file the rights that this mode does not have, if it is this user's.
-pub(crate) fn restrict(file: &File, mode: u32) {
+/// Removes from a regular file the permissions that `mode` lacks, if the file belongs to this user.
+pub(crate) fn restrict_mode(file: &File, mode: u32) {
     if let Some(own) = file.metadata().ok().filter(|own| own.is_file() && own.mode() & 0o666 & !mode != 0) {
         let _ = file.set_permissions(fs::Permissions::from_mode(own.mode() & mode));
     }

@@ -1,7 +1,7 @@
 //! Writes a store with the schema of a former version, for tests that such files are upgraded.
 //!
-//! The tables are made by the steps of that version, and get as much of each row as they had columns for. No bus ever
-//! does this: an upgrade is never undone.
+//! The tables are created by the migrations up to that version, and get those columns of each row that they have.
+//! No bus ever does this: an upgrade is never undone.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use super::{Options, error, open, schema};
 /// The newest schema of this build.
 pub const SCHEMA: i32 = schema::TIMERS;
 
-/// Writes what is in a store, which is on the same file system, into a new file of a former schema.
+/// Copies a store into a new file with an older schema, on the same file system.
 ///
 /// # Errors
 /// [`StoreError`] if one cannot be read or the other not be written.
@@ -35,7 +35,7 @@ pub fn write_as_of(version: i32, store: &Path, to: &Path, options: &Options) -> 
             .and_then(|mut statement| statement.query_map([table], |row| row.get(0)).and_then(Iterator::collect))
             .map_err(error::map)?;
         let columns = columns.join(", ");
-        // The steps make rows of their own.
+        // The migrations insert rows of their own.
         let copy = format!(
             "DELETE FROM main.{table}; INSERT INTO main.{table} ({columns}) SELECT {columns} FROM later.{table};"
         );

@@ -10,7 +10,7 @@
 //! | `following` | a backup that is kept current |
 //! | `unnamed` | a new store that is being filled |
 //! | `copying` | a file as the source or the target of a copy between stores |
-//! | `former` | files of former schemas, for tests of what becomes of them |
+//! | `former` | files with older schemas, for tests of upgrades |
 //! | `schema` | the tables, and how an older file becomes a newer one |
 //! | `open` | opening files, and the settings of connections |
 //! | `fdatasync` | how the write-ahead log is written and synced |
@@ -18,21 +18,21 @@
 //! | `ending` | closing: everything goes into one file |
 //! | `unwritable` | reading from read-only disks |
 //! | [`restore`](restore()) | putting a backup in a store's place |
-//! | `aside` | where a restore puts the former store |
+//! | `aside` | where a restore puts the previous store |
 //! | `unfinished` | the marks of a restore that was interrupted |
 //! | `wal` | the write-ahead log: checkpoints, and opening after a crash |
 //! | `files` | the file system beside SQLite |
-//! | `recover` | handing out a term |
+//! | `recover` | recovery, which starts a new term |
 //! | `commit` | applying a commit as one transaction |
 //! | `transaction` | beginning and ending one cheaply |
 //! | `reads` | look-ups, pages and queries |
 //! | `rows` | what a row holds, and its checksum |
 //! | `chain` | tamper evidence: each event's hash over itself and the one before |
-//! | `personal` | personal values: their tables, cleaning, their file beside a backup |
+//! | `personal` | personal values: their tables, erasing them, their file beside a backup |
 //! | `verify` | checking a whole file |
 //!
-//! This module answers with no event that it has not read from the file, never retries a commit whose outcome is unknown,
-//! and accepts none after it without a recovery.
+//! This module returns only events that it has read from the file. It never retries a commit whose outcome is unknown,
+//! and accepts no further commit until a recovery has run.
 
 mod aside;
 mod backup;
@@ -90,7 +90,7 @@ pub use backup::check_name as check_backup_name;
 #[cfg(feature = "postgres")]
 pub(crate) use chain::walk as walk_chain;
 pub use chain::{Altered, ChainHead, ChainHeadError, ChainReport, follow as chained};
-use ending::Ending;
+use ending::Closer;
 use files::SystemFiles;
 pub use files::{Files, Held, Pace, Vfs};
 use moved::{OpenFiles, WatchedFile};
@@ -102,12 +102,12 @@ use transaction::Transaction;
 pub use unfinished::is_being_replaced;
 pub(crate) use unnamed::UnnamedStore;
 use unwritable::ImmutableStore;
-use wal::{checkpoint::LogLength, spare::Spare};
+use wal::{checkpoint::Checkpointer, spare::Spare};
 
-/// After so many commits a cleaning that readers have put off is tried again.
-const CLEANING_EVERY: u64 = 1_024;
+/// If readers have blocked the cleaning of forgotten values, it is retried after this many commits.
+const CLEAN_RETRY_COMMITS: u64 = 1_024;
 
-/// How far a commit has come when it returns.
+/// How durable a commit is when it returns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Synchronous {
     /// It survives a power cut, and so do directory entries.
@@ -119,7 +119,7 @@ pub enum Synchronous {
     Off,
 }
 
-pub(crate) use files::restrict;
+pub(crate) use files::restrict_mode;
 
 /// How a file is opened.
 #[derive(Debug, Clone)]
@@ -130,19 +130,19 @@ pub struct Options {
     pub writer_cache_kib: u32,
     /// The page cache of each connection that only reads, in KiB.
     pub reader_cache_kib: u32,
-    /// What remembers which ids are certainly new, in KiB.
+    /// The size of the Bloom filter that shows which ids are certainly new, in KiB.
     pub ids_kib: u32,
     /// How long to wait for a lock that another process holds.
     pub busy_timeout: Duration,
-    /// The write-ahead log is brought into the file once it has so many pages. More pages make appends
+    /// The write-ahead log is merged into the file once it has this many pages. More pages make appends
     /// cheaper and recovery slower.
     pub checkpoint_pages: u32,
-    /// A file of at most so many KiB is checked whole when it is opened; 0: none is. Beyond it opening costs the same
-    /// however long the log is, and [`SqliteStore::check`] checks the rest.
+    /// A file of at most this many KiB is fully checked when it is opened; 0 turns that off. For a larger file, opening
+    /// costs the same however long the log is, and [`SqliteStore::check`] checks the rest.
     pub check_kib_max: u64,
     /// Open it only if no other process has it open.
     pub alone: bool,
-    /// Another file system; none: the operating system's.
+    /// A custom file system. `None` means the operating system's.
     pub vfs: Option<Vfs>,
 }
 
@@ -150,12 +150,12 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             synchronous: Synchronous::Extra,
-            // A balance of an index numbers its pages anew through a number far behind the end, and the commit after it
-            // looks through all that is cached for it: a larger cache made appends slower, the system's behind it is
-            // quick.
+            // To balance an index, SQLite renumbers pages through a page number far beyond the end of the file. The next
+            // commit then scans the whole cache for that page. So a larger cache made appends slower, and the operating
+            // system's cache behind it is fast anyway.
             writer_cache_kib: 8 << 10,
             reader_cache_kib: 8 << 10,
-            // Of 10 million ids one new one in twenty is looked up all the same.
+            // With 10 million ids in the log, about one new id in twenty still needs a look-up.
             ids_kib: 8 << 10,
             busy_timeout: Duration::from_secs(5),
             checkpoint_pages: 4_096,
@@ -174,28 +174,28 @@ impl Options {
     }
 }
 
-/// A connection, with what it has learned.
+/// A connection, with its caches and state.
 #[derive(Debug)]
 struct Db {
     connection: Connection,
     cache: RowCache,
-    /// Of the connection that writes.
+    /// The heads of keys. Only the writing connection uses them.
     heads: Heads,
     /// Why commits are refused until the next recovery: the outcome of an earlier one is unknown.
-    unknown_ground: Option<String>,
-    /// The last attempt at cleaning did not come to its end.
+    needs_recovery: Option<String>,
+    /// The last attempt at cleaning did not finish.
     is_cleaning_due: bool,
-    /// Of the connection that writes to a file.
-    log: Option<LogLength>,
-    /// The filter of ids, of the connection that writes to a file.
+    /// The length of the write-ahead log. Only set on the connection that writes to a file.
+    log: Option<Checkpointer>,
+    /// The Bloom filter of ids. Only set on the connection that writes to a file.
     ids: Option<Arc<Ids>>,
-    /// Of a connection that reads where nothing can be written.
+    /// Only set on a reading connection whose disk or folder is read-only.
     immutable: Option<ImmutableStore>,
     /// All its reads are within one transaction.
     is_frozen: bool,
-    /// Of a connection that reads for another process than the one that writes.
+    /// Notices that the file was replaced. Only set on a reader that is opened on its own, such as in another process.
     watched: Option<WatchedFile>,
-    /// Of the connection that writes, on the store's spare. After the connection, so that it is dropped later.
+    /// The writer's lock on the store's spare. It is declared after the connection, so that it is dropped later.
     hold: Option<Held>,
 }
 
@@ -205,7 +205,7 @@ impl Db {
             connection,
             cache: RowCache::default(),
             heads: Heads::default(),
-            unknown_ground: None,
+            needs_recovery: None,
             is_cleaning_due: false,
             log: None,
             ids: None,
@@ -216,46 +216,43 @@ impl Db {
         }
     }
 
-    /// Goes on with the file that took the place of the one that is open, as after a restore. Until that one can be
-    /// opened, the former one is read.
-    fn follow_name(&mut self) {
+    /// Switches to the new file if the open one was replaced, as by a restore. Until the new file can be opened,
+    /// the old one is read.
+    fn reopen_if_replaced(&mut self) {
         let Some(watched) = self.watched.as_ref().filter(|watched| watched.is_replaced()) else { return };
-        if let Ok((connection, immutable, watched)) = watched.again() {
+        if let Ok((connection, immutable, watched)) = watched.reopen() {
             (self.connection, self.immutable, self.watched) = (connection, immutable, Some(watched));
             self.cache.clear();
         }
     }
 
-    /// Answers from one state of the log, whatever is committed meanwhile.
-    fn snapshot<T>(
-        &mut self,
-        answer: impl FnOnce(&mut Snapshot<'_>) -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
+    /// Runs `read` on one consistent state of the log, whatever is committed meanwhile.
+    fn snapshot<T>(&mut self, read: impl FnOnce(&mut Snapshot<'_>) -> Result<T, StoreError>) -> Result<T, StoreError> {
         if self.is_frozen {
-            if self.immutable.as_ref().is_some_and(ImmutableStore::is_over) {
+            if self.immutable.as_ref().is_some_and(ImmutableStore::is_stale) {
                 return Err(StoreError::Io("a bus has begun to write to it while it was read".to_owned()));
             }
-            return answer(&mut Snapshot { connection: &self.connection, cache: &mut self.cache });
+            return read(&mut Snapshot { connection: &self.connection, cache: &mut self.cache });
         }
-        self.follow_name();
+        self.reopen_if_replaced();
         if self.watched.is_some() {
             // Only a bus notices that its file was overwritten in place.
             self.cache.clear_events();
         }
-        if let Some(immutable) = self.immutable.as_ref().filter(|immutable| immutable.is_over()) {
-            (self.connection, self.immutable) = immutable.again()?;
+        if let Some(immutable) = self.immutable.as_ref().filter(|immutable| immutable.is_stale()) {
+            (self.connection, self.immutable) = immutable.reopen()?;
             self.cache.clear();
         }
-        let transaction = Transaction::to_read(&self.connection)?;
-        let answer = answer(&mut Snapshot { connection: &self.connection, cache: &mut self.cache })?;
+        let transaction = Transaction::begin_read(&self.connection)?;
+        let result = read(&mut Snapshot { connection: &self.connection, cache: &mut self.cache })?;
         transaction.commit()?;
-        Ok(answer)
+        Ok(result)
     }
 }
 
-/// Where the store's file is, on the file system that it is on.
-fn resolved(path: &Path, options: &Options) -> PathBuf {
-    if options.vfs.is_none() { files::resolved(path) } else { path.to_owned() }
+/// Resolves the path of the store's file. On a custom file system it stays as it is.
+fn resolve_path(path: &Path, options: &Options) -> PathBuf {
+    if options.vfs.is_none() { files::resolve(path) } else { path.to_owned() }
 }
 
 /// One state of the log, to read from.
@@ -266,14 +263,14 @@ struct Snapshot<'a> {
 
 /// A connection that several handles may share.
 #[derive(Debug, Clone)]
-struct Shared(Arc<Mutex<Db>>);
+struct SharedDb(Arc<Mutex<Db>>);
 
-impl Shared {
+impl SharedDb {
     fn new(connection: Connection) -> Self {
         Self(Arc::new(Mutex::new(Db::new(connection))))
     }
 
-    /// A panic of another holder has rolled its transaction back on its way.
+    /// Ignores poisoning: a holder that panicked has rolled back its transaction while unwinding.
     fn lock(&self) -> MutexGuard<'_, Db> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -295,14 +292,14 @@ enum Place {
 /// outlive the bus that wrote to it. When the last handle is dropped, everything is in the one file.
 #[derive(Debug, Clone)]
 pub struct SqliteStore {
-    db: Shared,
-    /// None in memory.
+    db: SharedDb,
+    /// `None` for a store in memory.
     ids: Option<Arc<Ids>>,
-    /// None in memory, and on other file systems than the operating system's.
+    /// `None` for a store in memory or on a custom file system.
     files: Option<Arc<OpenFiles>>,
     place: Place,
-    /// None in memory.
-    ending: Option<Arc<Ending>>,
+    /// Closes the store when the last handle is dropped. `None` for a store in memory.
+    closer: Option<Arc<Closer>>,
 }
 
 impl SqliteStore {
@@ -321,24 +318,24 @@ impl SqliteStore {
     }
 
     fn open_file(path: &Path, options: Options, takes_backup: bool) -> Result<Self, StoreError> {
-        let path = resolved(path, &options);
-        let spare = Spare::of(&path, options.files());
+        let path = resolve_path(path, &options);
+        let spare = Spare::new(&path, options.files());
         let mut connection = open::writer(&path, &options, &spare, takes_backup)?;
         let mark = (options.synchronous != Synchronous::Off).then(|| spare.mark().clone());
-        let log = LogLength::watch(&mut connection, options.checkpoint_pages, mark)?;
+        let log = Checkpointer::watch(&mut connection, options.checkpoint_pages, mark)?;
         let ids = Arc::new(Ids::new(options.ids_kib));
-        let db = Db { log: Some(log), ids: Some(Arc::clone(&ids)), hold: Some(spare.hold()?), ..Db::new(connection) };
-        let db = Shared(Arc::new(Mutex::new(db)));
-        let files = options.vfs.is_none().then(|| OpenFiles::of(&path)).transpose()?.map(Arc::new);
-        let ending = Ending {
+        let db = Db { log: Some(log), ids: Some(Arc::clone(&ids)), hold: Some(spare.share()?), ..Db::new(connection) };
+        let db = SharedDb(Arc::new(Mutex::new(db)));
+        let files = options.vfs.is_none().then(|| OpenFiles::new(&path)).transpose()?.map(Arc::new);
+        let ending = Closer {
             db: db.clone(),
             path: path.clone(),
             options: options.clone(),
             files: files.clone(),
-            is_over: false,
+            is_closed: false,
         };
         let place = Place::File { path, options };
-        Ok(Self { db, ids: Some(ids), files, place, ending: Some(Arc::new(ending)) })
+        Ok(Self { db, ids: Some(ids), files, place, closer: Some(Arc::new(ending)) })
     }
 
     /// Checks the whole file: its pages, every index against its table, every row against its checksum, every head
@@ -350,18 +347,18 @@ impl SqliteStore {
         self.db.lock().verify()
     }
 
-    /// Closes it, as dropping the last handle does, and tells whether everything is in the one file.
-    fn close_in_order(self) -> Result<(), StoreError> {
-        let Self { ending, .. } = self;
-        match ending.map(Arc::try_unwrap) {
-            Some(Ok(ending)) => ending.conclude(),
+    /// Closes the store, as dropping the last handle does. Returns an error if not everything is in the one file.
+    fn close_cleanly(self) -> Result<(), StoreError> {
+        let Self { closer, .. } = self;
+        match closer.map(Arc::try_unwrap) {
+            Some(Ok(closer)) => closer.close(),
             _ => Ok(()),
         }
     }
 
     /// A store in memory. Its readers share its one connection and wait for it.
     pub fn open_in_memory() -> Result<Self, StoreError> {
-        Ok(Self { db: Shared::new(open::in_memory()?), ids: None, files: None, place: Place::Memory, ending: None })
+        Ok(Self { db: SharedDb::new(open::in_memory()?), ids: None, files: None, place: Place::Memory, closer: None })
     }
 }
 
@@ -374,7 +371,7 @@ impl Store for SqliteStore {
         }
         let recovered = self.db.lock().recover()?;
         if let Some(files) = &self.files {
-            // The log is in the file: what overwrites it from here on would be older.
+            // The write-ahead log is merged into the file now, so any copy that overwrites the file later would be older.
             files.are_whole(|| None)?;
         }
         if let Place::File { path, options: Options { vfs: None, .. } } = &self.place {
@@ -386,15 +383,15 @@ impl Store for SqliteStore {
 
     fn commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
         if let Some(files) = &self.files {
-            files.are_there()?;
+            files.check_paths()?;
         }
         let mut db = self.db.lock();
         db.commit(commit)?;
-        let cleans = (db.is_cleaning_due && commit.sequence.is_multiple_of(CLEANING_EVERY))
+        let should_clean = (db.is_cleaning_due && commit.sequence.is_multiple_of(CLEAN_RETRY_COMMITS))
             || commit.events.iter().any(|event| event.key.as_str() == dacapo_core::personal::KEY);
         drop(db);
-        // The commit stands, whatever becomes of this.
-        if cleans && let Err(error) = self.clean() {
+        // The commit has succeeded, even if cleaning fails.
+        if should_clean && let Err(error) = self.clean() {
             tracing::warn!(%error, "the store's files are not cleaned of forgotten values yet");
         }
         Ok(())
@@ -409,7 +406,7 @@ impl Store for SqliteStore {
 
     fn note_changes(&mut self) -> Result<(), StoreError> {
         if let Some(files) = &self.files {
-            files.are_there()?;
+            files.check_paths()?;
         }
         self.db.lock().begin_notes()
     }
@@ -417,7 +414,7 @@ impl Store for SqliteStore {
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError> {
         let db = match &self.place {
             Place::Memory => self.db.clone(),
-            Place::File { path, options } => Shared::new(open::reader(path, options)?),
+            Place::File { path, options } => SharedDb::new(open::reader(path, options)?),
         };
         Ok(Box::new(SqliteReader { db, ids: self.ids.clone(), files: self.files.clone(), place: self.place.clone() }))
     }
@@ -430,10 +427,10 @@ impl Store for SqliteStore {
 /// Reads a store on a connection of its own, in the bus's process or in another one.
 #[derive(Debug)]
 pub struct SqliteReader {
-    db: Shared,
-    /// Of the store in this process that it belongs to.
+    db: SharedDb,
+    /// The store's filter of ids, if this reader came from a store in this process.
     ids: Option<Arc<Ids>>,
-    /// The open files of the store in this process that it belongs to.
+    /// The store's open files, if this reader came from a store in this process.
     files: Option<Arc<OpenFiles>>,
     place: Place,
 }
@@ -449,10 +446,10 @@ impl SqliteReader {
 
     /// Opens a store like [`open_read_only`](Self::open_read_only), with other settings.
     pub fn open_read_only_with(path: impl AsRef<Path>, options: &Options) -> Result<Self, StoreError> {
-        let (path, options) = (resolved(path.as_ref(), options), options.clone());
-        let watched = options.vfs.is_none().then(|| WatchedFile::of(&path, &options));
+        let (path, options) = (resolve_path(path.as_ref(), options), options.clone());
+        let watched = options.vfs.is_none().then(|| WatchedFile::new(&path, &options));
         let (connection, immutable) = open::existing_reader(&path, &options)?;
-        let db = Shared(Arc::new(Mutex::new(Db { immutable, watched, ..Db::new(connection) })));
+        let db = SharedDb(Arc::new(Mutex::new(Db { immutable, watched, ..Db::new(connection) })));
         Ok(Self { db, ids: None, files: None, place: Place::File { path, options } })
     }
 
@@ -462,7 +459,7 @@ impl SqliteReader {
     }
 }
 
-/// Both ends read alike.
+/// Implements `Reader` for both the store and its readers.
 macro_rules! reads {
     ($($handle:ty),*) => {$(
         impl Reader for $handle {
@@ -527,7 +524,7 @@ macro_rules! reads {
                 {
                     backup::check_name(to)?;
                 }
-                // One that is sent is one file: its receiver moves the values out.
+                // A backup that is sent to a client is one file. Its receiver moves the personal values out.
                 let apart = to.is_some();
                 let to = to.map_or_else(|| backup::name_beside(path, options), Path::to_path_buf);
                 backup::back_up(&mut self.db.lock(), (&to, apart), options, bytes_per_second, go_on)

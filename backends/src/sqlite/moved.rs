@@ -1,8 +1,7 @@
-//! Whether the files at a store's path are still those that this process has open.
+//! Checks that the files at a store's path are still those that this process has open.
 //!
-//! An open file takes writes even after it was renamed, deleted or replaced, and nobody finds them again. So a bus
-//! checks the names before each commit, and the beginning of the file at every heartbeat, which shows whether it was
-//! overwritten in place.
+//! An open file accepts writes even after it was renamed, deleted or replaced, and those writes are lost. So a bus checks
+//! the paths before each commit. At every heartbeat it also reads the first page, to see if the file was overwritten in place.
 
 use std::{
     fs::{self, File, Metadata},
@@ -22,7 +21,7 @@ use super::{
     wal::spare::{beside, io_error},
 };
 
-/// Which file it is, whatever it is called.
+/// The identity of a file, independent of its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Inode {
     device: u64,
@@ -48,30 +47,30 @@ impl Inode {
 #[derive(Debug)]
 pub(super) struct OpenFiles {
     path: PathBuf,
-    /// The store's, its log's, and that of the log's index, each with its path.
+    /// The path and inode of the main file, the write-ahead log, and the log's index.
     inodes: Vec<(PathBuf, Inode)>,
-    /// To read the beginning of the file. It is closed when no connection of this process is left, since closing a file
-    /// lets go of all locks that the process has on it.
+    /// Used to read the first page. It is closed only when no connection of this process is left, since closing a file
+    /// releases all locks that the process has on it.
     file: File,
-    /// As it was at the last check.
-    beginning: Mutex<PageOne>,
+    /// The first page, as it was at the last check.
+    page_one: Mutex<PageOne>,
 }
 
 /// What became of the files under an open store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum FileProblem {
     /// Another file, or none, has the store's name.
-    Away(String),
+    Moved(String),
     /// The store's own file holds something else.
     Overwritten(String),
-    /// The file system does not tell.
+    /// The file system has returned an error.
     Unknown(StoreError),
 }
 
 impl From<FileProblem> for StoreError {
     fn from(problem: FileProblem) -> Self {
         match problem {
-            FileProblem::Away(sentence) | FileProblem::Overwritten(sentence) => Self::NotAStore(sentence),
+            FileProblem::Moved(sentence) | FileProblem::Overwritten(sentence) => Self::NotAStore(sentence),
             FileProblem::Unknown(error) => error,
         }
     }
@@ -79,20 +78,20 @@ impl From<FileProblem> for StoreError {
 
 impl OpenFiles {
     /// Remembers the files of a store that was just opened to write to.
-    pub(super) fn of(path: &Path) -> Result<Self, StoreError> {
+    pub(super) fn new(path: &Path) -> Result<Self, StoreError> {
         let file = File::open(path).map_err(|error| io_error(path, &error))?;
-        let beginning = beginning(&file).ok_or_else(|| StoreError::Damaged("its first page is gone".to_owned()))?;
+        let beginning = read_page_one(&file).ok_or_else(|| StoreError::Damaged("its first page is gone".to_owned()))?;
         let mut inodes = Vec::new();
         for path in [path.to_owned(), beside(path, "-wal"), beside(path, "-shm")] {
             if let Some(inode) = Inode::at(&path)? {
                 inodes.push((path, inode));
             }
         }
-        Ok(Self { path: path.to_owned(), inodes, file, beginning: Mutex::new(beginning) })
+        Ok(Self { path: path.to_owned(), inodes, file, page_one: Mutex::new(beginning) })
     }
 
-    /// Whether each name still leads to the file that is open: a question to the file system for each.
-    pub(super) fn are_there(&self) -> Result<(), FileProblem> {
+    /// Checks that each path still leads to the file that is open. It costs one `stat` for each.
+    pub(super) fn check_paths(&self) -> Result<(), FileProblem> {
         for (path, inode) in &self.inodes {
             let now = Inode::at(path).map_err(FileProblem::Unknown)?;
             if now == Some(*inode) {
@@ -105,24 +104,24 @@ impl OpenFiles {
                 Some(_) => "start the bus again to continue with the new file",
                 None => "put it back and start the bus again; if it is gone, use `dacapo restore` with a backup",
             };
-            return Err(FileProblem::Away(format!("{shown} {how} while a bus had it open; {help}")));
+            return Err(FileProblem::Moved(format!("{shown} {how} while a bus had it open; {help}")));
         }
         Ok(())
     }
 
-    /// Whether the files are there and hold what they should. `pages` tells how long the store is as SQLite sees it; it
-    /// is asked after the file was read, so that the file cannot have grown beyond it in order.
+    /// Checks the paths, and that the file was not overwritten. `pages` returns the store's length as SQLite sees it.
+    /// It is called after the file was read, so a healthy file cannot be longer than that.
     pub(super) fn are_whole(&self, pages: impl FnOnce() -> Option<u32>) -> Result<(), FileProblem> {
-        self.are_there()?;
-        let mut former = self.beginning.lock().unwrap_or_else(PoisonError::into_inner);
+        self.check_paths()?;
+        let mut previous = self.page_one.lock().unwrap_or_else(PoisonError::into_inner);
         // While a bus has a store open, the file says that a log belongs to it. A backup does not say so, nor does a
         // store that was closed, and either may otherwise look like a later state of this one.
-        if let Some(now) = beginning(&self.file)
+        if let Some(now) = read_page_one(&self.file)
             && now.has_log
-            && former.may_become(&now)
+            && previous.may_precede(&now)
             && pages().is_none_or(|pages| now.pages <= pages)
         {
-            *former = now;
+            *previous = now;
             return Ok(());
         }
         let shown = self.path.display();
@@ -131,9 +130,8 @@ impl OpenFiles {
         )))
     }
 
-    /// Puts the log under another name, where the next opening does not take it for that of what is in the file now.
-    /// Where it is.
-    pub(super) fn put_log_aside(&self) -> Result<Option<PathBuf>, StoreError> {
+    /// Renames the write-ahead log, so that the next opening does not apply it to the file's new contents. Returns its path.
+    pub(super) fn move_log_aside(&self) -> Result<Option<PathBuf>, StoreError> {
         let log = beside(&self.path, "-wal");
         if !self.inodes.iter().any(|(path, inode)| *path == log && Inode::at(&log) == Ok(Some(*inode))) {
             return Ok(None);
@@ -144,8 +142,7 @@ impl OpenFiles {
     }
 }
 
-/// The file that a process reads which does not write to the store. Others may put another one in its place at any
-/// time.
+/// The identity of the file that a read-only process has open. Others may replace that file at any time.
 #[derive(Debug)]
 pub(super) struct WatchedFile {
     path: PathBuf,
@@ -154,33 +151,33 @@ pub(super) struct WatchedFile {
 }
 
 impl WatchedFile {
-    /// The file that has this name now. It is to be opened after this.
-    pub(super) fn of(path: &Path, options: &Options) -> Self {
+    /// Records which file is at this path. Call it before opening the file.
+    pub(super) fn new(path: &Path, options: &Options) -> Self {
         let inode = Inode::at(path).ok().flatten();
         Self { path: path.to_owned(), options: options.clone(), inode }
     }
 
-    /// Whether another file has its name. Without any, what is open can still be read.
+    /// Whether another file is at the path. If none is, the open file can still be read.
     pub(super) fn is_replaced(&self) -> bool {
         Inode::at(&self.path).is_ok_and(|now| now.is_some() && now != self.inode)
     }
 
-    /// Opens what has its name now.
-    pub(super) fn again(&self) -> Result<(Connection, Option<ImmutableStore>, Self), StoreError> {
-        let watched = Self::of(&self.path, &self.options);
+    /// Opens the file that is at the path now.
+    pub(super) fn reopen(&self) -> Result<(Connection, Option<ImmutableStore>, Self), StoreError> {
+        let watched = Self::new(&self.path, &self.options);
         let (connection, immutable) = open::existing_reader(&self.path, &self.options)?;
         Ok((connection, immutable, watched))
     }
 }
 
-/// None if it does not begin like a store any more.
-fn beginning(file: &File) -> Option<PageOne> {
+/// Reads the first page. Returns `None` if the file no longer begins like a store.
+fn read_page_one(file: &File) -> Option<PageOne> {
     let mut page = [0; page_one::LENGTH];
     file.read_exact_at(&mut page, 0).ok()?;
     PageOne::read(&page)
 }
 
-/// This name, or the next one with a number that no file has.
+/// Returns `name` if no file has it, or else the first free one of `name-2`, `name-3` and so on.
 pub(super) fn free_name(name: &Path) -> PathBuf {
     let numbered = (2..).map(|number: u32| beside(name, &format!("-{number}")));
     std::iter::once(name.to_owned())

@@ -70,8 +70,8 @@ fn fill(store: &mut SqliteStore) {
     store.commit(&commit).expect("follows all rules");
 }
 
-/// A file as a Dacapo of this schema left it.
-fn as_of(version: i32, folder: &Path) -> PathBuf {
+/// Creates a store with this version of the schema, and returns its path.
+fn store_with_schema(version: i32, folder: &Path) -> PathBuf {
     let path = folder.join("bank.db");
     let now = path.with_extension("now");
     let options = Options { synchronous: Synchronous::Off, ..Options::default() };
@@ -88,7 +88,7 @@ fn schema_of(path: &Path) -> i32 {
 fn a_store_of_every_former_schema_is_brought_forward_and_keeps_everything() {
     for version in 1..schema::VERSION {
         let scratch = dacapo_testkit::Scratch::new("older");
-        let path = as_of(version, &scratch);
+        let path = store_with_schema(version, &scratch);
         assert_eq!(schema_of(&path), version);
         let reading = SqliteReader::open_read_only(&path).expect_err("a reader changes nothing").to_string();
         assert!(reading.contains(&format!("schema {version}, this one reads {}", schema::VERSION)), "{reading}");
@@ -107,7 +107,7 @@ fn a_store_of_every_former_schema_is_brought_forward_and_keeps_everything() {
         );
         assert_eq!(store.completions(&[Position(1)]).expect("reads")[0].produced, [Position(2)]);
 
-        // It can be written to, and what is new can be kept.
+        // The upgraded store accepts commits, and stores attributes, which the first schemas lacked.
         let attributes = Attributes::default().with("traceparent", "t").expect("is one");
         let more = Event { attributes, ..event(11) };
         let commit =

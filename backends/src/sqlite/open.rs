@@ -1,7 +1,7 @@
 //! Opening a store: which files are accepted, and the settings of connections.
 //!
-//! Only cheap checks are done here: the header, the file's marks, the last event; in a small file, everything. The rest
-//! is checked when it is read.
+//! Only cheap checks are done here: the header, the application id, the schema version and the last event. A small file is
+//! checked fully. The rest of a large one is checked when it is read.
 
 use std::{
     fs,
@@ -28,17 +28,17 @@ use super::{
     },
 };
 
-/// Statements that a connection keeps compiled: all that this store ever uses.
+/// The size of a connection's cache of prepared statements: enough for all that this store uses.
 const STATEMENTS_MAX: usize = 128;
 
-/// Opens the connection that writes, making a new store where there is none. Only a restore `takes_backup`.
+/// Opens the writing connection, and creates the store if there is none. Only a restore sets `allow_backup`.
 pub(super) fn writer(
     path: &Path,
     options: &Options,
     spare: &Spare,
-    takes_backup: bool,
+    allow_backup: bool,
 ) -> Result<Connection, StoreError> {
-    open_writer(path, options, spare, takes_backup).map_err(|error| with_path(path, error))
+    open_writer(path, options, spare, allow_backup).map_err(|error| with_path(path, error))
 }
 
 /// Opens another connection to a store that this process has open.
@@ -54,15 +54,15 @@ pub(super) fn existing_reader(
     open_existing_reader(path, options).map_err(|error| with_path(path, error))
 }
 
-fn open_writer(path: &Path, options: &Options, spare: &Spare, takes_backup: bool) -> Result<Connection, StoreError> {
-    let on_files = options.vfs.is_none();
-    if on_files {
-        refuse_other_files(path)?;
-        refuse_directory_of(path)?;
+fn open_writer(path: &Path, options: &Options, spare: &Spare, allow_backup: bool) -> Result<Connection, StoreError> {
+    let is_system_fs = options.vfs.is_none();
+    if is_system_fs {
+        refuse_non_sqlite(path)?;
+        check_directory(path)?;
         refuse_following_backup(path)?;
     }
-    let alone = spare.make()?;
-    if options.alone && alone.is_none() {
+    let exclusive = spare.prepare()?;
+    if options.alone && exclusive.is_none() {
         return not_a_store(format!(
             "{} is open in another process, such as a running bus; use that bus (`--bus URL`), or stop it first",
             path.display()
@@ -70,20 +70,20 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, takes_backup: bool
     }
     let connection = connect(path, options, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
     configure(&connection, options.writer_cache_kib, options)?;
-    let marks = marks(&connection, path)?;
-    if let Marks::Store { version } = marks {
+    let kind = kind_of(&connection, path)?;
+    if let FileKind::Store { version } = kind {
         refuse_newer(path, version)?;
-        if version >= PERSONAL && !takes_backup {
-            super::personal::backup::has_its_values(&connection, path)?;
+        if version >= PERSONAL && !allow_backup {
+            super::personal::backup::check_has_values(&connection, path)?;
         }
     }
     set_up_writer(&connection, options)?;
-    if let Some(alone) = alone {
-        checkpoint::all(&connection)?;
-        alone.end()?;
+    if let Some(exclusive) = exclusive {
+        checkpoint::merge_all(&connection)?;
+        exclusive.end()?;
     }
     schema::migrate(&connection)?;
-    if matches!(marks, Marks::Fresh) && on_files {
+    if matches!(kind, FileKind::Fresh) && is_system_fs {
         sync_directory(path)?;
     }
     check_last_event(connection, options)
@@ -103,28 +103,28 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
         let left = if left { format!("; its log, {}, does: put the file back", log.display()) } else { String::new() };
         return not_a_store(format!("{shown} does not exist; give the path of a store{left}"));
     }
-    // Through SQLite alone: this process may have the store open, and a file that is opened and closed in any other way
-    // takes the locks of the whole process with it. What is no store is nobody's, and may be looked at.
-    let opened = open_reader(path, options).and_then(|connection| Ok((marks(&connection, path)?, connection, None)));
-    let (marks, connection, immutable) = match opened {
+    // Try SQLite first. This process may have the store open, and closing a descriptor that was opened in another way
+    // releases all of the process's locks on the file. A file that is not a store has no such locks, and may be inspected.
+    let opened = open_reader(path, options).and_then(|connection| Ok((kind_of(&connection, path)?, connection, None)));
+    let (kind, connection, immutable) = match opened {
         Ok(opened) => opened,
         Err(error) if options.vfs.is_some() => return Err(error),
         Err(error) => {
-            refuse_other_files(path)?;
+            refuse_non_sqlite(path)?;
             let StoreError::Io(_) = error else { return Err(error) };
             match ImmutableStore::open(path, options)? {
-                Some((connection, immutable)) => (marks(&connection, path)?, connection, Some(immutable)),
+                Some((connection, immutable)) => (kind_of(&connection, path)?, connection, Some(immutable)),
                 None => return Err(error),
             }
         }
     };
-    match marks {
-        Marks::Fresh => not_a_store(format!("{shown} is empty; give the path of a store that a bus has written to")),
-        Marks::Store { version } if version < VERSION => not_a_store(format!(
+    match kind {
+        FileKind::Fresh => not_a_store(format!("{shown} is empty; give the path of a store that a bus has written to")),
+        FileKind::Store { version } if version < VERSION => not_a_store(format!(
             "{shown} was written by an older Dacapo (schema {version}, this one reads {VERSION}); \
              let `dacapo serve` open it once, which brings it up to date"
         )),
-        Marks::Store { version } => {
+        FileKind::Store { version } => {
             refuse_newer(path, version)?;
             Ok((check_last_event(connection, &Options { check_kib_max: 0, ..options.clone() })?, immutable))
         }
@@ -148,16 +148,16 @@ pub(super) fn in_memory() -> Result<Connection, StoreError> {
     Ok(connection)
 }
 
-/// Makes the directory entries of the file and of its write-ahead log durable. SQLite does it too where it thinks of
-/// it; an entry that is lost takes everything with it.
+/// Makes the directory entries of the file and of its write-ahead log durable. SQLite does that only in some cases,
+/// and a lost entry loses the whole file.
 pub(super) fn sync_directory(path: &Path) -> Result<(), StoreError> {
     files::sync_directory(path).map_err(|error| {
         StoreError::Io(format!("the directory {} cannot be synced: {error}", directory_of(path).display()))
     })
 }
 
-/// Refuses a path in a directory that is not there.
-pub(super) fn refuse_directory_of(path: &Path) -> Result<(), StoreError> {
+/// Refuses a path whose directory does not exist.
+pub(super) fn check_directory(path: &Path) -> Result<(), StoreError> {
     let directory = directory_of(path);
     if directory.is_dir() {
         return Ok(());
@@ -181,8 +181,8 @@ pub(super) fn refuse_following_backup(store: &Path) -> Result<(), StoreError> {
     ))
 }
 
-/// Looks at the first bytes, before SQLite touches anything.
-pub(super) fn refuse_other_files(path: &Path) -> Result<(), StoreError> {
+/// Refuses a path that is not a SQLite file, by its first bytes, before SQLite touches anything.
+pub(super) fn refuse_non_sqlite(path: &Path) -> Result<(), StoreError> {
     let shown = path.display();
     if path.as_os_str().is_empty() {
         return not_a_store("no file is named; give the path of a store".to_owned());
@@ -222,7 +222,7 @@ pub(super) fn connect(path: &Path, options: &Options, flags: OpenFlags) -> Resul
     Ok(connection)
 }
 
-/// What every connection is set to.
+/// Applies the settings that every connection has.
 pub(super) fn configure(connection: &Connection, cache_kib: u32, options: &Options) -> Result<(), StoreError> {
     connection.set_prepared_statement_cache_capacity(STATEMENTS_MAX);
     connection.busy_timeout(options.busy_timeout).map_err(error::map)?;
@@ -232,21 +232,21 @@ pub(super) fn configure(connection: &Connection, cache_kib: u32, options: &Optio
     connection.pragma_update(None, "temp_store", "memory").map_err(error::map)
 }
 
-/// Has the file say whether a log belongs to it. The answer comes before that is written, and whether it could be
-/// written is told where the statement ends: so it is run to its end.
+/// Sets the journal mode, which the file's header records, and returns the resulting mode. SQLite returns its row before
+/// it writes the header, and reports a failed write only when the statement ends. So all rows are read.
 pub(super) fn set_journal_mode(connection: &Connection, mode: &str) -> rusqlite::Result<String> {
     let mut statement = connection.prepare(&format!("PRAGMA journal_mode = {mode}"))?;
     let mut rows = statement.query([])?;
-    let mut answer = String::new();
+    let mut new_mode = String::new();
     while let Some(row) = rows.next()? {
-        answer = row.get(0)?;
+        new_mode = row.get(0)?;
     }
-    Ok(answer)
+    Ok(new_mode)
 }
 
-/// What the connection that writes is set to besides.
+/// Applies the additional settings of the writing connection.
 pub(super) fn set_up_writer(connection: &Connection, options: &Options) -> Result<(), StoreError> {
-    // First, since the file says that a log belongs to it from here on, and that is written, too.
+    // Set `synchronous` first, since switching to WAL mode is itself a write to the file.
     let synchronous = match options.synchronous {
         Synchronous::Extra => "extra",
         Synchronous::Full => "full",
@@ -261,15 +261,16 @@ pub(super) fn set_up_writer(connection: &Connection, options: &Options) -> Resul
     connection.pragma_update(None, "journal_size_limit", 64 << 20).map_err(error::map)
 }
 
-/// What the marks in a file say that it is.
-enum Marks {
-    /// SQLite's, and nothing is in it: a store that was never finished, or about to be made.
+/// What a file is, judged by its application id, schema version and tables.
+enum FileKind {
+    /// An empty SQLite file: a store that was never finished, or is about to be created.
     Fresh,
-    /// A store.
-    Store { version: i32 },
+    Store {
+        version: i32,
+    },
 }
 
-fn marks(connection: &Connection, path: &Path) -> Result<Marks, StoreError> {
+fn kind_of(connection: &Connection, path: &Path) -> Result<FileKind, StoreError> {
     let shown = path.display();
     let read = || -> rusqlite::Result<(i32, i32, i64)> {
         let application = connection.pragma_query_value(None, "application_id", |row| row.get(0))?;
@@ -278,8 +279,8 @@ fn marks(connection: &Connection, path: &Path) -> Result<Marks, StoreError> {
         Ok((application, version, tables))
     };
     match read() {
-        Ok((0, 0, 0)) => Ok(Marks::Fresh),
-        Ok((APPLICATION_ID, version, _)) => Ok(Marks::Store { version }),
+        Ok((0, 0, 0)) => Ok(FileKind::Fresh),
+        Ok((APPLICATION_ID, version, _)) => Ok(FileKind::Store { version }),
         Ok(_) => not_a_store(format!(
             "{shown} is not a Dacapo store: it is the SQLite file of another application; \
              give the path of a store, or of a file that does not exist yet"
@@ -302,7 +303,7 @@ fn refuse_newer(path: &Path, version: i32) -> Result<(), StoreError> {
     ))
 }
 
-/// The end of the log is what a power cut or a cut-off copy damages first.
+/// Checks the last event, since a power cut or a truncated copy damages the end of the log first. Checks a small file fully.
 fn check_last_event(connection: Connection, options: &Options) -> Result<Connection, StoreError> {
     let mut db = Db::new(connection);
     if options.check_kib_max > 0 && db.size_kib()? <= options.check_kib_max {
@@ -319,7 +320,7 @@ fn check_last_event(connection: Connection, options: &Options) -> Result<Connect
     Ok(db.connection)
 }
 
-/// Names the file, where a person has to find it.
+/// Adds the file's path to the message of an error.
 fn with_path(path: &Path, error: StoreError) -> StoreError {
     let shown = path.display();
     match error {
@@ -330,8 +331,8 @@ fn with_path(path: &Path, error: StoreError) -> StoreError {
     }
 }
 
-fn not_a_store<T>(sentence: String) -> Result<T, StoreError> {
-    Err(StoreError::NotAStore(sentence))
+fn not_a_store<T>(message: String) -> Result<T, StoreError> {
+    Err(StoreError::NotAStore(message))
 }
 
 #[cfg(test)]

@@ -10,36 +10,36 @@ pub(super) const LENGTH: usize = 100;
 /// What every SQLite file begins with.
 pub(super) const MAGIC: &[u8] = b"SQLite format 3\0";
 
-/// The page as it was at some time.
+/// The fields of SQLite's header that the store uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PageOne {
-    /// What was committed last may be in a write-ahead log beside the file. A store that was closed in order, and a
-    /// backup, say that they are whole.
+    /// The header says WAL mode: the last commits may be in a write-ahead log beside the file. It is false for a store
+    /// that was closed cleanly, and for a backup.
     pub(super) has_log: bool,
-    /// Moves with the changes that touch this page.
-    counter: u32,
+    /// SQLite's file change counter, which grows with each change of this page.
+    changes: u32,
     /// How long the file is, in pages.
     pub(super) pages: u32,
-    /// Moves with the tables. Copying a store compacted moves it, too.
-    tables: u32,
+    /// SQLite's schema cookie, which grows when the tables change, and in a compacted copy.
+    cookie: u32,
 }
 
 impl PageOne {
-    /// None if this is no SQLite file.
+    /// Parses the page. Returns `None` if it is not from a SQLite file.
     pub(super) fn read(page: &[u8]) -> Option<Self> {
         let number = |at: usize| page.get(at..at + 4)?.try_into().ok().map(u32::from_be_bytes);
         page.starts_with(MAGIC).then_some(())?;
-        Some(Self { has_log: page.get(19) == Some(&2), counter: number(24)?, pages: number(28)?, tables: number(40)? })
+        Some(Self { has_log: page.get(19) == Some(&2), changes: number(24)?, pages: number(28)?, cookie: number(40)? })
     }
 
-    /// Whether a file that was like this once may be like `later` now.
-    pub(super) fn may_become(&self, later: &Self) -> bool {
-        self.counter <= later.counter && self.pages <= later.pages && self.tables <= later.tables
+    /// Whether `later` can be a later state of the same file.
+    pub(super) fn may_precede(&self, later: &Self) -> bool {
+        self.changes <= later.changes && self.pages <= later.pages && self.cookie <= later.cookie
     }
 
-    /// Whether a log in which the page was changed first to `first` and last to `last` can be the log of a file like
-    /// this: it began with this state or one before it, and part of it may be in the file already.
-    pub(super) fn has_changed_in(&self, first: &Self, last: &Self) -> bool {
-        self.may_become(last) && first.counter <= self.counter.saturating_add(1)
+    /// Whether a write-ahead log whose first and last versions of this page are `first` and `last` can belong to this file.
+    /// The log must have begun at this state or an earlier one, since part of it may be merged already.
+    pub(super) fn matches_log(&self, first: &Self, last: &Self) -> bool {
+        self.may_precede(last) && first.changes <= self.changes.saturating_add(1)
     }
 }

@@ -1,4 +1,4 @@
-//! Recovering: everything that is read back is durable before the bus gets it.
+//! Recovery: makes durable all that is in the store, starts a new term, and reads back the bus's own state.
 
 use dacapo_core::{
     Key, Position, ServiceName, Term, Version,
@@ -15,15 +15,15 @@ use super::{
 impl Db {
     /// Checkpoints, then hands out a term. The log is not read: the cost does not grow with it.
     ///
-    /// The checkpoint comes first because of a commit whose outcome nobody knew: its pages may be in the operating
-    /// system's cache, marked as written after a failed sync. Copied into the file they are written again, and that
-    /// sync counts.
+    /// The checkpoint comes first because of a commit whose outcome is unknown. After a failed sync, its pages may be only
+    /// in the operating system's cache, yet marked as written. The checkpoint writes them again, into the file, and that
+    /// sync can be trusted.
     pub(super) fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.cache.clear();
         self.heads.clear();
-        checkpoint::all(&self.connection)?;
+        checkpoint::merge_all(&self.connection)?;
         if let Some(log) = &self.log {
-            log.emptied()?;
+            log.clear_mark()?;
         }
         let transaction =
             Transaction::new_unchecked(&self.connection, TransactionBehavior::Immediate).map_err(error::map)?;
@@ -31,10 +31,10 @@ impl Db {
         let term = snapshot.current_term()?.0 as i64 + 1;
         super::following::notes::note_term(&transaction, term)?;
         transaction
-            .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
+            .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).value()))
             .map_err(error::map)?;
         super::schema::fix_log_view(&transaction).map_err(error::map)?;
-        let services = services(&transaction)?;
+        let services = read_services(&transaction)?;
         let mut snapshot = Snapshot { connection: &transaction, cache: &mut self.cache };
         let mut service_heads = Vec::new();
         let personal = super::personal::has_tables(&transaction)?.then(dacapo_core::personal::key);
@@ -49,21 +49,21 @@ impl Db {
         if let Some(ids) = &self.ids {
             ids.recovered(&Snapshot { connection: &transaction, cache: &mut self.cache }, position)?;
         }
-        let lanes = lanes(&transaction)?;
+        let lanes = read_lanes(&transaction)?;
         transaction.commit().map_err(error::map)?;
-        self.unknown_ground = None;
+        self.needs_recovery = None;
         Ok(Recovered { term: Term(term as u64), position, services, service_heads, lanes })
     }
 }
 
-pub(super) fn services(connection: &Connection) -> Result<Vec<ServiceRecord>, StoreError> {
+pub(super) fn read_services(connection: &Connection) -> Result<Vec<ServiceRecord>, StoreError> {
     let decode = |row: &Row<'_>| -> rusqlite::Result<Result<ServiceRecord, String>> {
         let (name, types, frontier): (String, String, i64) = (row.get(0)?, row.get(1)?, row.get(2)?);
         let stored: (Option<i64>, Option<i64>) = (row.get(3)?, row.get(4)?);
-        let sealed = seal::service(&name, &types)
+        let verified = seal::service(&name, &types)
             .check(stored.0, || format!("the service {name}"))
             .and_then(|()| seal::frontier(&name, frontier).check(stored.1, || format!("the frontier of {name}")));
-        if let Err(error) = sealed {
+        if let Err(error) = verified {
             return Ok(Err(error.to_string()));
         }
         Ok(ServiceName::new(name).map_err(|error| error.to_string()).and_then(|name| {
@@ -74,13 +74,13 @@ pub(super) fn services(connection: &Connection) -> Result<Vec<ServiceRecord>, St
     all(connection, "SELECT name, types, frontier, checksum, frontier_checksum FROM services ORDER BY name", decode)
 }
 
-pub(super) fn lanes(connection: &Connection) -> Result<Vec<LaneRecord>, StoreError> {
+pub(super) fn read_lanes(connection: &Connection) -> Result<Vec<LaneRecord>, StoreError> {
     let decode = |row: &Row<'_>| -> rusqlite::Result<Result<LaneRecord, String>> {
         let (service, key): (String, String) = (row.get(0)?, row.get(1)?);
         let (next_version, failures, parked): (i64, u32, Option<String>) = (row.get(2)?, row.get(3)?, row.get(4)?);
-        let sealed = seal::lane(&service, &key, next_version, failures, parked.as_deref())
+        let verified = seal::lane(&service, &key, next_version, failures, parked.as_deref())
             .check(row.get(5)?, || format!("the lane {key} of {service}"));
-        if let Err(error) = sealed {
+        if let Err(error) = verified {
             return Ok(Err(error.to_string()));
         }
         Ok(ServiceName::new(service).and_then(|service| Key::new(key).map(|key| (service, key))).map_or_else(
@@ -97,7 +97,7 @@ pub(super) fn lanes(connection: &Connection) -> Result<Vec<LaneRecord>, StoreErr
     )
 }
 
-/// All rows of a table of the bus's own state.
+/// Reads and decodes all rows of a table of the bus's own state.
 fn all<T>(
     connection: &Connection,
     sql: &str,

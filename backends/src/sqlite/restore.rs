@@ -1,10 +1,10 @@
-//! Putting a backup in a store's place.
+//! Replaces a store with a backup.
 //!
-//! The backup is copied beside the store, upgraded and checked whole before anything is touched. Then the two exchange
-//! their names. A former store that was not closed has several files: its main file is moved first, since an opening that
-//! finds the others without it refuses to create a new store. If the process dies on the way, every file is still there,
-//! under one name or the other. So is a [mark](crate::unfinished), which keeps a bus from starting, and from which the
-//! next restore learns both names.
+//! The backup is copied beside the store, upgraded and fully checked before anything is touched. Then the previous store is
+//! moved aside, and the copy gets its name. A store that was not closed has several files. Its main file is moved first, since
+//! an opening that finds the others without it refuses to create a new store. If the process dies midway, every file still
+//! exists under one of its names. So does a [marker file](crate::unfinished), which keeps a bus from starting, and from which
+//! the next restore learns both names.
 //!
 //! Tokens and the bus's own events contain the term, so no term may be used twice, not even one that was handed out
 //! after the backup was made. The restored store therefore continues beyond the former one's terms, also if that store is lost.
@@ -25,16 +25,15 @@ use super::{
     following::{damage, fallback::Fallback},
     open,
     page_one::{self, PageOne},
-    personal::backup::{RestoreOptions, apply_lists, move_values_in},
+    personal::backup::{RestoreOptions, move_values_in, replay_lists},
     rows::seal,
-    unfinished::mark_beside,
-    wal::spare::{BESIDE, Spare, beside, io_error},
+    unfinished::marker_path,
+    wal::spare::{SUFFIXES, Spare, beside, io_error},
 };
 use crate::clock::SystemClock;
 
-/// Terms that are passed over where the former store cannot tell its own: more than a bus goes through in a century
-/// that is recovered every hour.
-const TERMS_PASSED_OVER: u64 = 1 << 20;
+/// This many terms are skipped if the previous store's term is unknown. A bus that recovers every hour uses fewer in a century.
+const TERMS_SKIPPED: u64 = 1 << 20;
 
 /// A store that was restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +45,7 @@ pub struct Restored {
     pub position: Position,
     /// The next bus gets a later term than this.
     pub term: Term,
-    /// What was there before; none if nothing was.
+    /// The store that was there before, if any.
     pub former: Option<Former>,
     /// How many persons were forgotten again, since that had happened after the backup.
     pub forgotten: usize,
@@ -62,17 +61,17 @@ pub struct Restored {
 pub struct Former {
     /// Where it is. What belongs to it lies beside it, as before.
     pub path: PathBuf,
-    /// What it holds that the backup does not, or why that cannot be told.
+    /// What it holds that the backup does not, or why that cannot be determined.
     pub after: Result<After, String>,
 }
 
-/// The part of a former log that the restored one does not have.
+/// The part of the previous log that the restored log does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct After {
-    /// Up to here both are the same.
+    /// The two logs are equal up to this position.
     pub common: Position,
-    /// How many events followed there.
+    /// How many events the previous log has after that position.
     pub events: u64,
     /// When the first of them was accepted.
     pub from: Option<WallTime>,
@@ -80,10 +79,10 @@ pub struct After {
     pub until: Option<WallTime>,
 }
 
-/// Puts a backup in the place of a store on which no bus runs; if there is none there, the backup becomes one.
+/// Replaces a store on which no bus runs with a backup. If there is no store, it is created from the backup.
 ///
-/// A store whose file was copied while it was in use lacks what was in its log. Such a copy is refused, unless it is
-/// taken `without_log`.
+/// A plain copy of the file of a store in use lacks what was in its write-ahead log. Such a copy is refused, unless
+/// `without_log` is set.
 ///
 /// # Errors
 /// [`StoreError::NotAStore`] if one of them may not be used for this, [`StoreError::Damaged`] if the backup is, and
@@ -92,69 +91,69 @@ pub fn restore(backup: impl AsRef<Path>, store: impl AsRef<Path>, without_log: b
     restore_with(backup, store, &RestoreOptions { without_log, ..RestoreOptions::default() })
 }
 
-/// Restores a backup like [`restore`](restore()), with a say about personal values.
+/// Restores a backup like [`restore`](restore()), with options for personal values.
 pub fn restore_with(
     backup: impl AsRef<Path>,
     store: impl AsRef<Path>,
-    how: &RestoreOptions,
+    options: &RestoreOptions,
 ) -> Result<Restored, StoreError> {
-    let (backup, store) = (files::resolved(backup.as_ref()), files::resolved(store.as_ref()));
-    let first = restore_file(&backup, &backup, &store, how);
-    if first.is_ok() {
-        return first;
+    let (backup, store) = (files::resolve(backup.as_ref()), files::resolve(store.as_ref()));
+    let first_try = restore_file(&backup, &backup, &store, options);
+    if first_try.is_ok() {
+        return first_try;
     }
-    let mut refused = None;
-    for Fallback { file, how, warning } in Fallback::all(&backup, how) {
-        match restore_file(&file, &backup, &store, &how) {
+    let mut twin_error = None;
+    for Fallback { file, how: options, warning } in Fallback::candidates(&backup, options) {
+        match restore_file(&file, &backup, &store, &options) {
             Ok(restored) => return Ok(Restored { damage: Some(warning), ..restored }),
-            Err(error) => refused = Some(format!("{} was tried too: {error}", file.display())),
+            Err(error) => twin_error = Some(format!("{} was tried too: {error}", file.display())),
         }
     }
-    match (first, refused) {
-        (Err(StoreError::Damaged(why)), Some(refused)) => Err(StoreError::Damaged(format!("{why} ({refused})"))),
-        (first, _) => first,
+    match (first_try, twin_error) {
+        (Err(StoreError::Damaged(why)), Some(twin_error)) => Err(StoreError::Damaged(format!("{why} ({twin_error})"))),
+        (first_try, _) => first_try,
     }
 }
 
-/// `file` is the backup or its twin. Personal values and the list of the forgotten are beside the backup.
+/// Restores from `file`: the backup, or a follower's second copy (its *twin*). Personal values are always beside `backup`.
 fn restore_file(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
-    check_names(file, store)?;
+    check_paths(file, store)?;
     check_log(file, how.without_log)?;
-    let spare = Spare::of(store, Options::default().files());
-    let (held, was_held) = (beside(store, "-spare"), beside(store, "-spare").exists());
-    let alone = spare.alone()?.ok_or_else(|| {
+    let spare = Spare::new(store, Options::default().files());
+    let (lock_file, lock_existed) = (beside(store, "-spare"), beside(store, "-spare").exists());
+    let exclusive = spare.try_lock()?.ok_or_else(|| {
         refusal(format!(
             "a bus has {} open; stop it first, since it would continue with the former log",
             store.display()
         ))
     })?;
-    let restored = with_mark(store, || put_in_place(file, backup, store, how));
+    let restored = with_marker(store, || restore_locked(file, backup, store, how));
     if restored.is_ok() {
-        spare.remove(alone)?;
-    } else if !was_held {
-        // Everything is as it was, but for what held the others off.
-        fs::remove_file(&held).map_err(|error| io_error(&held, &error))?;
+        spare.remove(exclusive)?;
+    } else if !lock_existed {
+        // The restore has changed nothing, except that it created the lock file.
+        fs::remove_file(&lock_file).map_err(|error| io_error(&lock_file, &error))?;
     }
     restored
 }
 
-/// Removes the mark and the copy that an interrupted restore has left. A former store that was not replaced yet is
-/// back in its place.
+/// Removes the marker file and the staged copy of an interrupted restore. Moves the previous store back, unless it
+/// was already replaced.
 #[doc(hidden)]
 pub fn give_up_replacing(store: &Path) -> Result<(), StoreError> {
-    let store = files::resolved(store);
-    let Some(_alone) = Spare::of(&store, Options::default().files()).alone()? else {
+    let store = files::resolve(store);
+    let Some(_alone) = Spare::new(&store, Options::default().files()).try_lock()? else {
         return Err(refusal(format!("a restore or a bus has {} open; stop it first", store.display())));
     };
     aside::move_back(&store).map_err(|error| io_error(&store, &error))?;
-    let (copy, mark) = (StagedCopy::beside(&store), mark_beside(&store));
+    let (copy, mark) = (StagedCopy::beside(&store), marker_path(&store));
     copy.remove().map_err(|error| io_error(&copy.path, &error))?;
     SystemFiles.remove(&mark).map_err(|error| io_error(&mark, &error))
 }
 
-/// Marks the store while `replace` runs. After an error the former store is in its place, marked only if it was before.
-fn with_mark(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError>) -> Result<Restored, StoreError> {
-    let mark = mark_beside(store);
+/// Keeps the marker file while `replace` runs. After an error the previous store is back, and marked only if it was before.
+fn with_marker(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError>) -> Result<Restored, StoreError> {
+    let mark = marker_path(store);
     let was_marked = mark.exists();
     if !was_marked {
         SystemFiles.overwrite(&mark, &[]).map_err(|error| io_error(&mark, &error))?;
@@ -167,37 +166,37 @@ fn with_mark(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError
 }
 
 /// Restores while no other process can open the store.
-fn put_in_place(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
+fn restore_locked(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     let earlier =
         aside::move_back(store).and_then(|()| aside::earliest(store)).map_err(|error| io_error(store, &error))?;
-    let copy = StagedCopy::of(file, store)?;
+    let copy = StagedCopy::create(file, store)?;
     let mut copied = copy.open(file, backup, how)?;
-    let former = LogEnd::of_file(store);
+    let previous = LogEnd::from_file(store);
     let (position, term, after, earlier) = {
         let db = copied.db.lock();
-        let log = LogEnd::of(&db.connection).map_err(error::map)?;
-        let compare = |former: &Result<LogEnd, StoreError>, path: &Path| match former {
-            Ok(former) => log.compared_with(former, &db.connection, path).map_err(|error| error.to_string()),
+        let log = LogEnd::read(&db.connection).map_err(error::map)?;
+        let compare = |previous: &Result<LogEnd, StoreError>, path: &Path| match previous {
+            Ok(previous) => log.compared_with(previous, &db.connection, path).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
-        let after = former.as_ref().map(|former| compare(former, store));
-        // The store may be only the result of an interrupted restore. The later events are then in what that put aside.
+        let after = previous.as_ref().map(|previous| compare(previous, store));
+        // The store may be just the result of an interrupted restore. The later events are then in the store that it moved aside.
         let earlier = earlier
             .filter(|_| matches!(after, Some(Ok(After { events: 0, .. }))))
-            .and_then(|path| Some(Former { after: compare(&LogEnd::of_file(&path)?, &path), path }));
-        let known = former.iter().flatten().fold(log.term, |term, former| term.max(former.term));
-        // A bus that found no store has made a new one, which knows nothing of the lost one's terms.
+            .and_then(|path| Some(Former { after: compare(&LogEnd::from_file(&path)?, &path), path }));
+        let last_term = previous.iter().flatten().fold(log.term, |term, previous| term.max(previous.term));
+        // The store may be a new one, which a bus created after the real one was lost. It knows nothing of the lost terms.
         let is_same_log = matches!(&after, Some(Ok(after)) if log.end > 0 && after.common.0 == log.end);
-        let term = term_of_restore(if is_same_log { known } else { known.saturating_add(TERMS_PASSED_OVER) });
+        let term = term_of_restore(if is_same_log { last_term } else { last_term.saturating_add(TERMS_SKIPPED) });
         (Position(log.end), Term(term), after, earlier)
     };
-    copied.db.lock().go_on_after(term)?;
-    let forgotten = apply_lists(&mut copied, backup, store, how)?;
-    let has_timers = super::timers::any_waits(&copied.db.lock().connection)?;
-    copied.close_in_order()?;
+    copied.db.lock().set_term(term)?;
+    let forgotten = replay_lists(&mut copied, backup, store, how)?;
+    let has_timers = super::timers::has_timers(&copied.db.lock().connection)?;
+    copied.close_cleanly()?;
     SystemFiles.sync(&copy.path).map_err(|error| io_error(&copy.path, &error))?;
     let aside = copy.replace(store)?;
-    let former = aside.map(|path| Former {
+    let previous = aside.map(|path| Former {
         path,
         after: after.unwrap_or_else(|| Err("its file was missing, and only its write-ahead log was left".to_owned())),
     });
@@ -205,7 +204,7 @@ fn put_in_place(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) 
         path: store.to_owned(),
         position,
         term,
-        former: earlier.or(former),
+        former: earlier.or(previous),
         forgotten,
         has_timers,
         damage: None,
@@ -216,17 +215,17 @@ fn refusal(sentence: String) -> StoreError {
     StoreError::NotAStore(sentence)
 }
 
-/// Refuses what cannot be a backup of this store.
-fn check_names(backup: &Path, store: &Path) -> Result<(), StoreError> {
+/// Refuses paths that cannot be a backup and a store to replace.
+fn check_paths(backup: &Path, store: &Path) -> Result<(), StoreError> {
     let shown = backup.display();
-    open::refuse_other_files(backup)?;
+    open::refuse_non_sqlite(backup)?;
     let Ok(backed_up) = fs::metadata(backup) else {
         return Err(refusal(format!("there is no backup {shown}; give the path of one")));
     };
     if backed_up.len() == 0 {
         return Err(refusal(format!("{shown} is empty; give the path of a backup")));
     }
-    open::refuse_directory_of(store)?;
+    open::check_directory(store)?;
     open::refuse_following_backup(store)?;
     if store.is_dir() {
         return Err(refusal(format!("{} is a directory; give the path of a file in it", store.display())));
@@ -234,7 +233,7 @@ fn check_names(backup: &Path, store: &Path) -> Result<(), StoreError> {
     if aside::is_same_file(store, backup) {
         return Err(refusal(format!("{shown} is the store itself; give the path of a backup")));
     }
-    if files::is_held(&beside(backup, "-spare")) {
+    if files::is_locked(&beside(backup, "-spare")) {
         return Err(refusal(format!(
             "a bus has {shown} open, so that it changes while it is copied; make a backup of it with \
              `dacapo backup --db {shown} -o FILE`, and restore that"
@@ -243,15 +242,15 @@ fn check_names(backup: &Path, store: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Whether a store's file says that a log belongs to it, and none lies beside it, or an empty one, as whoever looks at
-/// such a file leaves: so does a copy of a running store look. It must not be open in this process.
+/// Whether a store's header says that it has a write-ahead log, but that log is missing or empty (any reader leaves an
+/// empty one). A plain copy of a running store looks like that. The store must not be open in this process.
 pub fn lacks_log(store: &Path) -> bool {
     let page = SystemFiles.read_at(store, 0, page_one::LENGTH).ok().flatten();
     let has_log = page.as_deref().and_then(PageOne::read).is_some_and(|page| page.has_log);
     has_log && fs::metadata(beside(store, "-wal")).map_or(0, |log| log.len()) == 0
 }
 
-/// Refuses a store's file that was copied without its log, as far as the file tells.
+/// Refuses a store's file that was copied without its write-ahead log, as far as the header shows.
 fn check_log(backup: &Path, without_log: bool) -> Result<(), StoreError> {
     if without_log || !lacks_log(backup) {
         return Ok(());
@@ -264,23 +263,24 @@ fn check_log(backup: &Path, without_log: bool) -> Result<(), StoreError> {
     )))
 }
 
-/// At least the time in milliseconds, from which later buses know what may be handled again. A lost store may have come from the
-/// same backup, so a fixed step alone would repeat its terms. That time grows faster than terms do, and is exact in JavaScript.
+/// The term of the restored store: at least the time in milliseconds, from which later buses know what may be handled again.
+/// A lost store may have come from the same backup, so a fixed step alone would repeat its terms. That time grows faster than
+/// terms do, and is exact in JavaScript.
 fn term_of_restore(known: u64) -> u64 {
     known.saturating_add(1).max(SystemClock::new().now().wall.0 / 1_000)
 }
 
-/// What the tables of every schema tell of a log.
+/// The term and the last position of a log. They can be read from every version of the schema.
 struct LogEnd {
     term: u64,
     end: u64,
 }
 
-/// Id and checksum of an event, which covers all of it.
-type Mark = Option<(String, i64)>;
+/// The id of an event and its checksum, which covers the whole event.
+type Digest = Option<(String, i64)>;
 
 impl LogEnd {
-    fn of(connection: &Connection) -> rusqlite::Result<Self> {
+    fn read(connection: &Connection) -> rusqlite::Result<Self> {
         let number = |sql: &str| connection.query_row(sql, [], |row| row.get::<_, i64>(0)).map(|number| number as u64);
         Ok(Self {
             term: number("SELECT term FROM meta")?,
@@ -288,35 +288,35 @@ impl LogEnd {
         })
     }
 
-    /// None if there is no such file.
-    fn of_file(store: &Path) -> Option<Result<Self, StoreError>> {
+    /// Returns `None` if the file is missing or empty.
+    fn from_file(store: &Path) -> Option<Result<Self, StoreError>> {
         fs::metadata(store).is_ok_and(|file| file.len() > 0).then(|| {
             let connection = open::reader(store, &Options::default())?;
-            Self::of(&connection).map_err(error::map)
+            Self::read(&connection).map_err(error::map)
         })
     }
 
-    /// What a former log has behind the part that both have. Events that differ once are followed by others that do,
-    /// for their times and ids do.
+    /// Finds by binary search where the previous log departs from this one, and describes the rest of it. That works because
+    /// all events after the first difference differ too, in their times and ids.
     fn compared_with(&self, former: &Self, own: &Connection, store: &Path) -> Result<After, StoreError> {
         let other = open::reader(store, &Options::default())?;
-        let mark = |connection: &Connection, position: u64| -> Result<Mark, StoreError> {
+        let digest = |connection: &Connection, position: u64| -> Result<Digest, StoreError> {
             let sql = "SELECT id, checksum FROM events WHERE position = ?1";
             connection
                 .query_row(sql, [position as i64], |row| Ok((row.get(0)?, row.get(1)?)))
                 .optional()
                 .map_err(error::map)
         };
-        let (mut common, mut differs) = (0, self.end.min(former.end) + 1);
-        // The ends first: nearly always the backup is the beginning of the former log.
-        let mut middle = differs - 1;
-        while common + 1 < differs {
-            if mark(own, middle)? == mark(&other, middle)? {
+        let (mut common, mut first_diff) = (0, self.end.min(former.end) + 1);
+        // Try the end first: the backup is nearly always a prefix of the previous log.
+        let mut middle = first_diff - 1;
+        while common + 1 < first_diff {
+            if digest(own, middle)? == digest(&other, middle)? {
                 common = middle;
             } else {
-                differs = middle;
+                first_diff = middle;
             }
-            middle = common.midpoint(differs);
+            middle = common.midpoint(first_diff);
         }
         let time = |position: u64| {
             let sql = "SELECT time FROM events WHERE position = ?1";
@@ -330,18 +330,18 @@ impl LogEnd {
 }
 
 impl Db {
-    /// The next term is later than this one.
-    pub(super) fn go_on_after(&mut self, term: Term) -> Result<(), StoreError> {
+    /// Sets the store's term, so that the next bus gets a later one.
+    pub(super) fn set_term(&mut self, term: Term) -> Result<(), StoreError> {
         let term = term.0 as i64;
         super::following::notes::note_term(&self.connection, term)?;
         self.connection
-            .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
+            .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).value()))
             .map(drop)
             .map_err(error::map)
     }
 }
 
-/// A copy of the backup beside the store, as long as it has not taken its place.
+/// A copy of the backup beside the store, until it replaces the store.
 struct StagedCopy {
     path: PathBuf,
 }
@@ -351,12 +351,12 @@ impl StagedCopy {
         Self { path: beside(store, ".restoring") }
     }
 
-    /// Copies the backup with whatever belongs to it, and gives it to the former store's owner.
-    fn of(backup: &Path, store: &Path) -> Result<Self, StoreError> {
+    /// Copies the backup with the files that belong to it, and gives the copy the previous store's owner and mode.
+    fn create(backup: &Path, store: &Path) -> Result<Self, StoreError> {
         let copy = Self::beside(store);
         copy.remove().map_err(|error| io_error(&copy.path, &error))?;
-        let _held = super::following::readers::hold(backup);
-        for ending in [""].iter().chain(BESIDE).filter(|ending| !["-shm", "-backup"].contains(ending)) {
+        let _reader_lock = super::following::readers::lock_shared(backup);
+        for ending in [""].iter().chain(SUFFIXES).filter(|ending| !["-shm", "-backup"].contains(ending)) {
             let (from, to) = (beside(backup, ending), beside(&copy.path, ending));
             match fs::copy(&from, &to) {
                 Err(error) if error.kind() == ErrorKind::NotFound && !ending.is_empty() => {}
@@ -367,25 +367,25 @@ impl StagedCopy {
         }
         let mode = |mode: u32| fs::set_permissions(&copy.path, fs::Permissions::from_mode(mode));
         let own = fs::metadata(&copy.path).map_err(|error| io_error(&copy.path, &error))?;
-        let given = match fs::metadata(store) {
+        let result = match fs::metadata(store) {
             Ok(former) if (former.uid(), former.gid()) == (own.uid(), own.gid()) => mode(former.mode()),
             Ok(former) => chown(&copy.path, Some(former.uid()), Some(former.gid())).and_then(|()| mode(former.mode())),
-            // Backups are kept where nobody writes to them; a store is written to.
+            // A backup may be read-only, but a store must be writable.
             Err(_) => mode(own.mode() | 0o600),
         };
-        given.map_err(|error| {
+        result.map_err(|error| {
             let shown = store.display();
             refusal(format!("{shown} cannot keep its owner ({error}); do this as its owner, or as root"))
         })?;
         Ok(copy)
     }
 
-    /// Opens it like any store, which brings it up to date, and checks all of it. Errors name the copied file.
+    /// Opens the copy like any store, which upgrades it, and checks all of it. Errors name `file` instead of the copy.
     fn open(&self, file: &Path, backup: &Path, how: &RestoreOptions) -> Result<SqliteStore, StoreError> {
-        let checked = || {
+        let open_and_check = || {
             let options = Options { check_kib_max: 0, alone: true, ..Options::default() };
             let store = SqliteStore::open_file(&self.path, options, true)?;
-            if !damage::is_whole(&store.db.lock().connection)? {
+            if !damage::is_complete(&store.db.lock().connection)? {
                 return Err(StoreError::Damaged("its follower had not finished writing it".to_owned()));
             }
             move_values_in(&store.db.lock().connection, backup, how)?;
@@ -396,10 +396,10 @@ impl StagedCopy {
             Ok(store)
         };
         let (own, theirs) = (self.path.display().to_string(), file.display().to_string());
-        checked().map_err(|error| match error {
+        open_and_check().map_err(|error| match error {
             StoreError::NotAStore(why) => StoreError::NotAStore(why.replace(&own, &theirs)),
             StoreError::Damaged(why) => {
-                // An opening names the file, a check does not.
+                // Errors from opening contain the path, but those from a check do not.
                 let why = why.replace(&own, &theirs);
                 StoreError::Damaged(if why.starts_with(&theirs) { why } else { format!("{theirs}: {why}") })
             }
@@ -407,22 +407,22 @@ impl StagedCopy {
         })
     }
 
-    /// Puts the former store aside, and this in its place. Where the former one is.
+    /// Moves the previous store aside and puts this copy in its place. Returns the previous store's new path, if there was one.
     fn replace(self, store: &Path) -> Result<Option<PathBuf>, StoreError> {
         let aside = aside::reserve(store).map_err(|error| io_error(store, &error))?;
-        let has_others = BESIDE.iter().any(|ending| *ending != "-spare" && beside(store, ending).exists());
-        if store.exists() && !has_others {
+        let has_side_files = SUFFIXES.iter().any(|ending| *ending != "-spare" && beside(store, ending).exists());
+        if store.exists() && !has_side_files {
             return self.exchange(store, &aside).map_err(|error| io_error(store, &error)).map(|()| Some(aside));
         }
         let mut moved: Vec<(PathBuf, PathBuf)> = Vec::new();
         let mut replace = || {
-            // What holds the others off stays, but for a copy if it holds a log.
+            // The spare stays, since its lock keeps other processes out. If it holds a log, it is copied.
             let copied = if beside(store, "-spare-whole").exists() {
                 fs::copy(beside(store, "-spare"), beside(&aside, "-spare"))?
             } else {
                 0
             };
-            for ending in [""].iter().chain(BESIDE).filter(|ending| **ending != "-spare") {
+            for ending in [""].iter().chain(SUFFIXES).filter(|ending| **ending != "-spare") {
                 let (from, to) = (beside(store, ending), beside(&aside, ending));
                 match fs::rename(&from, &to) {
                     Ok(()) => moved.push((from, to)),
@@ -447,8 +447,8 @@ impl StagedCopy {
         Ok(replaced.is_ok_and(|moved| moved).then_some(aside))
     }
 
-    /// Replaces a store that is one file. A bus would take a name without a file for a new store, so it leads to the
-    /// former or to this at any moment.
+    /// Replaces a store that is a single file. The path always leads to the old or the new file, since a bus would
+    /// create a new store if it found none.
     fn exchange(&self, store: &Path, aside: &Path) -> std::io::Result<()> {
         SystemFiles.link(store, aside)?;
         if let Err(error) = fs::rename(&self.path, store) {
@@ -459,7 +459,7 @@ impl StagedCopy {
     }
 
     fn remove(&self) -> std::io::Result<()> {
-        for ending in ["", ".forgotten"].iter().chain(BESIDE) {
+        for ending in ["", ".forgotten"].iter().chain(SUFFIXES) {
             match fs::remove_file(beside(&self.path, ending)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
                 _ => {}
@@ -471,7 +471,7 @@ impl StagedCopy {
 
 impl Drop for StagedCopy {
     fn drop(&mut self) {
-        // It has the store's name by now, or nobody wants it.
+        // The copy has the store's name by now, or is not needed.
         let _ = self.remove();
     }
 }

@@ -1,10 +1,10 @@
-//! The tables, and the steps that upgrade an older file.
+//! The store's tables, and the migrations that upgrade an older file.
 //!
-//! An append costs as many page writes as it changes pages, and each page goes to the disk twice. So names that many
-//! events share, keys and correlations are written once and numbered in the order of their arrival: an index over
-//! numbers grows at its end, one over texts everywhere. A key's row also holds its head of a few events ago, so that
-//! finding a head takes a few steps. The purpose of each index stands beside it. A source or a time range alone has
-//! none: such a query walks the log.
+//! An append costs one page write for each page that it changes, and each page goes to the disk twice. So keys, correlations
+//! and names that many events share are stored once, and numbered in the order of their arrival: an index over such numbers
+//! grows only at its end, while one over texts changes everywhere. A key's row also holds its head as of a few events ago, so
+//! that finding a head takes only a few steps. Each index has a comment with its purpose. There is none for a source or a time
+//! range alone: such a query scans the log.
 
 use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior};
 
@@ -12,11 +12,10 @@ use dacapo_core::store::StoreError;
 
 use super::{chain, error};
 
-/// `DCAP` in the file's header: what makes a SQLite file a store of ours.
+/// `DCAP` in the file's header marks a SQLite file as a Dacapo store.
 pub(super) const APPLICATION_ID: i32 = i32::from_be_bytes(*b"DCAP");
 
-/// The steps, in order; `user_version` counts those that a file has taken. Its tables never change once a step is
-/// released.
+/// The migrations, in order. A file's `user_version` counts those applied to it. A released migration never changes its tables.
 const MIGRATIONS: &[&str] = &[
     "
     -- One row: the newest term that was handed out.
@@ -156,28 +155,28 @@ const MIGRATIONS: &[&str] = &[
     ",
 ];
 
-/// The step with which an event has all that the chain is computed from, and with which it begins where there is none
-/// yet; its row is computed, not written in SQL.
+/// The index of the migration after which an event has all fields that the chain covers. The chain begins with it, if there
+/// is none yet. The chain's row is computed in Rust, not in SQL.
 pub(super) const CHAIN: i32 = 3;
 
-/// A file takes this step in the commit of its first personal field, so that older versions can open
-/// it until then; they would show hashes in the place of values.
+/// The version that a file gets in the commit of its first personal field. Until then older releases can open it.
+/// Afterwards they must not, since they would show hashes instead of values.
 pub(super) const PERSONAL: i32 = VERSION + 1;
 
-/// The newest schema, from the commit of the first timer on: older versions would never fire it. Such a file may lack the
-/// tables of personal values.
+/// The newest version, which a file gets in the commit of its first timer, since older releases would never fire that.
+/// Such a file may lack the tables of personal values.
 pub(super) const TIMERS: i32 = PERSONAL + 1;
 
 /// The schema that every file is brought to when it is opened.
 pub(super) const VERSION: i32 = MIGRATIONS.len() as i32;
 
-/// Takes the steps that the file has not taken, each in a transaction of its own. Another process may be doing the
-/// same: the version is read again inside.
+/// Applies the missing migrations, each in its own transaction. Another process may be doing the same, so the version is
+/// read again inside the transaction.
 pub(super) fn migrate(connection: &Connection) -> Result<(), StoreError> {
     migrate_to(connection, VERSION)
 }
 
-/// Migrates up to an older schema, for tests of the steps that follow it.
+/// Migrates up to version `last`. Tests use it to create files with an older schema.
 pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), StoreError> {
     while version(connection)? < last {
         let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate).map_err(error::map)?;
@@ -185,9 +184,9 @@ pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), Store
         let Ok(number) = usize::try_from(taken) else {
             return Err(StoreError::Damaged(format!("its schema says that it is number {taken}")));
         };
-        // Else another process has taken the last one meanwhile.
-        if let Some(step) = MIGRATIONS.get(number) {
-            transaction.execute_batch(step).map_err(error::map)?;
+        // There is none if another process has applied the last migration meanwhile.
+        if let Some(migration) = MIGRATIONS.get(number) {
+            transaction.execute_batch(migration).map_err(error::map)?;
             if taken == CHAIN {
                 chain::begin(&transaction)?;
             }
@@ -199,8 +198,8 @@ pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), Store
     Ok(())
 }
 
-/// Mends the view `log` of releases up to 0.5.0, whose `%F` and `%T` give no time in SQLite 3.40. Dacapo never reads the
-/// view, so this needs no new version. Only within a transaction.
+/// Repairs the view `log` of releases up to 0.5.0, whose `%F` and `%T` give no time in SQLite 3.40. Dacapo never reads the
+/// view, so this needs no new version. Call it only within a transaction.
 pub(super) fn fix_log_view(connection: &Connection) -> rusqlite::Result<()> {
     let sql = "SELECT replace(sql, '%FT%TZ', '%Y-%m-%dT%H:%M:%SZ') FROM sqlite_schema
                WHERE type = 'view' AND name = 'log' AND instr(sql, '%FT%TZ')";
@@ -209,12 +208,12 @@ pub(super) fn fix_log_view(connection: &Connection) -> rusqlite::Result<()> {
     connection.execute(&fixed, []).map(drop)
 }
 
-/// How many steps the file has taken.
+/// The file's schema version.
 pub(super) fn version(connection: &Connection) -> Result<i32, StoreError> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0)).map_err(error::map)
 }
 
 /// Marks the file as one that needs at least this schema.
-pub(super) fn raise_to(connection: &Connection, least: i32) -> Result<(), StoreError> {
-    connection.pragma_update(None, "user_version", version(connection)?.max(least)).map_err(error::map)
+pub(super) fn raise_version(connection: &Connection, minimum: i32) -> Result<(), StoreError> {
+    connection.pragma_update(None, "user_version", version(connection)?.max(minimum)).map_err(error::map)
 }

@@ -1,6 +1,6 @@
 //! The index of waiting [timers](dacapo_core::timer) in a SQLite store. A store gets its table with its first timer.
 //!
-//! A row has no checksum, since all of it follows from the event at its position, with which it is compared.
+//! A row has no checksum. All of it can be derived from the event at its position, and is compared with that event.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,20 +26,20 @@ CREATE UNIQUE INDEX timers_by_name ON timers (key, source, name);
 CREATE INDEX timers_by_due ON timers (due);
 ";
 
-/// Whether the store has the table. SQLite knows it without reading.
+/// Whether the store has the table. SQLite answers from its cached schema, without reading.
 pub(super) fn has_table(connection: &Connection) -> Result<bool, StoreError> {
     connection.table_exists(Some("main"), "timers").map_err(error::map)
 }
 
 /// Whether the index has a timer.
-pub(super) fn any_waits(connection: &Connection) -> Result<bool, StoreError> {
+pub(super) fn has_timers(connection: &Connection) -> Result<bool, StoreError> {
     if !has_table(connection)? {
         return Ok(false);
     }
     connection.query_row("SELECT EXISTS (SELECT 1 FROM timers)", [], |row| row.get(0)).map_err(error::map)
 }
 
-/// Follows an event in the index.
+/// Updates the index if the event sets or ends a timer.
 pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreError> {
     let Some(Change { timer, due, .. }) = Change::of(event) else { return Ok(()) };
     if !has_table(connection)? {
@@ -47,7 +47,7 @@ pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreE
             return Ok(());
         }
         connection.execute_batch(TABLE).map_err(error::map)?;
-        schema::raise_to(connection, schema::TIMERS)?;
+        schema::raise_version(connection, schema::TIMERS)?;
     }
     let [key, source, name] = columns(&timer);
     let written = match due {
@@ -63,7 +63,7 @@ pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreE
 
 impl Snapshot<'_> {
     pub(super) fn next_timers(&mut self, next: NextTimers) -> Result<Page, StoreError> {
-        // This comes first: a reader learns of a new table when it reads.
+        // Read first: a connection notices a new table only when it reads.
         let end = self.end()?;
         if !has_table(self.connection)? {
             return Ok(NextTimers::page(Vec::new(), end));
@@ -76,7 +76,7 @@ impl Snapshot<'_> {
         let (mut room, mut events) = (Room::new(next.limit), Vec::<Arc<Event>>::new());
         for position in next.select(rows.iter().copied()) {
             if !room.is_full() {
-                events.extend(self.fill(&mut room, &[position])?);
+                events.extend(self.fill_page(&mut room, &[position])?);
             }
         }
         for (event, (due, _)) in events.iter().zip(rows) {
@@ -88,11 +88,11 @@ impl Snapshot<'_> {
     }
 }
 
-/// The waiting timers as they follow from the log, to check the index against.
+/// The waiting timers, rebuilt from the log in order to check the index. Each has its due time and its event's position.
 #[derive(Default)]
-pub(crate) struct Rebuilt(pub(crate) BTreeMap<TimerId, (WallTime, Position)>);
+pub(crate) struct RebuiltIndex(pub(crate) BTreeMap<TimerId, (WallTime, Position)>);
 
-impl Rebuilt {
+impl RebuiltIndex {
     pub(crate) fn apply(&mut self, event: &Event) {
         match Change::of(event) {
             Some(Change { timer, due: Some(due), .. }) => _ = self.0.insert(timer, (due, event.position)),

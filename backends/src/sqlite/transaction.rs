@@ -6,15 +6,15 @@ use rusqlite::Connection;
 
 use super::error;
 
-/// It is rolled back unless it is committed.
+/// An open transaction. It is rolled back on drop unless it was committed.
 pub(super) struct Transaction<'a>(&'a Connection);
 
 impl<'a> Transaction<'a> {
-    pub(super) fn to_read(connection: &'a Connection) -> Result<Self, StoreError> {
+    pub(super) fn begin_read(connection: &'a Connection) -> Result<Self, StoreError> {
         execute(connection, "BEGIN").map(|()| Self(connection))
     }
 
-    pub(super) fn to_write(connection: &'a Connection) -> Result<Self, StoreError> {
+    pub(super) fn begin_write(connection: &'a Connection) -> Result<Self, StoreError> {
         execute(connection, "BEGIN IMMEDIATE").map(|()| Self(connection))
     }
 

@@ -1,4 +1,4 @@
-//! The marks of an [unfinished restore](crate::unfinished) on SQLite.
+//! The markers of an [unfinished restore](crate::unfinished) on SQLite: a file beside the store, or a table in it.
 
 use std::path::{Path, PathBuf};
 
@@ -10,11 +10,11 @@ use crate::unfinished::{RestoreMark, TABLE, UnfinishedRestore};
 /// Whether a restore has begun to put a backup in this store's place, and has not finished.
 #[doc(hidden)]
 pub fn is_being_replaced(store: &Path) -> bool {
-    mark_beside(&files::resolved(store)).exists()
+    marker_path(&files::resolve(store)).exists()
 }
 
 /// The file that marks [`UnfinishedRestore::Backup`].
-pub(super) fn mark_beside(store: &Path) -> PathBuf {
+pub(super) fn marker_path(store: &Path) -> PathBuf {
     beside(store, ".unfinished-restore")
 }
 

@@ -25,17 +25,17 @@ pub(super) struct ImmutableStore {
     stamp: FileStamp,
 }
 
-/// What shows that a process writes.
+/// The facts about a store's files that change when a process writes to it.
 #[derive(Debug, PartialEq, Eq)]
 struct FileStamp {
     length: u64,
     modified: Option<SystemTime>,
-    /// There is an index of the log.
+    /// The index of the write-ahead log (the `-shm` file) exists.
     is_open: bool,
 }
 
 impl FileStamp {
-    fn of(path: &Path) -> Option<Self> {
+    fn read(path: &Path) -> Option<Self> {
         let store = fs::metadata(path).ok()?;
         let is_open = beside(path, "-shm").exists();
         Some(Self { length: store.len(), modified: store.modified().ok(), is_open })
@@ -43,9 +43,9 @@ impl FileStamp {
 }
 
 impl ImmutableStore {
-    /// Opens a store that could not be opened in the ordinary way. None if it is not because nothing can be written.
+    /// Opens a store for which the ordinary way has failed. Returns `None` if the cause is not a read-only location.
     pub(super) fn open(path: &Path, options: &Options) -> Result<Option<(Connection, Self)>, StoreError> {
-        let Some(stamp) = FileStamp::of(path).filter(|stamp| !stamp.is_open) else { return Ok(None) };
+        let Some(stamp) = FileStamp::read(path).filter(|stamp| !stamp.is_open) else { return Ok(None) };
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = if beside(path, "-wal").exists() {
             // A connection that has the file to itself keeps its index in memory.
@@ -53,28 +53,27 @@ impl ImmutableStore {
             connection.pragma_update(None, "locking_mode", "exclusive").map_err(error::map)?;
             connection
         } else {
-            Connection::open_with_flags(as_it_is(path), flags | OpenFlags::SQLITE_OPEN_URI).map_err(error::map)?
+            Connection::open_with_flags(immutable_uri(path), flags | OpenFlags::SQLITE_OPEN_URI).map_err(error::map)?
         };
         open::configure(&connection, options.reader_cache_kib, options)?;
         Ok(Some((connection, Self { path: path.to_owned(), options: options.clone(), stamp })))
     }
 
     /// Whether a process has begun to write, or has written.
-    pub(super) fn is_over(&self) -> bool {
-        FileStamp::of(&self.path).is_none_or(|now| now != self.stamp)
+    pub(super) fn is_stale(&self) -> bool {
+        FileStamp::read(&self.path).is_none_or(|now| now != self.stamp)
     }
 
-    /// Opens the store anew.
-    pub(super) fn again(&self) -> Result<(Connection, Option<Self>), StoreError> {
+    pub(super) fn reopen(&self) -> Result<(Connection, Option<Self>), StoreError> {
         open::existing_reader(&self.path, &self.options)
     }
 }
 
-/// All but what stands for itself in an address of SQLite's.
+/// The characters that must be percent-encoded in a SQLite URI.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
-/// The path as SQLite wants it together with the word that the file does not change.
-fn as_it_is(path: &Path) -> String {
+/// The path as a URI that tells SQLite that the file does not change.
+fn immutable_uri(path: &Path) -> String {
     let scheme = if path.is_absolute() { "file://" } else { "file:" };
     format!("{scheme}{}?immutable=1", percent_encode(path.as_os_str().as_encoded_bytes(), ESCAPED))
 }

@@ -2,7 +2,7 @@
 //!
 //! One thread writes, since a store has one writer anyway. Reads of the bus, queries from outside and backups have
 //! different threads, so that a flood of expensive queries never delays a look-up that a publish waits for. Dropping
-//! the port ends the threads, after the calls under way; only a backup is not finished first. A panic on a thread also
+//! the port ends the threads after the calls in flight; only a backup is cancelled. A panic on a thread also
 //! reaches its callers: a store that broke its own rules must not be used again.
 
 mod queue;
@@ -34,67 +34,68 @@ use futures_util::stream::{self, StreamExt as _};
 
 use self::queue::Queue;
 use crate::{
-    backup_lag::{BackupNote, LatestBackup},
+    backup_lag::{BackupTracker, LatestBackup},
     port::{Pending, Pieces, Size, Space, StorePort},
 };
 
-/// What is read at once of a backup that is sent.
+/// A backup is sent in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
 
 /// A blocking store behind threads.
 pub struct ThreadedStore {
     writer: Queue<dyn Store>,
-    inside: Queue<dyn Reader>,
-    outside: Queue<dyn Reader>,
-    /// For what may take minutes.
-    keeper: Queue<dyn Reader>,
-    /// The one that writes is the last.
+    /// The readers for the bus's own reads, and those for queries from outside.
+    for_bus: Queue<dyn Reader>,
+    for_queries: Queue<dyn Reader>,
+    /// The reader for work that may take minutes: backups and warming up.
+    slow: Queue<dyn Reader>,
+    /// The writer's thread is the last.
     threads: Vec<JoinHandle<()>>,
-    /// Where the store is, if that was told.
+    /// The store's path, if it was given.
     path: Option<PathBuf>,
-    /// Beside the store, if its place was told.
-    backup_note: Option<Arc<BackupNote>>,
-    /// What can be told without asking a thread.
+    /// Records the latest backup, in a file beside the store. Only set if the path was given.
+    backup_note: Option<Arc<BackupTracker>>,
+    /// Answers some look-ups without going to a thread.
     quick: Option<Arc<dyn QuickLookUp>>,
     /// The port is being dropped.
-    ending: Arc<AtomicBool>,
+    closing: Arc<AtomicBool>,
 }
 
 impl ThreadedStore {
-    /// Starts the threads: one that writes, `readers` for the bus, and as many for questions from outside.
+    /// Starts the threads: one that writes, `readers` for the bus, and as many for queries from outside.
     pub fn start(store: impl Store + 'static, readers: usize) -> Result<Self, StoreError> {
         assert!(readers > 0, "a store that nobody can read serves no bus");
         let mut threads = Vec::with_capacity(2 + 2 * readers);
-        let mut read_with = |whose: &str, count: usize| {
+        let mut start_readers = |role: &str, count: usize| {
             let queue = Queue::default();
             for number in 0..count {
-                threads.push(queue.add_thread(format!("dacapo-store-{whose}-{number}"), store.reader()?)?);
+                threads.push(queue.add_thread(format!("dacapo-store-{role}-{number}"), store.reader()?)?);
             }
             Ok::<_, StoreError>(queue)
         };
-        let (inside, outside, keeper) =
-            (read_with("inside", readers)?, read_with("outside", readers)?, read_with("keeper", 1)?);
+        let (for_bus, for_queries, slow) =
+            (start_readers("inside", readers)?, start_readers("outside", readers)?, start_readers("keeper", 1)?);
         let quick = store.glance();
         let writer = Queue::<dyn Store>::default();
         threads.push(writer.add_thread("dacapo-store-writer".to_owned(), Box::new(store))?);
         Ok(Self {
             writer,
-            inside,
-            outside,
-            keeper,
+            for_bus,
+            for_queries,
+            slow,
             threads,
             path: None,
             backup_note: None,
             quick,
-            ending: Arc::default(),
+            closing: Arc::default(),
         })
     }
 
-    /// Tells where the store is, so that its size and the lag of its backup can be told.
+    /// Sets the store's path, so that its size and the lag of its backup can be reported.
     #[must_use]
     pub fn at(mut self, path: impl Into<PathBuf>) -> Self {
         let path = path.into();
-        self.backup_note = Some(Arc::new(BackupNote::open(&path)));
+        self.backup_note = Some(Arc::new(BackupTracker::open(&path)));
         self.path = Some(path);
         self
     }
@@ -102,12 +103,12 @@ impl ThreadedStore {
 
 impl StorePort for ThreadedStore {
     fn recover(&self) -> Pending<Recovered> {
-        let keeper = self.keeper.clone();
-        let ending = Arc::clone(&self.ending);
-        self.writer.ask(move |store| {
+        let slow = self.slow.clone();
+        let closing = Arc::clone(&self.closing);
+        self.writer.run(move |store| {
             let recovered = store.recover()?;
-            drop(keeper.ask(move |reader| {
-                if let Err(error) = reader.warm_up(&|| !ending.load(Ordering::Relaxed)) {
+            drop(slow.run(move |reader| {
+                if let Err(error) = reader.warm_up(&|| !closing.load(Ordering::Relaxed)) {
                     tracing::warn!(%error, "the store could not be read ahead; responses take a little longer");
                 }
                 Ok(())
@@ -117,53 +118,53 @@ impl StorePort for ThreadedStore {
     }
 
     fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
-        self.writer.ask(move |store| store.commit(&commit))
+        self.writer.run(move |store| store.commit(&commit))
     }
 
     fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {
         if let Some(found) = self.quick.as_ref().and_then(|quick| quick.look_up(&look_up)) {
             return Box::pin(ready(Ok(found)));
         }
-        self.inside.ask(move |reader| reader.look_up(&look_up))
+        self.for_bus.run(move |reader| reader.look_up(&look_up))
     }
 
     fn read(&self, read: Arc<Read>) -> Pending<Page> {
-        self.inside.ask(move |reader| reader.read(&read))
+        self.for_bus.run(move |reader| reader.read(&read))
     }
 
     fn query(&self, query: Query) -> Pending<QueryPage> {
-        self.outside.ask(move |reader| reader.query(&query))
+        self.for_queries.run(move |reader| reader.query(&query))
     }
 
     fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>> {
-        self.outside.ask(move |reader| reader.completions(&positions))
+        self.for_queries.run(move |reader| reader.completions(&positions))
     }
 
     fn current_term(&self) -> Pending<Term> {
-        self.inside.ask(Reader::current_term)
+        self.for_bus.run(Reader::current_term)
     }
 
     fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
-        self.outside.ask(move |reader| reader.keys_about(&persons))
+        self.for_queries.run(move |reader| reader.keys_about(&persons))
     }
 
     fn changes(&self, request: String) -> Pending<Vec<u8>> {
-        self.outside.ask(move |reader| reader.changes(&request))
+        self.for_queries.run(move |reader| reader.changes(&request))
     }
 
     fn note_changes(&self) -> Pending<()> {
-        self.writer.ask(Store::note_changes)
+        self.writer.run(Store::note_changes)
     }
 
     fn clean(&self) -> Pending<Cleaning> {
-        self.writer.ask(Store::clean)
+        self.writer.run(Store::clean)
     }
 
     fn size(&self) -> Option<Size> {
         let path = self.path.as_deref()?;
         let mut wal = path.as_os_str().to_owned();
         wal.push("-wal");
-        // The length alone: a file that is opened here and closed again would take SQLite's locks with it.
+        // Use only the metadata: opening and closing the file here would release SQLite's locks.
         let bytes = |path: &Path| std::fs::metadata(path).map_or(0, |file| file.len());
         Some(Size { store_bytes: bytes(path), wal_bytes: bytes(Path::new(&wal)) })
     }
@@ -183,7 +184,7 @@ impl StorePort for ThreadedStore {
         if let Some(note) = self.backup_note.clone()
             && note.update(latest)
         {
-            drop(self.outside.ask(move |_| {
+            drop(self.for_queries.run(move |_| {
                 note.save();
                 Ok(())
             }));
@@ -191,17 +192,17 @@ impl StorePort for ThreadedStore {
     }
 
     fn back_up(&self, bytes_per_second: Option<u64>) -> Pending<BackedUp> {
-        // Gone with the future, whether or not that was ever polled.
+        // This is dropped with the future, even if that was never polled. The backup then stops.
         let waiting = Arc::new(());
-        let (waits, ending) = (Arc::downgrade(&waiting), Arc::clone(&self.ending));
-        let go_on: GoOn = Arc::new(move || waits.strong_count() > 0 && !ending.load(Ordering::Relaxed));
-        let made = self.keeper.ask(move |reader| {
+        let (waiter, closing) = (Arc::downgrade(&waiting), Arc::clone(&self.closing));
+        let go_on: GoOn = Arc::new(move || waiter.strong_count() > 0 && !closing.load(Ordering::Relaxed));
+        let backup = self.slow.run(move |reader| {
             reader.back_up_while(None, bytes_per_second, &go_on).map(|backed_up| BackupGuard(Some(backed_up)))
         });
         Box::pin(async move {
-            let made = made.await.map(BackupGuard::take);
+            let backup = backup.await.map(BackupGuard::take);
             drop(waiting);
-            made
+            backup
         })
     }
 
@@ -212,7 +213,7 @@ impl StorePort for ThreadedStore {
     }
 }
 
-/// A backup that was made, and is removed if whoever asked for it has gone: nobody else would take it.
+/// A finished backup. It is removed if its requester has gone, since nobody else would take it.
 struct BackupGuard(Option<BackedUp>);
 
 impl BackupGuard {
@@ -231,7 +232,7 @@ impl Drop for BackupGuard {
     }
 }
 
-/// Reads on, on a thread that may wait for a disk.
+/// Reads the next piece, on a thread that may block on the disk.
 async fn next_piece(mut file: File) -> Option<(io::Result<Bytes>, Option<File>)> {
     #[expect(clippy::disallowed_methods, reason = "a store in a simulation is none of threads, and of no such file")]
     let read = tokio::task::spawn_blocking(move || {
@@ -242,23 +243,23 @@ async fn next_piece(mut file: File) -> Option<(io::Result<Bytes>, Option<File>)>
         Ok(Ok((piece, _))) if piece.is_empty() => None,
         Ok(Ok((piece, file))) => Some((Ok(Bytes::from(piece)), Some(file))),
         Ok(Err(error)) => Some((Err(error), None)),
-        // The runtime ends.
+        // The runtime is shutting down.
         Err(_) => None,
     }
 }
 
 impl Drop for ThreadedStore {
     fn drop(&mut self) {
-        self.ending.store(true, Ordering::Relaxed);
+        self.closing.store(true, Ordering::Relaxed);
         let join = |thread: JoinHandle<()>| {
             if thread.join().is_err() {
                 tracing::error!("a thread of the store panicked");
             }
         };
-        // The queues end first, or the threads would wait for ever; a file is closed when the port is gone. Who writes
-        // is the last, for only a store that nobody reads any more can be brought into one file.
+        // Drop the queues first, or the threads would wait for ever. Join them, so that the file is closed when the port is gone.
+        // The writer is last, since only a store without readers can be merged into one file.
         let writer = self.threads.pop();
-        (self.inside, self.outside, self.keeper) = Default::default();
+        (self.for_bus, self.for_queries, self.slow) = Default::default();
         self.threads.drain(..).for_each(join);
         self.writer = Queue::default();
         writer.into_iter().for_each(join);

@@ -1,4 +1,4 @@
-//! Threads that each own a way into a store, and share one queue of jobs.
+//! A pool of threads that each own a connection to a store, and share one queue of jobs.
 
 use std::{
     collections::VecDeque,
@@ -11,24 +11,24 @@ use tokio::sync::oneshot;
 
 use crate::port::Pending;
 
-type Job<T> = Box<dyn FnOnce(&mut T, Turn<T>) + Send>;
-type Worker<T> = mpsc::Sender<(Job<T>, Turn<T>)>;
+type Job<T> = Box<dyn FnOnce(&mut T, Busy<T>) + Send>;
+type Worker<T> = mpsc::Sender<(Job<T>, Busy<T>)>;
 
-/// Jobs begin in the order of their coming. The threads end when the last handle is dropped and all jobs are done.
+/// Jobs begin in the order of their arrival. The threads end when the last handle is dropped and all jobs are done.
 pub(super) struct Queue<T: ?Sized>(Arc<Mutex<State<T>>>);
 
 /// No job waits while a thread is idle.
 struct State<T: ?Sized> {
     waiting: VecDeque<Job<T>>,
-    /// The last is asked first. So the pages of a backlog, which are asked for one after another, meet a reader that
-    /// remembers those before.
+    /// The last one gets the next job. So the pages of a backlog, which are requested one after another, go to a reader
+    /// that has cached the previous ones.
     idle: Vec<Worker<T>>,
     /// The threads that have not panicked.
     alive: usize,
 }
 
 /// A thread is busy until this is dropped.
-struct Turn<T: ?Sized> {
+struct Busy<T: ?Sized> {
     queue: Queue<T>,
     worker: Worker<T>,
 }
@@ -42,20 +42,20 @@ impl<T: ?Sized> Queue<T> {
         let mut state = self.state();
         if let Some(worker) = state.idle.pop() {
             drop(state);
-            self.hand(job, &worker);
+            self.dispatch(job, &worker);
         } else if state.alive > 0 {
             state.waiting.push_back(job);
         }
     }
 
-    fn hand(&self, job: Job<T>, worker: &Worker<T>) {
-        let turn = Turn { queue: self.clone(), worker: worker.clone() };
+    fn dispatch(&self, job: Job<T>, worker: &Worker<T>) {
+        let turn = Busy { queue: self.clone(), worker: worker.clone() };
         worker.send((job, turn)).expect("a thread that has panicked is given nothing");
     }
 }
 
 impl<T: ?Sized + Send + 'static> Queue<T> {
-    /// Before the first job.
+    /// Adds a thread that owns `store`. Call it before the first job.
     pub(super) fn add_thread(&self, name: String, mut store: Box<T>) -> Result<JoinHandle<()>, StoreError> {
         let (worker, jobs): (Worker<T>, _) = mpsc::channel();
         let thread = Builder::new()
@@ -68,15 +68,15 @@ impl<T: ?Sized + Send + 'static> Queue<T> {
         Ok(thread)
     }
 
-    /// The work is done whether or not anybody waits for its answer.
-    pub(super) fn ask<A: Send + 'static>(
+    /// Queues a job. It runs whether or not anybody waits for its result.
+    pub(super) fn run<A: Send + 'static>(
         &self,
         work: impl FnOnce(&mut T) -> Result<A, StoreError> + Send + 'static,
     ) -> Pending<A> {
         let (answer, pending) = oneshot::channel();
         self.push(Box::new(move |store, turn| {
             let result = work(store);
-            // Before the answer, so that the question which it causes finds this thread idle.
+            // Become idle before responding, so that a follow-up request finds this thread free.
             drop(turn);
             let _ = answer.send(result);
         }));
@@ -88,7 +88,7 @@ impl<T: ?Sized + Send + 'static> Queue<T> {
     }
 }
 
-impl<T: ?Sized> Drop for Turn<T> {
+impl<T: ?Sized> Drop for Busy<T> {
     fn drop(&mut self) {
         let mut state = self.queue.state();
         if thread::panicking() {
@@ -98,7 +98,7 @@ impl<T: ?Sized> Drop for Turn<T> {
             }
         } else if let Some(job) = state.waiting.pop_front() {
             drop(state);
-            self.queue.hand(job, &self.worker);
+            self.queue.dispatch(job, &self.worker);
         } else {
             state.idle.push(self.worker.clone());
         }
@@ -133,13 +133,13 @@ mod tests {
     }
 
     fn who(queue: &Queue<u8>) -> Pending<u8> {
-        queue.ask(|number| Ok(*number))
+        queue.run(|number| Ok(*number))
     }
 
     /// Keeps a thread busy until the sender is dropped. A message makes it panic.
     fn hold(queue: &Queue<u8>) -> (mpsc::Sender<()>, Pending<u8>) {
         let (release, released) = mpsc::channel();
-        let held = queue.ask(move |number| {
+        let held = queue.run(move |number| {
             assert!(released.recv().is_err(), "it was told to panic");
             Ok(*number)
         });

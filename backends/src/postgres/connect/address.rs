@@ -1,4 +1,4 @@
-//! The address of a log: what libpq reads, and `log=NAME`.
+//! The address of a log: a libpq connection string, with the extra parameter `log=NAME`.
 //!
 //! No error quotes the address: in one that is written wrongly, any part may be a password.
 
@@ -25,7 +25,7 @@ pub struct Address {
     shown: String,
     parameters: Parameters,
     pub(super) hosts: Vec<Host>,
-    /// Without host, password and TLS.
+    /// The client's settings, without host, password and TLS.
     pub(super) config: Arc<Config>,
 }
 
@@ -42,7 +42,7 @@ impl Address {
         crate::location::is_address(Path::new(text))
     }
 
-    /// Reads an address. Variables such as `PGUSER` stand in for what it leaves out.
+    /// Parses an address. Environment variables such as `PGUSER` supply what it leaves out.
     ///
     /// # Errors
     /// [`StoreError::NotAStore`], with what to correct.
@@ -79,7 +79,7 @@ impl Address {
                     .to_owned(),
             );
         }
-        let mut parameters = parameters::settled(parameters, text.contains("password"))?;
+        let mut parameters = parameters::resolve(parameters, text.contains("password"))?;
         if let Some(numeric) = parameters.remove("hostaddr")
             && parameters.insert("host", numeric.clone()).is_some_and(|host| host != numeric)
         {

@@ -1,4 +1,4 @@
-//! Cancelling a statement as libpq does: the request's socket stays open until the server closes it.
+//! Cancels a statement as libpq does: the cancel request's socket stays open until the server closes it.
 //!
 //! `tokio-postgres` shuts the socket down as soon as it has written the request. PgBouncer 1.18 may exit if that happens
 //! while it passes the request on.
@@ -25,20 +25,20 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::address::Host;
 
-/// How long a host has to take the connection.
+/// How long a host has to accept the connection.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
 
-/// How long it has to close it. A pooler may hold the request for the time of a failover.
+/// How long a host has to close the connection. A pooler may hold the request for the time of a failover.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(60);
 
-/// Requests that a process has open at once. Each holds two sockets, and a silent host makes every read end in one.
+/// The limit on open cancel requests in a process. Each holds two sockets, and with a silent host every read causes one.
 const OPEN_MAX: usize = 16;
 
 static OPEN: Semaphore = Semaphore::const_new(OPEN_MAX);
 
 /// Runs a request, or drops it if too many are open.
-pub(super) async fn if_there_is_room(request: impl Future<Output = ()>) {
-    if let Ok(_place) = OPEN.try_acquire() {
+pub(super) async fn run_limited(request: impl Future<Output = ()>) {
+    if let Ok(_permit) = OPEN.try_acquire() {
         request.await;
     }
 }
@@ -67,7 +67,7 @@ async fn send<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 /// A stream whose shutdown sends nothing, and waits for the other side's.
 struct KeptOpen<S>(S);
 
-/// Makes such a stream above TLS, which would announce the end by itself.
+/// Puts `KeptOpen` on top of TLS, since a TLS stream would otherwise announce its shutdown by itself.
 struct KeptOpenTls<T>(T);
 
 impl<S: AsyncRead + Unpin> AsyncRead for KeptOpen<S> {
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_request_beyond_the_limit_is_dropped() {
-        let unanswered = || Box::pin(if_there_is_room(std::future::pending()));
+        let unanswered = || Box::pin(run_limited(std::future::pending()));
         let mut open: Vec<_> = (0..OPEN_MAX).map(|_| unanswered()).collect();
         assert!(open.iter_mut().all(|request| request.now_or_never().is_none()));
         assert!(unanswered().now_or_never().is_some());

@@ -15,29 +15,29 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
     address::{Address, Host},
-    cancel::{cancel, if_there_is_room},
+    cancel::{cancel, run_limited},
     password, tls,
 };
 use crate::postgres::error;
 
-/// Whether the log says that a connection has fallen back to plain text.
+/// Whether the warning about a fallback to plain text has been logged.
 static WARNED: AtomicBool = AtomicBool::new(false);
 
 /// One transaction, sent in one piece.
 #[derive(Clone, Copy)]
 pub(in crate::postgres) enum Request<'a> {
-    /// With its arguments.
+    /// One statement, with its arguments.
     Statement(&'a str, &'a [(&'a (dyn ToSql + Sync), Type)]),
     /// Several statements.
     Script(&'a str),
 }
 
-/// What came back.
+/// The server's reply to a request.
 #[derive(Default)]
 pub(in crate::postgres) struct Reply {
-    /// Of a statement.
+    /// The rows of a statement.
     pub(in crate::postgres) rows: Vec<Row>,
-    /// Of a script: the first column of each row.
+    /// For a script, the first column of each row.
     pub(in crate::postgres) texts: Vec<String>,
     pub(in crate::postgres) warning: Option<String>,
 }
@@ -54,12 +54,12 @@ impl Connection {
         let (mode, tls) = tls::connector(address)?;
         let mut config = (*address.config).clone();
         config.host(&host.name).port(host.port).ssl_mode(if host.is_socket() { SslMode::Disable } else { mode });
-        if let Some(password) = password::of(address, host)? {
+        if let Some(password) = password::find(address, host)? {
             config.password(password);
         }
         let deadline = *config.get_connect_timeout().expect("an address sets one");
         let may_work_without_tls = |error: &Error| {
-            error::is_of_tls(error) || error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+            error::is_tls_error(error) || error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
         };
         let connecting = Box::pin(async {
             match config.connect(tls.clone()).await {
@@ -86,7 +86,7 @@ impl Connection {
         if connection.is_open() { Ok(connection) } else { Err(closed(host)) }
     }
 
-    /// Passes over what the server has said unasked, so that no warning is taken for one about the next request.
+    /// Also discards the server's unsolicited messages, so that no old warning is attributed to the next request.
     pub(super) fn is_open(&mut self) -> bool {
         loop {
             match self.messages.next().now_or_never() {
@@ -99,7 +99,7 @@ impl Connection {
 
     /// Returns when the transaction has ended.
     pub(super) async fn send(&mut self, request: Request<'_>) -> Result<Reply, StoreError> {
-        let mut answer = Box::pin(answer(&self.client, request));
+        let mut answer = Box::pin(execute(&self.client, request));
         let mut warning = None;
         let failure = loop {
             tokio::select! {
@@ -115,7 +115,7 @@ impl Connection {
                         }
                     }
                     Some(Ok(_)) => {}
-                    // The server's last words say more than the end of its socket.
+                    // Prefer the server's last error, which explains more than the closed socket does.
                     end => break answer.now_or_never().and_then(Result::err).or(end.and_then(Result::err)),
                 },
             }
@@ -128,14 +128,14 @@ impl Connection {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
                 let token = self.client.cancel_token();
-                if_there_is_room(cancel(&self.host, token, self.tls.clone())).await;
+                run_limited(cancel(&self.host, token, self.tls.clone())).await;
                 drop(self);
             });
         }
     }
 }
 
-async fn answer(client: &Client, request: Request<'_>) -> Result<Reply, Error> {
+async fn execute(client: &Client, request: Request<'_>) -> Result<Reply, Error> {
     let mut reply = Reply::default();
     match request {
         Request::Statement(sql, arguments) => reply.rows = client.query_typed(sql, arguments).await?,

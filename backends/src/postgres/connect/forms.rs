@@ -1,16 +1,16 @@
-//! The forms in which an address is written: a URL, also as other drivers have it, and libpq's `NAME=VALUE`.
+//! Parses the forms of an address: a URL, also in the variants of other drivers, and libpq's list of `NAME=VALUE`.
 //!
 //! No error quotes the address: in one that is written wrongly, any part may be a password.
 
 use percent_encoding::percent_decode_str;
 
-const USUAL: &str = "write it as postgres://USER@HOST:PORT/DATABASE";
+const HINT: &str = "write it as postgres://USER@HOST:PORT/DATABASE";
 
-/// What an address says.
+/// A parsed address.
 pub(super) struct AddressParts {
-    /// Names and values. A later one counts more.
+    /// Names and values. A later one overrides an earlier one.
     pub(super) parameters: Vec<(String, String)>,
-    /// Without its password.
+    /// The address for display, without its password.
     pub(super) shown: String,
 }
 
@@ -21,17 +21,17 @@ pub(super) fn read(text: &str) -> Result<AddressParts, String> {
         |scheme: &str| scheme.chars().all(|letter| letter.is_ascii_alphanumeric() || "+_-".contains(letter));
     match url.split_once("://") {
         Some((scheme, rest)) if is_scheme(scheme) => match scheme.split('+').next().unwrap_or_default() {
-            known if ["postgres", "postgresql"].contains(&&*known.to_ascii_lowercase()) => of_url(known, rest),
-            _ => Err(format!("{scheme}:// is no address of PostgreSQL; {USUAL}, or name a file by its path")),
+            known if ["postgres", "postgresql"].contains(&&*known.to_ascii_lowercase()) => parse_url(known, rest),
+            _ => Err(format!("{scheme}:// is no address of PostgreSQL; {HINT}, or name a file by its path")),
         },
         Some((before, _)) if !before.contains('=') || before.to_ascii_lowercase().contains("=postgres") => {
-            Err(format!("something stands before its URL, such as a variable's name or a quotation mark; {USUAL}"))
+            Err(format!("something stands before its URL, such as a variable's name or a quotation mark; {HINT}"))
         }
-        _ => of_list(text),
+        _ => parse_list(text),
     }
 }
 
-fn of_url(scheme: &str, rest: &str) -> Result<AddressParts, String> {
+fn parse_url(scheme: &str, rest: &str) -> Result<AddressParts, String> {
     let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
     if rest.contains('@') {
         return Err("it has an @ behind a / or ?; within a password or a value, write %40, %2F and %3F".to_owned());
@@ -59,11 +59,11 @@ fn of_url(scheme: &str, rest: &str) -> Result<AddressParts, String> {
     })
 }
 
-/// `host=db password='a b'`, where a backslash makes the next character plain.
-fn of_list(mut text: &str) -> Result<AddressParts, String> {
+/// Parses a list such as `host=db password='a b'`, in which a backslash escapes the next character.
+fn parse_list(mut text: &str) -> Result<AddressParts, String> {
     let (mut parameters, mut shown) = (Vec::new(), Vec::new());
     while !text.is_empty() {
-        let (name, rest) = text.split_once('=').ok_or(USUAL)?;
+        let (name, rest) = text.split_once('=').ok_or(HINT)?;
         let (name, rest) = (name.trim_end(), rest.trim_start());
         let is_quoted = rest.starts_with('\'');
         let (mut letters, mut value) = (rest[usize::from(is_quoted)..].chars(), String::new());
@@ -78,7 +78,7 @@ fn of_list(mut text: &str) -> Result<AddressParts, String> {
         }
         if parameters.is_empty() && !is_quoted && name != "password" && value.contains(';') {
             return Err(format!(
-                "it has the form of .NET, with semicolons; {USUAL}, or as host=HOST dbname=DATABASE user=USER"
+                "it has the form of .NET, with semicolons; {HINT}, or as host=HOST dbname=DATABASE user=USER"
             ));
         }
         shown.extend((name != "password").then(|| text[..text.len() - letters.as_str().len()].trim_end()));

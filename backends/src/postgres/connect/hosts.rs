@@ -1,4 +1,4 @@
-//! The connections to all hosts of an address. They are made when they are needed.
+//! The connection pools for all hosts of an address. Connections are opened on demand.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -26,7 +26,7 @@ pub(in crate::postgres) enum Purpose {
     Query,
 }
 
-/// To each host, by purpose. With these, eight buses stay below PostgreSQL's default of 100.
+/// The pool sizes for each host, indexed by `Purpose`. With these, eight buses stay below PostgreSQL's default limit of 100.
 const CONNECTIONS_MAX: [usize; 4] = [2, 2, 2, 4];
 
 pub(in crate::postgres) struct Hosts {
@@ -42,7 +42,7 @@ struct Pool {
     idle: Mutex<Vec<Connection>>,
 }
 
-/// A connection with a request under way. If it is dropped, nobody uses that connection again.
+/// A connection with a request in flight. If this guard is dropped early, the connection is never reused.
 struct BusyConnection<'a> {
     connection: Option<Connection>,
     purpose: Purpose,
@@ -52,7 +52,7 @@ struct BusyConnection<'a> {
 impl Hosts {
     pub(in crate::postgres) fn new(address: &Address) -> Result<Self, StoreError> {
         tls::connector(address)?;
-        let pools = |_| CONNECTIONS_MAX.map(|most| Pool { permits: Semaphore::new(most), idle: Mutex::default() });
+        let pools = |_| CONNECTIONS_MAX.map(|size| Pool { permits: Semaphore::new(size), idle: Mutex::default() });
         Ok(Self {
             address: address.clone(),
             pools: address.hosts.iter().map(pools).collect(),
@@ -115,7 +115,7 @@ impl Pool {
 impl Drop for BusyConnection<'_> {
     fn drop(&mut self) {
         match (self.connection.take(), self.purpose) {
-            // If the host is gone without a word, each of its other connections would cost a deadline, too.
+            // The host may have vanished silently. Then each of its other connections would cost a timeout, too.
             (Some(_), Purpose::Lead) => self.pools.iter().for_each(|pool| pool.idle().clear()),
             (Some(connection), Purpose::Page | Purpose::Query) => connection.cancel(),
             _ => {}

@@ -1,4 +1,4 @@
-//! From an address to a connection with the right host.
+//! Parses an address, picks the right host, and connects to it.
 
 mod address;
 mod cancel;

@@ -1,24 +1,24 @@
-//! What becomes of each parameter of libpq, and of the variable that stands in for it. What one of them demands is obeyed
-//! or refused, never passed over.
+//! How each libpq parameter, and its environment variable, is handled. A parameter that demands something is obeyed
+//! or refused, never ignored.
 
 use std::{collections::BTreeMap, env};
 
-/// By their names.
+/// The values of the parameters, by name.
 pub(super) type Parameters = BTreeMap<&'static str, String>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use {
-    /// It is read here.
+    /// This crate reads it.
     Own,
     /// The client library reads it.
     PassedOn,
-    /// It demands nothing.
+    /// It demands nothing, and is ignored.
     Harmless,
-    /// With other values than these it demands what cannot be done.
+    /// Only these values are supported. Any other is refused.
     Only(&'static [&'static str]),
 }
 
-/// Each with its variable, or an empty text.
+/// Each parameter's name, its environment variable (empty if it has none), and its handling.
 const KNOWN: &[(&str, &str, Use)] = &[
     ("log", "", Use::Own),
     ("host", "PGHOST", Use::Own),
@@ -75,8 +75,8 @@ const KNOWN: &[(&str, &str, Use)] = &[
     ("supa", "", Use::Harmless),
 ];
 
-/// Those that are given, and the variables for the others. An unknown name is not told if it `may_be_password`.
-pub(super) fn settled(given: Vec<(String, String)>, may_be_password: bool) -> Result<Parameters, String> {
+/// Validates the given parameters, and adds others from the environment. If `may_be_password`, errors omit unknown names.
+pub(super) fn resolve(given: Vec<(String, String)>, may_be_password: bool) -> Result<Parameters, String> {
     let variable = |name: &str| env::var(name).ok().filter(|value| !name.is_empty() && !value.is_empty());
     let mut parameters: Parameters = KNOWN.iter().filter_map(|(name, of, _)| Some((*name, variable(of)?))).collect();
     for (name, value) in given {
@@ -102,7 +102,7 @@ pub(super) fn settled(given: Vec<(String, String)>, may_be_password: bool) -> Re
     Ok(parameters)
 }
 
-/// Those that the client library reads, as the query of a URL.
+/// Formats the parameters that the client library reads as the query of a URL.
 pub(super) fn passed_on(parameters: &Parameters) -> String {
     let names = KNOWN.iter().filter(|(.., usage)| *usage == Use::PassedOn).map(|(name, ..)| name);
     let pairs = names.filter_map(|name| Some(format!("{name}={}", dacapo_core::uri::encoded(parameters.get(name)?))));

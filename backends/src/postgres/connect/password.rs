@@ -13,8 +13,8 @@ use super::address::{Address, Host};
 
 const FILE_VARIABLE: &str = "DACAPO_STORE_PASSWORD_FILE";
 
-/// The first of: the address, our file, `PGPASSWORD`, libpq's file.
-pub(super) fn of(address: &Address, host: &Host) -> Result<Option<String>, StoreError> {
+/// Returns the first password found in: the address, the file that `FILE_VARIABLE` names, `PGPASSWORD`, libpq's `.pgpass`.
+pub(super) fn find(address: &Address, host: &Host) -> Result<Option<String>, StoreError> {
     if let Some(password) = address.parameter("password") {
         return Ok(Some(password.to_owned()));
     }
@@ -47,7 +47,7 @@ fn in_passfile(address: &Address, host: &Host) -> Option<String> {
     })
 }
 
-/// Of `host:port:database:user:password`, where a backslash makes the next character plain.
+/// Splits a line `host:port:database:user:password`, in which a backslash escapes the next character.
 fn fields(line: &str) -> Vec<String> {
     let (mut fields, mut field, mut characters) = (Vec::new(), String::new(), line.chars());
     while let Some(character) = characters.next() {

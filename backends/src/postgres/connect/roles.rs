@@ -1,7 +1,7 @@
-//! Which of several hosts is the primary, and which replica keeps up with it.
+//! Tracks which of several hosts is the primary, and which replica keeps up with it.
 //!
-//! Each host has a task that asks it again and again. So no call waits for a host that is dead or paused, and a
-//! promotion is noticed while the former primary still answers. A wrong choice costs time only: the row fences.
+//! Each host has a task that polls it. So no call waits for a host that is dead or paused, and a promotion is noticed
+//! while the old primary still answers. A wrong choice only costs time, because the log's row fences stale writes.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const INTERVAL_WITHOUT_PRIMARY: Duration = Duration::from_millis(50);
 const INTERVAL_AFTER_REFUSAL: Duration = Duration::from_secs(2);
 /// A host that takes longer is not waited for, if another one will do.
 const SLOW: Duration = Duration::from_millis(400);
-/// A connection that takes longer is made anew.
+/// A poll that takes longer fails, and its connection is reopened.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 pub(super) struct Roles {
@@ -43,8 +43,8 @@ struct View {
 struct HostStatus {
     /// The latest answer.
     answer: Option<Result<Role, StoreError>>,
-    /// The progress in the answer before it. A replica that has come so far keeps up.
-    earlier: Option<Vec<i64>>,
+    /// The progress in the previous answer. A replica that has reached the primary's previous progress keeps up.
+    previous: Option<Vec<i64>>,
     is_slow: bool,
 }
 
@@ -52,7 +52,7 @@ struct HostStatus {
 struct Role {
     /// Eight hexadecimal digits, which each promotion raises; none on a replica.
     timeline: Option<String>,
-    /// Of the row: generation, term and writes. Empty if there is no log.
+    /// The generation, term and writes of the log's row. Empty if there is no log.
     progress: Vec<i64>,
     /// When the server started. It is equal for two hosts that lead to one server, as two poolers do.
     started: String,
@@ -61,25 +61,25 @@ struct Role {
 impl Roles {
     pub(super) fn watch(address: &Address) -> Self {
         let view = watch::Sender::new(View { hosts: vec![HostStatus::default(); address.hosts.len()], primary: None });
-        let tasks = (0..address.hosts.len()).map(|host| keep_asking(address.clone(), host, view.clone())).collect();
+        let tasks = (0..address.hosts.len()).map(|host| poll_host(address.clone(), host, view.clone())).collect();
         Self { view, _tasks: tasks }
     }
 
-    /// Waits only for first answers.
+    /// Picks the host for this sight. It waits only until the hosts have answered their first poll.
     pub(super) async fn choose(&self, sight: Sight) -> Result<usize, StoreError> {
         let is_known = |view: &View| {
             view.hosts.iter().all(|host| host.answer.is_some() || (host.is_slow && view.choice(sight).is_some()))
         };
         let mut changes = self.view.subscribe();
         let view = changes.wait_for(is_known).await.expect("the sender is here");
-        view.choice(sight).ok_or_else(|| view.why_none())
+        view.choice(sight).ok_or_else(|| view.no_primary_error())
     }
 
     /// Returns when a call to this host is not worth waiting for any more.
     pub(super) async fn replaced(&self, host: usize, sight: Sight) {
         let is_replaced = |view: &View| {
-            let may_go_on = sight == Sight::Replica && view.prompt(host).is_some();
-            !may_go_on && view.choice(sight).is_some_and(|other| other != host)
+            let is_usable = sight == Sight::Replica && view.fast_role(host).is_some();
+            !is_usable && view.choice(sight).is_some_and(|other| other != host)
         };
         let _ = self.view.subscribe().wait_for(is_replaced).await;
     }
@@ -90,7 +90,8 @@ impl View {
         self.hosts[host].answer.as_ref()?.as_ref().ok()
     }
 
-    fn prompt(&self, host: usize) -> Option<&Role> {
+    /// The host's role, unless the host is slow.
+    fn fast_role(&self, host: usize) -> Option<&Role> {
         self.role(host).filter(|_| !self.hosts[host].is_slow)
     }
 
@@ -98,18 +99,18 @@ impl View {
         if sight != Sight::Replica {
             return self.primary;
         }
-        let least = self.primary.and_then(|host| self.hosts[host].earlier.as_ref());
+        let least = self.primary.and_then(|host| self.hosts[host].previous.as_ref());
         let keeps_up = |role: &Role| least.is_none_or(|least| !role.progress.is_empty() && role.progress >= *least);
         let replicas = (0..self.hosts.len()).filter_map(|host| {
-            Some((&self.prompt(host).filter(|it| it.timeline.is_none() && keeps_up(it))?.progress, host))
+            Some((&self.fast_role(host).filter(|it| it.timeline.is_none() && keeps_up(it))?.progress, host))
         });
         replicas.max().map(|(_, host)| host).or(self.primary)
     }
 
-    fn note(&mut self, host: usize, answer: Result<Role, StoreError>) {
-        let earlier = self.role(host).or(answer.as_ref().ok()).map(|role| role.progress.clone());
-        self.hosts[host] = HostStatus { answer: Some(answer), earlier, is_slow: false };
-        // The present one comes first, and stays unless another one is better.
+    fn record(&mut self, host: usize, answer: Result<Role, StoreError>) {
+        let previous = self.role(host).or(answer.as_ref().ok()).map(|role| role.progress.clone());
+        self.hosts[host] = HostStatus { answer: Some(answer), previous, is_slow: false };
+        // The current primary comes first, so it stays unless another one is better.
         let hosts = self.primary.into_iter().chain(0..self.hosts.len());
         let primaries = hosts.filter_map(|host| Some((host, self.role(host).filter(|role| role.timeline.is_some())?)));
         let best = primaries.reduce(|best, other| {
@@ -123,7 +124,7 @@ impl View {
         self.primary = best.map(|(host, _)| host);
     }
 
-    fn why_none(&self) -> StoreError {
+    fn no_primary_error(&self) -> StoreError {
         let mut reasons = Vec::new();
         for (answer, number) in self.hosts.iter().flat_map(|host| &host.answer).zip(1..) {
             match answer {
@@ -136,7 +137,7 @@ impl View {
     }
 }
 
-async fn keep_asking(address: Address, host: usize, view: watch::Sender<View>) {
+async fn poll_host(address: Address, host: usize, view: watch::Sender<View>) {
     let mut connection = None;
     loop {
         let mut asking = Box::pin(ask(&address, host, &mut connection));
@@ -146,26 +147,26 @@ async fn keep_asking(address: Address, host: usize, view: watch::Sender<View>) {
             view.send_modify(|view| view.hosts[host].is_slow = true);
             asking.await
         };
-        let has_primary = |view: &View| view.primary.is_some_and(|primary| view.prompt(primary).is_some());
+        let has_primary = |view: &View| view.primary.is_some_and(|primary| view.fast_role(primary).is_some());
         let pause = match &answer {
             Err(StoreError::NotAStore(_)) => INTERVAL_AFTER_REFUSAL,
             Ok(_) if !has_primary(&view.borrow()) => INTERVAL_WITHOUT_PRIMARY,
             _ => INTERVAL,
         };
-        view.send_modify(|view| view.note(host, answer));
+        view.send_modify(|view| view.record(host, answer));
         sleep(pause).await;
     }
 }
 
-async fn ask(address: &Address, host: usize, kept: &mut Option<Connection>) -> Result<Role, StoreError> {
+async fn ask(address: &Address, host: usize, cached: &mut Option<Connection>) -> Result<Role, StoreError> {
     let host = &address.hosts[host];
-    let mut connection = match kept.take().and_then(|mut kept| kept.is_open().then_some(kept)) {
+    let mut connection = match cached.take().and_then(|mut cached| cached.is_open().then_some(cached)) {
         Some(connection) => connection,
         None => Connection::open(address, host).await?,
     };
     let role = timeout(DEADLINE, role(&mut connection, &address.schema())).await;
     let role = role.map_err(|_| StoreError::Io(format!("{host} did not respond within {DEADLINE:?}")))??;
-    *kept = Some(connection);
+    *cached = Some(connection);
     Ok(role)
 }
 

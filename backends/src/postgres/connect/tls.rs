@@ -1,4 +1,4 @@
-//! `sslmode`, `sslrootcert`, `sslcert` and `sslkey`, with the meanings that libpq gives them.
+//! TLS for the database: `sslmode`, `sslrootcert`, `sslcert` and `sslkey`, with the meanings that libpq gives them.
 
 use std::{
     env,
@@ -88,10 +88,10 @@ pub(super) fn connector(address: &Address) -> Result<(SslMode, MakeRustlsConnect
         .map_err(mistake)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let own = file("sslcert", "postgresql.crt").filter(|_| !is("sslcertmode", "disable"));
-    let mut config = match (own, file("sslkey", "postgresql.key")) {
-        (Some(own), Some(key)) => builder
-            .with_client_auth_cert(certificates(&own)?, tls::private_key(&key).map_err(mistake)?)
+    let client_cert = file("sslcert", "postgresql.crt").filter(|_| !is("sslcertmode", "disable"));
+    let mut config = match (client_cert, file("sslkey", "postgresql.key")) {
+        (Some(client_cert), Some(key)) => builder
+            .with_client_auth_cert(certificates(&client_cert)?, tls::private_key(&key).map_err(mistake)?)
             .map_err(mistake)?,
         (Some(_), None) => return Err(mistake("the client's certificate has no key; add sslkey=FILE")),
         (None, _) => builder.with_no_client_auth(),
@@ -118,8 +118,8 @@ struct Verifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// The key of a certificate of version 1, as PostgreSQL's manual makes them; `rustls` reads only those of version 3.
-fn key_of_first_version(certificate: &CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'static>> {
+/// The key of an X.509 version 1 certificate, as PostgreSQL's manual creates them. `rustls` reads only version 3.
+fn v1_public_key(certificate: &CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'static>> {
     let read = x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate;
     (read.version == x509_cert::Version::V1).then(|| read.subject_public_key_info.to_der().ok().map(Into::into))?
 }
@@ -135,7 +135,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         let Some(signers) = &self.signers else { return Ok(ServerCertVerified::assertion()) };
         match signers.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
-            // The name is looked at last, when all else is in order.
+            // The name is checked last, so this error means that everything else is valid.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if self.mode < Mode::VerifyFull => Ok(ServerCertVerified::assertion()),
@@ -149,7 +149,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(key) = key_of_first_version(certificate) else {
+        let Some(key) = v1_public_key(certificate) else {
             return crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms);
         };
         let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
@@ -166,7 +166,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match key_of_first_version(certificate) {
+        match v1_public_key(certificate) {
             Some(key) => crypto::verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms),
             None => crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms),
         }

@@ -1,7 +1,7 @@
 //! The tables and functions of a log. In all SQL here, `@` stands for its schema, and variables begin with `_`.
 //!
-//! A function keeps its plans for the life of a session, also those made on empty tables. So each statement leaves the
-//! planner one way only: conditions that must not choose an index are written so that they cannot (`position + 0`),
+//! A function caches its plans for a whole session, even those made on empty tables. So each statement leaves the planner
+//! only one choice: conditions that must not select an index are written so that they cannot (`position + 0`),
 //! each `LATERAL` has a `LIMIT`, which keeps it from becoming a join, and [`SETTINGS`] forbids the rest.
 
 pub(super) mod reads;
@@ -11,22 +11,21 @@ use tokio_postgres::types::{ToSql, Type};
 
 use super::line::Kind;
 
-/// The steps from one version to the next. A step never changes once released. The functions are made anew after the
-/// last step.
+/// The steps from one version to the next. A step never changes once released. The functions are recreated afterwards.
 pub(super) const MIGRATIONS: &[&str] = &[include_str!("1.sql")];
 
-/// The revision of the functions, which each names in a comment; the first had none. A bus replaces those of an earlier
-/// one. A revision does for every call what those before it did, so that older buses go on with it; any other change needs
-/// a step.
+/// The revision of the functions, which each states in a comment (the first had none). A bus replaces earlier revisions.
+/// A new revision must behave as before for every existing call, so that older buses keep working. Any other change
+/// needs a migration.
 pub(super) const REVISION: i32 = 2;
 
-/// A statement that named this table itself would wait for its lock, also where it reads no value.
+/// Reads an event's personal values. A statement that named that table itself would wait for its lock, even if it read no value.
 pub(super) const VALUES_AT: &str = "
     CREATE OR REPLACE FUNCTION @.values_at(_position bigint) RETURNS text LANGUAGE plpgsql STABLE AS $$ BEGIN
         RETURN (SELECT json_object_agg(v.part, v.salted)::text FROM @.personal_values v WHERE v.position = _position);
     END $$;";
 
-/// In force within the functions.
+/// The settings in force within the functions.
 pub(super) const SETTINGS: &[&str] = &[
     "plan_cache_mode = force_generic_plan",
     "enable_seqscan = off",
@@ -48,18 +47,18 @@ pub(super) const VARIABLES: &[(&str, Type)] = &[
     ("_place", Type::INT8),
 ];
 
-/// The columns of `lead` that are the numbers of a row, and its texts.
+/// The columns of the table `lead` that hold the numbers of a `Row`. `ROW_TEXTS` has those with its texts.
 pub(super) const ROW_NUMBERS: &str =
     "term, holder, writes, commits, position, shown_commits, shown_position, generation";
 pub(super) const ROW_TEXTS: &str = "leader, lost";
 
 pub(super) type Argument<'a> = &'a (dyn ToSql + Sync);
 
-/// A function in PL/pgSQL that answers with lines.
+/// Builds a PL/pgSQL function that returns lines.
 pub(super) struct Function {
     pub(super) name: &'static str,
     pub(super) parameters: Vec<(&'static str, Type)>,
-    /// What has a plan, apart from the body, so that it can be explained.
+    /// The statements that have a query plan, also kept outside the body so that they can be explained.
     pub(super) statements: Vec<String>,
     volatility: &'static str,
     body: Vec<String>,
@@ -85,7 +84,7 @@ impl Function {
         self
     }
 
-    /// Adds a statement, in the place of the `…` in some code.
+    /// Adds `code`, with its `…` replaced by a statement that reads or writes tables.
     fn within(mut self, code: &str, statement: &str) -> Self {
         self.statements.push(statement.to_owned());
         self.then(&code.replace('…', statement))
@@ -110,9 +109,9 @@ impl Function {
     /// The statement that calls it, and the arguments with their types.
     pub(super) fn call<'a>(&self, schema: &str, arguments: &[Argument<'a>]) -> (String, Vec<(Argument<'a>, Type)>) {
         debug_assert_eq!(arguments.len(), self.parameters.len(), "the arguments of {}", self.name);
-        let places: Vec<_> = (1..=arguments.len()).map(|number| format!("${number}")).collect();
+        let numbers: Vec<_> = (1..=arguments.len()).map(|number| format!("${number}")).collect();
         let typed = arguments.iter().zip(&self.parameters).map(|(argument, (_, of))| (*argument, of.clone()));
-        (format!("SELECT * FROM {schema}.{}({})", self.name, places.join(",")), typed.collect())
+        (format!("SELECT * FROM {schema}.{}({})", self.name, numbers.join(",")), typed.collect())
     }
 }
 
@@ -121,7 +120,7 @@ fn line(kind: Kind, numbers: &str, texts: &str) -> String {
     format!("{}, ARRAY[{numbers}]::bigint[], ARRAY[{texts}]::text[], NULL::bytea", kind as i32)
 }
 
-/// The columns of the line that tells the row of `lead`.
+/// The columns of the line that holds the row of `lead`.
 fn lead_line() -> String {
     format!(
         "{}, ARRAY[{ROW_NUMBERS}, copying::integer, pg_is_in_recovery()::integer], ARRAY[{ROW_TEXTS}], chain",

@@ -1,4 +1,4 @@
-//! The functions that read. They are `STABLE`, so all their statements see one snapshot. Their first line is the row.
+//! The stored functions that read. They are `STABLE`, so each sees one snapshot. Their first line is the row of `lead`.
 
 use std::sync::LazyLock;
 
@@ -20,7 +20,7 @@ pub(in crate::postgres) static LAST_ROW: LazyLock<Function> = LazyLock::new(|| {
         .lines("true", &format!("SELECT {kind}, numbers, texts, NULL::bytea FROM @.terms WHERE term = _term"))
 });
 
-/// Services and lanes; with totals for a person, or else with the services' heads for a bus.
+/// Reads services and lanes. With `_totals` it adds totals for display, and otherwise the services' heads for a bus.
 pub(in crate::postgres) static STANDING: LazyLock<Function> = LazyLock::new(|| {
     let service = line(Kind::Service, "CASE WHEN _shown THEN least(frontier, _end) ELSE frontier END", "name, types");
     let lane = line(Kind::Lane, "next_version, failures", "service, key, parked");
@@ -61,7 +61,7 @@ pub(in crate::postgres) static LOOK_UP: LazyLock<Function> = LazyLock::new(|| {
         ("_positions", Type::INT8_ARRAY),
     ];
     let ids = format!("SELECT {} FROM @.events e WHERE e.id = ANY(_ids) AND {IS_SEEN}", event("0"));
-    // The heads that a commit has moved which may not be shown yet.
+    // The earlier state of those heads that were moved by a commit which may not be shown yet.
     let former_heads = format!(
         "SELECT {} FROM @.heads h, LATERAL ({}) l WHERE h.key = ANY(_keys) AND h.position > _end",
         line(
@@ -92,7 +92,7 @@ pub(in crate::postgres) static LOOK_UP: LazyLock<Function> = LazyLock::new(|| {
         .lines("cardinality(_services) > 0", &produced)
 });
 
-/// Of a whole service, or with `_key` of a lane; then `_after` is a version. `_every` is the wildcard's `since`.
+/// Reads a service's unhandled events. With `_key` only one lane's, and `_after` is a version. `_every` is the wildcard's `since`.
 pub(in crate::postgres) static UNDONE: LazyLock<Function> = LazyLock::new(|| {
     let parameters = [
         ("_service", Type::TEXT),
@@ -149,7 +149,7 @@ pub(in crate::postgres) static KEYS: LazyLock<Function> = LazyLock::new(|| {
     reading("read_keys", &[("_after", Type::TEXT), ("_limit", Type::INT8)]).lines("true", &keys)
 });
 
-/// The condition that leaves the fewest events chooses the index; the others are checked on the way.
+/// The most selective condition chooses the index. The others are checked during the scan.
 pub(in crate::postgres) static QUERY: LazyLock<Function> = LazyLock::new(|| {
     let parameters = [
         ("_backwards", Type::BOOL),
@@ -228,7 +228,7 @@ pub(in crate::postgres) static TIMERS: LazyLock<Function> = LazyLock::new(|| {
 const IS_SEEN: &str = "e.position + 0 <= _end";
 const IS_OF_TYPES: &str = "(cardinality(_types) = 0 OR e.type = ANY(_types))";
 
-/// Its first parameter says whether the log ends at what may be shown.
+/// Starts a function that reads. Its first parameter, `_shown`, limits it to the part of the log that may be shown.
 fn reading(name: &'static str, parameters: &[(&'static str, Type)]) -> Function {
     Function::new(name, "STABLE", [&[("_shown", Type::BOOL)], parameters].concat())
         .within("… INTO STRICT _line; RETURN NEXT _line;", &format!("SELECT {} FROM @.lead WHERE one = 1", lead_line()))
@@ -237,6 +237,7 @@ fn reading(name: &'static str, parameters: &[(&'static str, Type)]) -> Function 
 }
 
 impl Function {
+    /// Makes the function return the lines of `statement` if `condition` holds.
     fn lines(self, condition: &str, statement: &str) -> Self {
         self.within(&format!("IF {condition} THEN RETURN QUERY …; END IF;"), statement)
     }
@@ -261,14 +262,14 @@ fn heads(keys: &str) -> String {
     format!("SELECT {head} FROM @.heads h WHERE h.key = ANY({keys}) AND h.position <= _end ORDER BY h.key")
 }
 
-/// Of the last event of a key that is seen, and fits.
+/// Selects `columns` of a key's last visible event that satisfies `fits`.
 fn last_seen(columns: &str, key: &str, fits: &str) -> String {
     format!(
         "SELECT {columns} FROM @.events e WHERE e.key = {key} AND {IS_SEEN} AND {fits} ORDER BY e.version DESC LIMIT 1"
     )
 }
 
-/// A direction through an index. Each walk yields at most `_limit` events that are seen, and fit.
+/// A direction of an index scan. Each `by` method selects at most `_limit` visible events that satisfy `fits`.
 struct Walk {
     order: &'static str,
     beyond: &'static str,
@@ -296,7 +297,7 @@ impl Walk {
         )
     }
 
-    /// With `=` in place of the two comparisons, the primary key would give the same order, and might be chosen.
+    /// Scans the index on `column`. With `=` for the two comparisons, the primary key would give the same order, and might be chosen.
     fn by(&self, column: &str, value: &str, position: &str, fits: &str) -> String {
         let Self { order, beyond, up_to, .. } = self;
         format!(
@@ -307,7 +308,7 @@ impl Walk {
         )
     }
 
-    /// Type by type for the positions; only the first of all those are fetched.
+    /// Collects positions type by type, and fetches only the first `_limit` of all those events.
     fn by_types(&self, position: &str, fits: &str) -> String {
         format!(
             "SELECT e.* FROM (
@@ -319,7 +320,7 @@ impl Walk {
         )
     }
 
-    /// The lines of as many events as fit into a page, and of one more, which tells that there are more.
+    /// The lines of as many events as fit into a page, and of one more, which shows that there are more.
     fn page(&self, events: &str, previous: &str) -> String {
         let order = self.order;
         format!(

@@ -1,4 +1,4 @@
-//! The functions that write. They answer with the new row, or with nothing if the row was another one.
+//! The stored functions that write. They return the new row, or nothing if the row had changed.
 
 use std::sync::LazyLock;
 
@@ -6,8 +6,8 @@ use tokio_postgres::types::Type;
 
 use super::{Function, ROW_NUMBERS, ROW_TEXTS, first_of_correlation, lead_line};
 
-/// Whatever is set for the user or the database: the commit waits for disks and replicas, and a warning that it did not
-/// is sent. Both last until the transaction has ended, which a setting of the function would not.
+/// Overrides the user's and the database's settings: the commit waits for disks and replicas, and warnings that it did
+/// not reach the client. These settings last until the transaction has ended, which those of a function would not.
 const DURABLY: &str = "_holds := set_config('client_min_messages', 'warning', true) IS NOT NULL;
     IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN SET LOCAL synchronous_commit = on; END IF;";
 
@@ -16,12 +16,12 @@ const OR_TOO_LATE: &str = "… INTO _line; IF NOT FOUND THEN RETURN; END IF; RET
 const NUMBERS: Type = Type::INT8_ARRAY;
 const TEXTS: Type = Type::TEXT_ARRAY;
 
-pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| writing("write"));
+pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| write_function("write"));
 
 pub(in crate::postgres) static WRITE_WITH_TIMERS: LazyLock<Function> =
-    LazyLock::new(|| writing("write_with_timers").timers());
+    LazyLock::new(|| write_function("write_with_timers").timers());
 
-fn writing(name: &'static str) -> Function {
+fn write_function(name: &'static str) -> Function {
     let parameters = vec![
         ("_seen", NUMBERS),
         ("_seen_texts", TEXTS),
@@ -44,7 +44,7 @@ fn writing(name: &'static str) -> Function {
     );
     Function::new(name, "VOLATILE", parameters)
         .then(DURABLY)
-        // Waiting for it would silence the leader.
+        // `NOWAIT`, because waiting for these locks would stop the leader's heartbeats.
         .then("IF _personal IS NOT NULL THEN LOCK TABLE @.personal_values, @.personal_about IN ROW EXCLUSIVE MODE NOWAIT; END IF;")
         .within(OR_TOO_LATE, &replace_row)
         .within(
@@ -72,13 +72,13 @@ pub(in crate::postgres) static HALT: LazyLock<Function> = LazyLock::new(|| {
     Function::new("halt", "VOLATILE", parameters).then(DURABLY).within(OR_TOO_LATE, &statement)
 });
 
-/// The parts of a commit. Each takes an array for each column, and is passed over if they are empty.
+/// The parts of a commit. Each takes one array for each column, and is skipped if the arrays are empty.
 impl Function {
     fn events(self) -> Self {
-        self.taking(&NUMBERS, &["_e_position", "_e_version", "_e_time", "_e_checksum", "_e_size"])
-            .taking(&TEXTS, &["_e_id", "_e_type", "_e_key", "_e_correlation", "_e_causation", "_e_source"])
-            .taking(&TEXTS, &["_e_data", "_e_attributes"])
-            .taking(&Type::BYTEA_ARRAY, &["_e_chain"])
+        self.parameters(&NUMBERS, &["_e_position", "_e_version", "_e_time", "_e_checksum", "_e_size"])
+            .parameters(&TEXTS, &["_e_id", "_e_type", "_e_key", "_e_correlation", "_e_causation", "_e_source"])
+            .parameters(&TEXTS, &["_e_data", "_e_attributes"])
+            .parameters(&Type::BYTEA_ARRAY, &["_e_chain"])
             .within(
                 "IF cardinality(_e_id) > 0 THEN …; END IF;",
                 "INSERT INTO @.events SELECT unnest(_e_position), unnest(_e_version), unnest(_e_time),
@@ -90,8 +90,8 @@ impl Function {
 
     /// Each head advances by its number of events, and must arrive at the version of the last one.
     fn heads(self) -> Self {
-        self.taking(&NUMBERS, &["_h_added", "_h_version", "_h_position"])
-            .taking(&TEXTS, &["_h_key", "_h_id", "_h_by_type"])
+        self.parameters(&NUMBERS, &["_h_added", "_h_version", "_h_position"])
+            .parameters(&TEXTS, &["_h_key", "_h_id", "_h_by_type"])
             .within(
                 &checked("_h_key", "an event does not have the next version of its key"),
                 "WITH advanced AS (
@@ -105,9 +105,9 @@ impl Function {
     }
 
     fn completions(self) -> Self {
-        self.taking(&NUMBERS, &["_c_position", "_c_version", "_c_epoch", "_c_attempt", "_c_time"])
-            .taking(&Type::BOOL_ARRAY, &["_c_skipped"])
-            .taking(&TEXTS, &["_c_key", "_c_service", "_c_instance", "_c_produced"])
+        self.parameters(&NUMBERS, &["_c_position", "_c_version", "_c_epoch", "_c_attempt", "_c_time"])
+            .parameters(&Type::BOOL_ARRAY, &["_c_skipped"])
+            .parameters(&TEXTS, &["_c_key", "_c_service", "_c_instance", "_c_produced"])
             .within(
                 &checked("_c_key", "a completion names an event that does not stand at its position"),
                 "WITH ended AS (
@@ -121,8 +121,8 @@ impl Function {
     }
 
     fn services(self) -> Self {
-        self.taking(&TEXTS, &["_s_name", "_s_types", "_f_name"])
-            .taking(&NUMBERS, &["_s_frontier", "_f_frontier"])
+        self.parameters(&TEXTS, &["_s_name", "_s_types", "_f_name"])
+            .parameters(&NUMBERS, &["_s_frontier", "_f_frontier"])
             .within(
                 "FOR _index IN 1..cardinality(_s_name) LOOP …; END LOOP;",
                 "INSERT INTO @.services VALUES (_s_name[_index], _s_types[_index], _s_frontier[_index])
@@ -140,10 +140,10 @@ impl Function {
             )
     }
 
-    /// A lane without a next version is taken off the list.
+    /// A lane without a next version is deleted.
     fn lanes(self) -> Self {
-        self.taking(&TEXTS, &["_l_service", "_l_key", "_l_parked"])
-            .taking(&NUMBERS, &["_l_next", "_l_failures"])
+        self.parameters(&TEXTS, &["_l_service", "_l_key", "_l_parked"])
+            .parameters(&NUMBERS, &["_l_next", "_l_failures"])
             .within(
                 "FOR _index IN 1..cardinality(_l_key) LOOP IF _l_next[_index] IS NULL THEN …;",
                 "DELETE FROM @.lanes WHERE service = _l_service[_index] AND key = _l_key[_index]",
@@ -157,10 +157,10 @@ impl Function {
             )
     }
 
-    /// One argument, which is null in most commits. An event's size shrinks with what is forgotten, so that pages stay
-    /// full.
+    /// Stores and forgets personal values. Its one argument is null in most commits. An event's recorded size shrinks by
+    /// what is forgotten, so that pages stay full.
     fn personal(self) -> Self {
-        self.taking(&Type::TEXT, &["_personal"])
+        self.parameters(&Type::TEXT, &["_personal"])
             .within(
                 "IF _personal IS NOT NULL THEN …;",
                 "WITH given AS (
@@ -186,10 +186,10 @@ impl Function {
             )
     }
 
-    /// A timer that is never due has ended.
+    /// A timer whose `due` is null has ended, and is deleted.
     fn timers(self) -> Self {
-        self.taking(&TEXTS, &["_t_key", "_t_source", "_t_name"])
-            .taking(&NUMBERS, &["_t_due", "_t_position"])
+        self.parameters(&TEXTS, &["_t_key", "_t_source", "_t_name"])
+            .parameters(&NUMBERS, &["_t_due", "_t_position"])
             .within(
                 "FOR _index IN 1..cardinality(_t_key) LOOP IF _t_due[_index] IS NULL THEN …;",
                 "DELETE FROM @.timers WHERE key = _t_key[_index] AND source = _t_source[_index] AND name = _t_name[_index]",
@@ -202,13 +202,13 @@ impl Function {
             )
     }
 
-    fn taking(mut self, of: &Type, names: &[&'static str]) -> Self {
+    fn parameters(mut self, of: &Type, names: &[&'static str]) -> Self {
         self.parameters.extend(names.iter().map(|name| (*name, of.clone())));
         self
     }
 }
 
-/// The code around a statement that says whether a rule holds.
+/// Code that runs a boolean statement unless `array` is empty, and raises `violation` unless the result is true.
 fn checked(array: &str, violation: &str) -> String {
     format!(
         "IF cardinality({array}) > 0 THEN … INTO _holds;

@@ -38,7 +38,7 @@ pub const RESUME_EVERY: Duration = Duration::from_millis(5);
 
 /// What [`Connections`] needs of the process around it.
 pub trait Transport {
-    /// The means to write to one connection.
+    /// The handle through which one connection is written to.
     type Socket;
 
     /// The wall clock, by which tokens and retired types expire.
@@ -47,16 +47,16 @@ pub trait Transport {
     /// The end of what is durable.
     fn durable(&self) -> Position;
 
-    /// Whether records are kept. Those that are expensive to make are left out otherwise.
+    /// Whether a trace is recorded. If not, records that are expensive to build are left out.
     fn is_recording(&self) -> bool;
 
     /// Adds a record to the trace.
     fn record(&mut self, what: What);
 
-    /// Records a frame and queues it as [`charge`] says. The frame that passes the limit is queued too.
+    /// Records a frame and queues it as [`charge`] says. The frame that exceeds the limit is queued too.
     fn send(&mut self, conn: ConnId, to: &Self::Socket, frame: FromBus, about: Option<Position>) -> Result<(), Full>;
 
-    /// The bytes that wait in a connection's queue. A transport that tells them calls [`Connections::resume_reads`].
+    /// The bytes in a connection's queue. A transport that overrides this must call [`Connections::resume_reads`].
     fn queued(&self, _socket: &Self::Socket) -> usize {
         0
     }
@@ -64,16 +64,16 @@ pub trait Transport {
     /// Queues the answer to an administrator.
     fn answer(&mut self, conn: ConnId, to: &Self::Socket, answer: AdminAnswer) -> Result<(), Full>;
 
-    /// Closes a connection behind what is queued.
+    /// Closes a connection after what is queued has been sent.
     fn close(&mut self, conn: ConnId, socket: &Self::Socket, ending: Ending);
 
-    /// Is told of every frame before it is judged.
+    /// Called for every frame before it is judged.
     fn received(&mut self, _conn: ConnId, _frame: &ToBus) {}
 
-    /// Is told of every frame that was refused for its sender's rights.
+    /// Called for every frame that was refused for lack of rights.
     fn denied(&mut self) {}
 
-    /// Is told of every connection that is gone.
+    /// Called for every connection that has ended.
     fn left(&mut self, _conn: ConnId) {}
 }
 
@@ -98,9 +98,9 @@ pub trait Received {
 pub enum Ending {
     /// The bus wants it closed.
     ByTheBus,
-    /// The client may not go on, and was told why.
+    /// The client may not continue, and has been sent the reason.
     NotAllowed,
-    /// Its queue has passed the limit. The error is sent behind all that waits.
+    /// Its queue has exceeded the limit. The error is sent after all that is queued.
     SlowReader(Error),
     /// The bus ends, or the next one begins.
     Closing,
@@ -118,19 +118,19 @@ pub enum Mode {
     DiskFull,
 }
 
-/// The connections that one life of a bus knows. What comes from others is left over from a former life.
+/// The connections that one incarnation of a bus knows. Frames from any others are left over from an earlier incarnation.
 pub struct Connections<S> {
     access: Arc<Access>,
     mode: Mode,
     queue_bytes_max: usize,
     reads_max: usize,
-    /// Those whose reads wait for an empty queue.
+    /// The connections whose reads are held until their queue is empty.
     full: BTreeMap<ConnId, Draining>,
     peers: BTreeMap<ConnId, Peer<S>>,
     caused: VecDeque<Input>,
 }
 
-/// Who is at the other end.
+/// The client at the other end of a connection.
 struct Peer<S> {
     socket: S,
     speaker: Speaker,
@@ -153,7 +153,7 @@ impl<S> Connections<S> {
         }
     }
 
-    /// All that are open, in the order in which they came.
+    /// All open connections, in the order in which they were opened.
     pub fn open(&self) -> Vec<ConnId> {
         self.peers.keys().copied().collect()
     }
@@ -163,7 +163,7 @@ impl<S> Connections<S> {
         self.caused.pop_front()
     }
 
-    /// Takes in a connection whose speaker [`Access::speaker`] has admitted.
+    /// Adds a connection whose speaker [`Access::speaker`] has admitted.
     pub fn connect(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, socket: S, speaker: Speaker) -> Input {
         io.record(What::Connected { connection: conn.0 });
         if self.mode != Mode::DiskFull {
@@ -182,7 +182,7 @@ impl<S> Connections<S> {
         Some(Input::Disconnected { conn })
     }
 
-    /// Judges a frame. Returns it if the bus may hear it, and answers it otherwise.
+    /// Judges a frame. Returns it as an input if the bus may receive it, and answers it otherwise.
     pub fn receive(
         &mut self,
         io: &mut impl Transport<Socket = S>,
@@ -201,15 +201,15 @@ impl<S> Connections<S> {
         }
         let received = record_received(io, conn, received);
         if let Mode::Standby(shown) = self.mode
-            && let Some(error) = refusals::of_a_standby(received.frame(), shown)
+            && let Some(error) = refusals::standby_error(received.frame(), shown)
         {
-            self.turn_away(io, conn, received.frame().asked().answer(error));
+            self.reject(io, conn, received.frame().asked().answer(error));
             return None;
         }
         match judgement {
             Judgement::Pass => return Some(Input::Frame { conn, frame: received.into_frame() }),
             Judgement::Answer(answer) => self.send(io, conn, answer, None),
-            Judgement::End(error) => self.turn_away(io, conn, received.frame().asked().answer(error)),
+            Judgement::End(error) => self.reject(io, conn, received.frame().asked().answer(error)),
         }
         io.denied();
         None
@@ -227,7 +227,7 @@ impl<S> Connections<S> {
         }
     }
 
-    /// Judges the request of an administrator, whose right the route has checked. Returns it if the bus may hear it.
+    /// Judges an administrator's request, whose rights the route has checked. Returns it as an input if the bus may receive it.
     pub fn admin(
         &mut self,
         io: &mut impl Transport<Socket = S>,
@@ -251,7 +251,7 @@ impl<S> Connections<S> {
         self.answer(io, conn, AdminAnswer::Error(refusals::disk_full(None)));
     }
 
-    /// Sends a frame, and with an error the delivery that it is about. A page loses what its reader may not see.
+    /// Sends a frame. For an error, `about` is the delivery that it concerns. A page is filtered for its reader.
     pub fn send(
         &mut self,
         io: &mut impl Transport<Socket = S>,
@@ -259,7 +259,7 @@ impl<S> Connections<S> {
         mut frame: FromBus,
         about: Option<Position>,
     ) {
-        // A client that hangs neither reads nor pings. Its full queue came first, whichever deadline is noticed first.
+        // A hung client neither reads nor pings. Its queue was full first, so report that, whichever deadline is noticed first.
         if matches!(frame, FromBus::Error(Error { code: ErrorCode::Silent, .. })) && self.full.contains_key(&conn) {
             return self.close(io, conn, Ending::SlowReader(queue::slow_reader(self.queue_bytes_max)));
         }
@@ -296,14 +296,14 @@ impl<S> Connections<S> {
         !self.full.is_empty()
     }
 
-    /// Goes on with the reads of connections whose queues have become empty. Each answer then brings the next read.
-    /// A connection that has stopped to read is closed.
+    /// Resumes the reads of connections whose queues have become empty. Each answer then triggers the next read.
+    /// A connection that has stopped reading is closed.
     pub fn resume_reads(&mut self, io: &mut impl Transport<Socket = S>) {
         for (conn, mut draining) in std::mem::take(&mut self.full) {
             let Some(peer) = self.peers.get_mut(&conn) else { continue };
             match io.queued(&peer.socket) {
                 0 => self.caused.extend(peer.reads.next().map(|read| Input::Frame { conn, frame: read.into() })),
-                queued if draining.goes_on(queued, io.now()) => _ = self.full.insert(conn, draining),
+                queued if draining.is_reading(queued, io.now()) => _ = self.full.insert(conn, draining),
                 _ => self.close(io, conn, Ending::SlowReader(queue::slow_reader(self.queue_bytes_max))),
             }
         }
@@ -334,24 +334,24 @@ impl<S> Connections<S> {
         self.close(io, conn, Ending::Closing);
     }
 
-    /// Closes all that came while the disk was full, since the next bus knows none of them.
+    /// Closes all connections that were opened while the disk was full, since the next bus knows none of them.
     pub fn dismiss_all_after_full_disk(&mut self, io: &mut impl Transport<Socket = S>) {
         for conn in self.open() {
             self.dismiss(io, conn, Some(closing_while_full().into()));
         }
     }
 
-    /// Follows the log. A token that was revoked counts no more from the moment at which that is durable.
+    /// Applies committed events. A revoked token is invalid from the moment at which its revocation is durable.
     pub fn committed(&mut self, io: &mut impl Transport<Socket = S>, events: &[Arc<Event>]) {
-        if self.access.learn(events) {
-            self.cut_the_revoked(io);
+        if self.access.apply(events) {
+            self.disconnect_revoked(io);
         }
     }
 
-    /// A standby shows the log up to this position now, and has read the tokens up to there.
+    /// Records that a standby shows the log up to `shown`, and has read the tokens up to there.
     pub(super) fn show_up_to(&mut self, io: &mut impl Transport<Socket = S>, shown: Position) {
         self.mode = Mode::Standby(shown);
-        self.cut_the_revoked(io);
+        self.disconnect_revoked(io);
     }
 
     /// On a standby, the position up to which it shows the log.
@@ -369,16 +369,16 @@ impl<S> Connections<S> {
         }
     }
 
-    fn cut_the_revoked(&mut self, io: &mut impl Transport<Socket = S>) {
+    fn disconnect_revoked(&mut self, io: &mut impl Transport<Socket = S>) {
         let stale = self.peers.iter().filter(|(_, peer)| !self.access.is_current(&peer.speaker));
         let stale: Vec<ConnId> = stale.map(|(conn, _)| *conn).collect();
         for conn in stale {
-            self.turn_away(io, conn, Denied::UnknownToken.to_frame(None).into());
+            self.reject(io, conn, Denied::UnknownToken.to_frame(None).into());
         }
     }
 
-    /// Ends a connection that may not go on, and says why.
-    fn turn_away(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, refused: Refused) {
+    /// Ends a connection that may not continue, and sends it the reason.
+    fn reject(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, refused: Refused) {
         let Refused { error, position } = refused;
         let reason = error.message.clone();
         self.send(io, conn, error.into(), position);
@@ -394,7 +394,7 @@ impl<S> Connections<S> {
 }
 
 impl<S> Peer<S> {
-    /// Most frames need neither the clock nor a lock, so both are only asked for where they decide.
+    /// Most frames need neither the clock nor a lock, so those are used only where they matter.
     fn judge(&mut self, io: &mut impl Transport, access: &Access, bus: &Bus, frame: &ToBus) -> Judgement {
         let by_rights = match self.speaker {
             Speaker::Anyone => Judgement::Pass,
@@ -457,7 +457,7 @@ fn record_speaker(io: &mut impl Transport, conn: ConnId, speaker: &Speaker) {
     }
 }
 
-/// Takes the token out of a hello first, so that neither a record nor the bus ever holds one.
+/// Records a received frame. It first removes the token from a hello, so that neither a record nor the bus ever holds one.
 fn record_received<R: Received>(io: &mut impl Transport, conn: ConnId, mut received: R) -> R {
     if let ToBus::Hello(hello @ Hello { bearer: Some(_), .. }) = received.frame() {
         received = R::of(Hello { bearer: None, ..hello.clone() }.into());

@@ -5,35 +5,34 @@ use dacapo_core::{
     wire::{Error, ErrorCode, FromBus},
 };
 
-/// The usual bytes of a frame without its events, and of an event without its data.
+/// The typical size in bytes of a frame without its events. `EVENT` is that of an event without its data.
 pub(in crate::server) const FRAME: usize = 256;
 const EVENT: usize = 384;
 
-/// What waits for the connection's peer has passed the limit: the connection must be ended.
+/// The connection's queue has exceeded its limit, so the connection must be ended.
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Full;
 
-/// Returns the bytes that a frame of this weight adds to a queue, and whether the connection may go on.
+/// Returns the bytes that a frame of this weight adds to a queue, and whether the connection may continue.
 ///
-/// The frame is queued in either case. A peer may well read, and only have asked for many pages at once: if it did not
-/// get the page that was too much, it would ask for the same on its next connection, for ever.
+/// The frame is queued in either case. The peer may be reading, and merely have requested many pages at once. If it did
+/// not get the page that was too much, it would request the same on every new connection.
 #[inline]
 pub fn charge(queued: Option<usize>, weight: usize, bytes_max: usize) -> (usize, Result<(), Full>) {
     queued_weight(queued, weight, bytes_max).map_or((weight, Err(Full)), |bytes| (bytes, Ok(())))
 }
 
-/// How much memory a frame takes by waiting. The event of a delivery is the lane's, where it is in memory in any case,
-/// and credit bounds how many there are. Counted in full, a few large ones would end the connection of an instance that
-/// reads them.
+/// The extra memory that a queued frame takes. A delivery's event does not count: its lane holds it anyway, and credit
+/// bounds their number. Otherwise a few large events would end the connection of an instance that does read them.
 #[inline]
 pub fn waiting_weight(frame: &FromBus) -> usize {
     if matches!(frame, FromBus::Deliver(_)) { FRAME + EVENT } else { weight_of(frame) }
 }
 
-/// What a frame of this weight counts in a queue that holds so many bytes, if any; `None`: there is no room for it. An
-/// empty queue takes a page of any size and counts at most half the limit for it, so that what belongs behind the page
-/// finds room.
+/// What a frame of `bytes` counts in a queue of size `queued` (`None` if empty). Returns `None` if it does not fit. An
+/// empty queue takes a page of any size and counts at most half the limit for it, so that the frames after the page
+/// still fit.
 pub fn queued_weight(queued: Option<usize>, bytes: usize, bytes_max: usize) -> Option<usize> {
     match queued {
         None => Some(bytes.min(bytes_max.div_ceil(2))),
@@ -41,15 +40,15 @@ pub fn queued_weight(queued: Option<usize>, bytes: usize, bytes_max: usize) -> O
     }
 }
 
-/// About how many bytes a frame takes as JSON. Cheap, since the driver asks it for every frame: names are counted by
-/// their usual size and payloads by their true one.
+/// Estimates a frame's size as JSON. It is cheap, since the driver calls it for every frame: names count with
+/// their typical size, and payloads with their true one.
 pub fn weight_of(frame: &FromBus) -> usize {
-    let of = |event: &Event| EVENT + event.data.as_str().len();
+    let size_of = |event: &Event| EVENT + event.data.as_str().len();
     FRAME
         + match frame {
-            FromBus::Deliver(deliver) => of(&deliver.event),
+            FromBus::Deliver(deliver) => size_of(&deliver.event),
             FromBus::Events(page) => {
-                page.events.iter().map(|event| of(event)).sum::<usize>() + page.heads.len() * FRAME
+                page.events.iter().map(|event| size_of(event)).sum::<usize>() + page.heads.len() * FRAME
             }
             FromBus::Receipts(receipts) => receipts.receipts.len() * FRAME,
             FromBus::Completed(completed) => completed.produced.len() * EVENT,

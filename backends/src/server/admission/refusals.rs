@@ -1,11 +1,11 @@
-//! What is answered without asking the bus: on a full disk, by a standby, and in HTTP.
+//! The answers that are given without the bus: on a full disk, and by a standby. Also the HTTP status of each error.
 
 use dacapo_core::{
     Position, Receipt,
     wire::{Closing, Error, ErrorCode, FromBus, Pong, Receipts, ToBus},
 };
 
-/// What is said to a frame while the disk is full; none where the connection ends with [`closing_while_full`].
+/// The answer to a frame while the disk is full. `None` if the connection must end with [`closing_while_full`].
 pub fn answer_while_full(frame: &ToBus) -> Option<FromBus> {
     Some(match frame {
         ToBus::Publish(publish) => {
@@ -15,7 +15,7 @@ pub fn answer_while_full(frame: &ToBus) -> Option<FromBus> {
         ToBus::Ping(ping) => Pong { nonce: ping.nonce }.into(),
         ToBus::Read(read) => disk_full(Some(read.request)).into(),
         ToBus::Rebuild(rebuild) => disk_full(Some(rebuild.request)).into(),
-        // What an instance does ends in commits; a delivery of a bus that is gone is void.
+        // An instance's frames lead to commits, and the deliveries of a bus that is gone are invalid.
         ToBus::Hello(_)
         | ToBus::Ready(_)
         | ToBus::Complete(_)
@@ -40,10 +40,10 @@ pub(super) fn disk_full(request: Option<u64>) -> Error {
     }
 }
 
-/// Why a standby that shows the log up to `shown` does not take this frame, if it does not.
-pub(super) fn of_a_standby(frame: &ToBus, shown: Position) -> Option<Error> {
+/// The error for a frame that a standby does not accept, if it shows the log up to `shown`.
+pub(super) fn standby_error(frame: &ToBus, shown: Position) -> Option<Error> {
     match frame {
-        // The bus would take the client for one of another log.
+        // The bus would conclude that the client has read another log.
         ToBus::Rebuild(rebuild) if rebuild.after > shown => Some(Error {
             message: format!("this standby shows the log up to {shown}, which is before {}", rebuild.after),
             ..leader_only()

@@ -1,8 +1,8 @@
-//! Which format a client wants, by the `Accept` of its request.
+//! Content negotiation: which format a client wants, by the `Accept` header of its request.
 
 use axum::http::{HeaderMap, header};
 
-/// The ranges of media types that it takes, in lower case and in its order, each with its weight in thousandths.
+/// The accepted media ranges, in lower case and in the client's order, each with its weight in thousandths.
 #[derive(Debug)]
 pub(super) struct Accept(Vec<(String, u16)>);
 
@@ -25,16 +25,16 @@ impl Accept {
         self.0.iter().find(|(named, _)| named == range).map(|(_, weight)| *weight)
     }
 
-    /// Which of these it names and wants most, if it does not want plain JSON more.
-    pub(super) fn asked(&self, media: &[&'static str]) -> Option<&'static str> {
+    /// The one of `media` that the client names with the highest weight, unless plain JSON has a higher one.
+    pub(super) fn best_of(&self, media: &[&'static str]) -> Option<&'static str> {
         let json = ["application/json", "application/*", "*/*"].iter().find_map(|range| self.weight(range));
         let weighed = media.iter().rev().filter_map(|media| Some((self.weight(media)?, *media)));
-        // The last of equals, and so the first of those given.
+        // `max_by_key` returns the last of equals. The list is reversed, so the first in `media` wins.
         let (weight, most) = weighed.max_by_key(|(weight, _)| *weight)?;
         (weight > 0 && weight >= json.unwrap_or_default()).then_some(most)
     }
 
-    /// Whether nothing is wanted more, and nothing as much that stands before it.
+    /// Whether `media` has the highest weight, and comes first among equals.
     pub(super) fn prefers(&self, media: &str) -> bool {
         let most = self.0.iter().rev().max_by_key(|(_, weight)| *weight);
         most.is_some_and(|(range, weight)| range == media && *weight > 0)
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_format_is_given_to_whoever_names_it_and_wants_nothing_else_more() {
-        let asked = |value| accept(&[value]).asked(&["a/batch", "a/one"]);
+        let asked = |value| accept(&[value]).best_of(&["a/batch", "a/one"]);
         assert_eq!(asked("a/one"), Some("a/one"));
         assert_eq!(asked("A/One; charset=utf-8, */*"), Some("a/one"));
         assert_eq!(asked("application/json, a/one"), Some("a/one"));
@@ -66,8 +66,8 @@ mod tests {
         for other in ["", "*/*", "application/json", "a/one;q=0", "application/json, a/one;q=0.5", "a/one; q=0, */*"] {
             assert_eq!(asked(other), None, "{other}");
         }
-        assert_eq!(accept(&["text/html", "a/one"]).asked(&["a/one"]), Some("a/one"), "in two headers");
-        assert_eq!(accept(&[]).asked(&["a/one"]), None);
+        assert_eq!(accept(&["text/html", "a/one"]).best_of(&["a/one"]), Some("a/one"), "in two headers");
+        assert_eq!(accept(&[]).best_of(&["a/one"]), None);
     }
 
     #[test]

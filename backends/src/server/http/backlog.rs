@@ -1,7 +1,7 @@
-//! `GET /v1/services/{service}/backlog/{type}`: how many events of a type a service has not ended. Giving the type up passes them over.
+//! `GET /v1/services/{service}/backlog/{type}`: counts a service's unhandled events of a type. Giving the type up skips them.
 //!
-//! Such an event is after the service's frontier, or in one of its lanes behind. Counting has a time limit, so the figures may be
-//! lower bounds, and then say so.
+//! Such an event is after the service's frontier, or in a lane that lags behind it. Counting has a time limit, so the
+//! figures may be lower bounds, which `capped` indicates.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use dacapo_core::{
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::{HttpError, Permit, fields::Fields, json, keys::other_page, name, path, services::Parts};
+use super::{HttpError, Permit, fields::Fields, json, keys::wrong_page, name, path, services::Parts};
 use crate::server::shared::Shared;
 
 /// Well below the time that clients wait for a response.
@@ -53,7 +53,7 @@ pub(super) async fn of_type(
     let (service, event_type) = path(parts)?;
     let (service, event_type): (ServiceName, EventType) = (name(service)?, name(event_type)?);
     let AdminAnswer::Services(all) = shared.admin(permit.clone(), Admin::Services).await? else {
-        return Err(other_page());
+        return Err(wrong_page());
     };
     let Some(ServiceStatus { mut types, frontier, .. }) = all.into_iter().find(|it| it.name == service) else {
         return Err(HttpError::not_found(
@@ -78,7 +78,7 @@ impl Counter<'_> {
         loop {
             let admin = Admin::Lanes { service: self.service.clone(), parked: false, after, limit: PAGE_EVENTS_MAX };
             let AdminAnswer::Lanes(lanes) = self.shared.admin(self.permit.clone(), admin).await? else {
-                return Err(other_page());
+                return Err(wrong_page());
             };
             for lane in &lanes {
                 self.count_in_lane(lane).await?;
@@ -111,7 +111,7 @@ impl Counter<'_> {
     /// Counts a page. Returns its last event if more follow.
     async fn add(&mut self, read: Read) -> Result<Option<UnhandledEvent>, HttpError> {
         let Page::Undone { mut events, more, .. } = self.shared.port.read(Arc::new(read)).await? else {
-            return Err(other_page());
+            return Err(wrong_page());
         };
         self.events += events.len() as u64;
         self.keys.extend(events.iter().map(|undone| undone.event.key.clone()));

@@ -1,4 +1,4 @@
-//! Keeping web pages of other sites from using the bus through a visitor's browser.
+//! Keeps web pages of other sites from using the bus through a visitor's browser.
 //!
 //! A browser sends requests for any page it shows, from a machine that the bus may trust: forms and `WebSocket`s need
 //! no permission, and only reading the answer does. So every request from a page of another origin is refused, unless
@@ -19,18 +19,18 @@ use dacapo_http::names::{Misnamed, host, is_ours, is_own_page, origin};
 use super::HttpError;
 use crate::server::config::ServerConfig;
 
-/// What a page may send and see besides what every page may.
+/// The methods that an allowed page may use, and the response headers that it may see, beyond the CORS defaults.
 const METHODS: &str = "GET, POST, PUT, DELETE";
 const EXPOSED: &str = "etag, link, retry-after, dacapo-backup, dacapo-warning";
 
-/// The names that a configuration gives, as browsers say them.
+/// The configured host names and origins, normalised to the form that browsers send.
 pub(super) struct AllowedNames {
     hosts: Option<Vec<String>>,
     origins: Vec<String>,
 }
 
 impl AllowedNames {
-    /// Settings are checked with [`host`] and [`origin`] before; what these refuse is left out.
+    /// Settings are validated with [`host`] and [`origin`] earlier. Any name that these refuse is left out.
     pub(super) fn of(config: &ServerConfig) -> Self {
         let read = |texts: &[String], read: fn(&str) -> Result<String, Misnamed>| {
             let left_out = |error: &Misnamed| tracing::error!(%error, "a name in the configuration is left out");
@@ -43,10 +43,10 @@ impl AllowedNames {
     }
 }
 
-/// Lets in what comes under a name of ours and from no foreign page. Answers a browser that asks first, and tells it
-/// that a named origin may see the answer.
+/// Middleware that refuses unknown host names and foreign origins. It answers CORS preflight requests, and adds the
+/// CORS headers for an allowed origin.
 pub(super) async fn admit(State(allowed): State<Arc<AllowedNames>>, request: Request, next: Next) -> Response {
-    // Every browser says to which host it goes. Probes of load balancers, in HTTP/1.0, do not.
+    // Every browser sends `Host`. Probes of load balancers, in HTTP/1.0, do not.
     if let Some(hosts) = &allowed.hosts
         && request.headers().contains_key(header::HOST)
         && !is_ours(text(request.headers(), header::HOST).unwrap_or_default(), hosts)
@@ -56,8 +56,8 @@ pub(super) async fn admit(State(allowed): State<Arc<AllowedNames>>, request: Req
         return HttpError::new(StatusCode::MISDIRECTED_REQUEST, error, help).into_response();
     }
     let Some(page) = request.headers().get(header::ORIGIN).cloned() else { return next.run(request).await };
-    let said = page.to_str().ok().and_then(|said| origin(said).ok());
-    if !said.is_some_and(|said| allowed.origins.contains(&said)) {
+    let claimed = page.to_str().ok().and_then(|claimed| origin(claimed).ok());
+    if !claimed.is_some_and(|claimed| allowed.origins.contains(&claimed)) {
         let host = text(request.headers(), header::HOST).unwrap_or_default();
         if text(request.headers(), header::ORIGIN).is_some_and(|origin| is_own_page(origin, host)) {
             return next.run(request).await;
@@ -66,18 +66,18 @@ pub(super) async fn admit(State(allowed): State<Arc<AllowedNames>>, request: Req
         return HttpError::new(StatusCode::FORBIDDEN, "pages of this origin may not use this bus", help)
             .into_response();
     }
-    let asks_first =
+    let is_preflight =
         request.method() == Method::OPTIONS && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
     let wanted = request.headers().get(header::ACCESS_CONTROL_REQUEST_HEADERS).cloned();
-    let mut response = if asks_first { StatusCode::NO_CONTENT.into_response() } else { next.run(request).await };
+    let mut response = if is_preflight { StatusCode::NO_CONTENT.into_response() } else { next.run(request).await };
     let headers = response.headers_mut();
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, page);
-    // The cookie with the page's token.
+    // Allows the cookie that holds the page's token.
     headers.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
     headers.append(header::VARY, HeaderValue::from_static("origin"));
-    if asks_first {
+    if is_preflight {
         headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
-        // Extensions of CloudEvents are headers too, and nobody knows their names before.
+        // `CloudEvents` extensions are headers too, and their names are not known in advance.
         headers.extend(wanted.map(|wanted| (header::ACCESS_CONTROL_ALLOW_HEADERS, wanted)));
         headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("600"));
     } else {

@@ -1,7 +1,7 @@
-//! Conditional requests: an `ETag` on what is read, and 304 for a client that has it.
+//! Conditional requests: adds an `ETag` to responses, and answers 304 if the client already has that version.
 //!
-//! The tag is a digest of the body. Where the body also tells something that changes without it, such as where the log
-//! ends, the tag is a digest of the rest ([`Tag`]). So a full page of the log has the same tag for ever.
+//! The tag is a digest of the body. If the body also has a part that changes independently, such as the end of the
+//! log, the tag is a digest of the rest ([`Tag`]). So a full page of the log has the same tag for ever.
 
 use std::hash::Hash;
 
@@ -16,7 +16,7 @@ use dacapo_core::digest::digest_of;
 
 use super::HttpError;
 
-/// What an answer is about, if not all that it says.
+/// A digest of a response's stable content, which is used in place of a digest of the whole body.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tag(u64);
 
@@ -31,7 +31,7 @@ impl Tag {
     }
 }
 
-/// Tags what is read as JSON. Streams, backups and answers to changes are passed on as they are.
+/// Middleware that tags JSON responses to reads. Streams, backups and responses to writes pass unchanged.
 pub(super) async fn tag(request: Request, next: Next) -> Response {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     let known = request.headers().get(header::IF_NONE_MATCH).cloned();
@@ -44,22 +44,22 @@ pub(super) async fn tag(request: Request, next: Next) -> Response {
     let Ok(body) = to_bytes(body, usize::MAX).await else {
         return HttpError::unavailable("the answer was cut off").into_response();
     };
-    // Bodies of one tag that differ in what it leaves out are equal for whoever asks, and not the same bytes.
+    // Bodies with the same `Tag` are equivalent, but may differ in their bytes. So that tag is weak.
     let (weak, digest) = match parts.extensions.get::<Tag>() {
         Some(Tag(digest)) => ("W/", *digest),
         None => ("", digest_of(0, &body[..])),
     };
     let tag = format!("\"{digest:016x}\"");
-    let has_it = known.as_ref().and_then(|known| known.to_str().ok()).is_some_and(|known| {
-        // Behind the W/ of a weak one.
+    let is_cached = known.as_ref().and_then(|known| known.to_str().ok()).is_some_and(|known| {
+        // `ends_with` also matches a weak tag, which begins with `W/`.
         known.split(',').map(str::trim).any(|known| known == "*" || known.ends_with(&tag))
     });
     if let Ok(tag) = HeaderValue::try_from(format!("{weak}{tag}")) {
         parts.headers.insert(header::ETAG, tag);
     }
-    // It may be kept, and is to be asked for again before it is used.
+    // The response may be cached, but must be revalidated before it is used.
     parts.headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    if has_it {
+    if is_cached {
         parts.status = StatusCode::NOT_MODIFIED;
         parts.headers.remove(header::CONTENT_TYPE);
         return Response::from_parts(parts, Body::empty());

@@ -1,4 +1,4 @@
-//! Request bodies as handlers read them: whole, decompressed, and without a byte-order mark.
+//! Prepares request bodies for handlers: read completely, decompressed, and without a byte-order mark.
 //!
 //! This is a layer around all routes, so that no handler has to do it, and all routes refuse the same encodings with
 //! the same errors.
@@ -21,22 +21,22 @@ use flate2::read::MultiGzDecoder;
 use super::{HttpError, body, cloudevents::is_json};
 use crate::server::shared::Shared;
 
-/// Reads the body of what changes something, and passes it on in plain.
+/// Middleware that reads and decodes the body of every request except `GET` and `HEAD`.
 pub(super) async fn read(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return next.run(request).await;
     }
-    match plain(&shared, request).await {
+    match decode(&shared, request).await {
         Ok(request) => next.run(request).await,
         Err(error) => error.into_response(),
     }
 }
 
-async fn plain(shared: &Shared, request: Request) -> Result<Request, HttpError> {
-    let is_packed = is_packed(request.headers())?;
-    let (mut parts, packed) = request.into_parts();
-    let sent = body(shared, Request::from_parts(parts.clone(), packed)).await?;
-    let mut content = if is_packed { unpacked(&sent)? } else { sent };
+async fn decode(shared: &Shared, request: Request) -> Result<Request, HttpError> {
+    let gzipped = is_gzip(request.headers())?;
+    let (mut parts, raw) = request.into_parts();
+    let sent = body(shared, Request::from_parts(parts.clone(), raw)).await?;
+    let mut content = if gzipped { decompress(&sent)? } else { sent };
     if !is_opaque(&parts.headers) {
         let text = text_file::unmarked(&content)
             .map_err(|error| HttpError::bad(format!("the body {error}"), "save it as UTF-8 and send it again"))?;
@@ -48,8 +48,8 @@ async fn plain(shared: &Shared, request: Request) -> Result<Request, HttpError> 
     Ok(Request::from_parts(parts, Body::from(content)))
 }
 
-/// Whether the body is packed with gzip; an error if it is packed otherwise.
-fn is_packed(headers: &HeaderMap) -> Result<bool, HttpError> {
+/// Whether the body is compressed with gzip. Any other encoding is an error.
+fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
     let all = headers.get_all(header::CONTENT_ENCODING).iter();
     let named = all.map(|value| String::from_utf8_lossy(value.as_bytes()).to_ascii_lowercase());
     let named: Vec<String> =
@@ -70,8 +70,8 @@ fn is_packed(headers: &HeaderMap) -> Result<bool, HttpError> {
     }
 }
 
-/// At most as much as a body may have that is not packed.
-fn unpacked(packed: &[u8]) -> Result<Bytes, HttpError> {
+/// Decompresses a body. The result has the same size limit as an uncompressed body.
+fn decompress(packed: &[u8]) -> Result<Bytes, HttpError> {
     let mut content = Vec::new();
     let read = MultiGzDecoder::new(packed).take(FRAME_BYTES_MAX as u64 + 1).read_to_end(&mut content);
     match read {
@@ -81,18 +81,18 @@ fn unpacked(packed: &[u8]) -> Result<Bytes, HttpError> {
             "split the batch",
         )),
         Ok(_) => Ok(content.into()),
-        Err(error) => Err(broken(&error)),
+        Err(error) => Err(gzip_error(&error)),
     }
 }
 
-fn broken(error: &io::Error) -> HttpError {
+fn gzip_error(error: &io::Error) -> HttpError {
     HttpError::bad(
         format!("the body is declared as gzip and cannot be decompressed: {error}"),
         "send the whole body, or leave out Content-Encoding if it is not compressed",
     )
 }
 
-/// Whether the body is a user's data rather than a text of ours: that of a CloudEvent in binary mode that is no JSON.
+/// Whether the body must be left untouched: it is the non-JSON data of a CloudEvent in binary mode.
 fn is_opaque(headers: &HeaderMap) -> bool {
     let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     headers.contains_key("ce-specversion") && !content_type.is_empty() && !is_json(content_type)

@@ -1,8 +1,8 @@
 //! `/v1/cookie`: a token for requests that a page cannot give headers to, such as those of an `EventSource`.
 //!
 //! The page sends its token once in a header, and the browser then sends the cookie by itself. The token never appears
-//! in a URL, where logs would keep it, and scripts cannot read it again. The cookie allows reading alone: what a
-//! browser sends by itself must not change anything.
+//! in a URL, where logs would keep it, and scripts cannot read it again. The cookie only allows reading, because a
+//! request that a browser authorises by itself must not change anything.
 
 use axum::{
     extract::Request,
@@ -13,17 +13,17 @@ use axum::{
 pub(super) const PATH: &str = "/v1/cookie";
 const NAME: &str = "dacapo_token";
 
-/// Keeps the token of this request in the browser until that is closed. A bus that demands none has nothing to keep.
-pub(super) async fn keep(headers: HeaderMap) -> Response {
-    let shown = headers.get(header::AUTHORIZATION).and_then(|shown| shown.to_str().ok()?.split_once(' '));
-    match shown {
+/// Stores this request's token in a session cookie. Without a token, as on a bus that demands none, it stores nothing.
+pub(super) async fn set(headers: HeaderMap) -> Response {
+    let bearer = headers.get(header::AUTHORIZATION).and_then(|bearer| bearer.to_str().ok()?.split_once(' '));
+    match bearer {
         Some((_, token)) => with_cookie(&headers, token.trim(), ""),
         None => StatusCode::NO_CONTENT.into_response(),
     }
 }
 
-/// Has the browser forget it.
-pub(super) async fn forget(headers: HeaderMap) -> Response {
+/// Deletes the cookie.
+pub(super) async fn clear(headers: HeaderMap) -> Response {
     with_cookie(&headers, "", "; Max-Age=0")
 }
 
@@ -37,7 +37,7 @@ fn with_cookie(headers: &HeaderMap, token: &str, more: &str) -> Response {
     response
 }
 
-/// The token that a browser shows by itself.
+/// The token in the request's cookie. It counts only for plain reads, not for writes or upgrades.
 pub(super) fn token_of(request: &Request) -> Option<&str> {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     if !reads || request.headers().contains_key(header::UPGRADE) {

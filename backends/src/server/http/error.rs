@@ -13,10 +13,10 @@ use crate::server::{admission::status_of, rate::TooMany, read_filter::Unreadable
 /// The media type of problem details.
 pub(super) const PROBLEM: &str = "application/problem+json";
 
-/// What every problem says.
+/// The body of an error response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Problem {
-    /// Which kind it is: a name to branch on.
+    /// The kind of problem, as a name that clients can branch on.
     #[serde(rename = "type")]
     kind: String,
     /// The kind in words.
@@ -30,7 +30,7 @@ pub(super) struct Problem {
 }
 
 impl Problem {
-    /// A problem of a kind of its own.
+    /// A problem with an explicit kind.
     pub(super) fn new(kind: &str, title: &'static str, status: StatusCode, detail: &str, help: &str) -> Self {
         Self {
             kind: format!("urn:dacapo:problem:{kind}"),
@@ -46,11 +46,11 @@ impl Problem {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::server) struct HttpError {
     status: StatusCode,
-    /// If its status does not say which kind it is.
+    /// The kind of problem. If `None`, it is derived from the status.
     kind: Option<&'static str>,
     detail: String,
     help: String,
-    /// What its status demands beside it.
+    /// The extra headers that the status requires.
     headers: Vec<(HeaderName, &'static str)>,
 }
 
@@ -69,14 +69,14 @@ impl HttpError {
         Self { status, kind: None, detail: detail.into(), help: help.into(), headers }
     }
 
-    /// With one more header, in the place of a former one of its name.
+    /// Adds a header, which replaces any earlier one of that name.
     pub(super) fn with(mut self, name: HeaderName, value: &'static str) -> Self {
         self.headers.push((name, value));
         self
     }
 
-    /// A kind of its own, for clients to branch on.
-    pub(super) fn of_kind(self, kind: &'static str) -> Self {
+    /// Sets an explicit kind, for clients to branch on.
+    pub(super) fn with_kind(self, kind: &'static str) -> Self {
         Self { kind: Some(kind), ..self }
     }
 
@@ -101,11 +101,11 @@ impl HttpError {
     }
 
     /// Whether the same request may be answered in a moment.
-    pub(super) fn is_for_now(&self) -> bool {
+    pub(super) fn may_retry(&self) -> bool {
         self.headers.iter().any(|(name, _)| *name == header::RETRY_AFTER)
     }
 
-    /// As it is told.
+    /// The body of the response.
     pub(super) fn problem(&self) -> Problem {
         let title = self.status.canonical_reason().unwrap_or("Error");
         let of_status = title.to_ascii_lowercase().replace(' ', "-");
@@ -138,7 +138,7 @@ impl From<CloudEventError> for HttpError {
 impl From<Denied> for HttpError {
     fn from(denied: Denied) -> Self {
         let error = Self::from(denied.to_frame(None));
-        // In the words of RFC 6750.
+        // The error codes are those of RFC 6750.
         match denied {
             Denied::NoToken => error,
             Denied::UnknownToken | Denied::Expired { .. } => {
@@ -155,7 +155,7 @@ impl From<Unreadable> for HttpError {
     fn from(why: Unreadable) -> Self {
         match why {
             Unreadable::Denied(denied) => denied.into(),
-            Unreadable::Retired(error) => Self::new(StatusCode::GONE, error.message, error.help).of_kind("retired"),
+            Unreadable::Retired(error) => Self::new(StatusCode::GONE, error.message, error.help).with_kind("retired"),
         }
     }
 }
@@ -199,7 +199,7 @@ impl IntoResponse for HttpError {
         for (name, value) in &self.headers {
             headers.insert(name.clone(), HeaderValue::from_static(value));
         }
-        // For the layers around.
+        // Lets the outer middleware inspect the error.
         response.extensions_mut().insert(self);
         response
     }

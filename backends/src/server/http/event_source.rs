@@ -1,8 +1,8 @@
 //! The log as server-sent events, for a browser's `EventSource` and compatible clients.
 //!
 //! An `EventSource` reconnects by itself, with the last id that it received, but gives up for ever on any status other
-//! than 200. So a stream begins with an id, before there is an event. A refusal that will pass, such as during a
-//! recovery, is a stream that says so and ends.
+//! than 200. So a stream begins with an id, before there is an event. A transient error, such as during a recovery,
+//! is sent as a stream that reports it and ends.
 
 use std::{convert::Infallible, future::ready, sync::Arc, time::Duration};
 
@@ -29,10 +29,10 @@ use super::{
 };
 use crate::server::{permit::Permit, shared::Shared};
 
-/// After how long a browser connects again.
+/// How long a browser waits before it reconnects.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Tells nginx, and those who took it over from there, to pass on each event as it comes.
+/// Tells nginx, and proxies that copy its convention, to pass on each event without buffering.
 const UNBUFFERED: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
 
@@ -41,8 +41,8 @@ pub(super) fn is_accepted(headers: &HeaderMap) -> bool {
     Accept::of(headers).prefers("text/event-stream")
 }
 
-/// Whether it may be an `EventSource` that asks.
-pub(in crate::server) fn asks<B>(request: &Request<B>) -> bool {
+/// Whether the request may come from an `EventSource`.
+pub(in crate::server) fn is_requested<B>(request: &Request<B>) -> bool {
     *request.method() == Method::GET && is_accepted(request.headers())
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn stream(
                 let event = ids.shared.access.retirements().marked(&event);
                 Event::default().id(id).data(one_line(serde_json::to_string(&event).unwrap_or_default()))
             }
-            // Whoever is cut off then need not look through all of it again.
+            // Send the id alone, so that a client that reconnects need not scan these events again.
             FollowItem::Nothing(position) => match ids.at(position).await {
                 Ok(id) => Event::default().id(id),
                 Err(_) => Event::DEFAULT_KEEP_ALIVE,
@@ -78,10 +78,10 @@ pub(super) async fn stream(
         Some((event, (follower, ids)))
     });
     let interval = shared.config.limits.heartbeat_deadline / 3;
-    Ok(answer(stream::once(ready(first)).chain(events), KeepAlive::new().interval(interval)))
+    Ok(to_sse(stream::once(ready(first)).chain(events), KeepAlive::new().interval(interval)))
 }
 
-/// How a stream names what it has told.
+/// Formats the ids of a stream's events, as positions or as places.
 struct Ids {
     shared: Arc<Shared>,
     places: bool,
@@ -93,20 +93,20 @@ impl Ids {
     }
 }
 
-/// Lets an `EventSource` come again when it is refused only for now.
-pub(super) async fn invite(request: axum::extract::Request, next: Next) -> Response {
-    if asks(&request) { invited(next.run(request).await) } else { next.run(request).await }
+/// Middleware that makes an `EventSource` retry after a transient error.
+pub(super) async fn retry_layer(request: axum::extract::Request, next: Next) -> Response {
+    if is_requested(&request) { as_retry(next.run(request).await) } else { next.run(request).await }
 }
 
-/// An answer as an `EventSource` needs it.
-pub(in crate::server) fn invited(response: Response) -> Response {
+/// Turns a transient error into a stream with status 200, after which an `EventSource` reconnects.
+pub(in crate::server) fn as_retry(response: Response) -> Response {
     match response.extensions().get::<HttpError>() {
-        Some(error) if error.is_for_now() => answer(stream::once(ready(failed(error).retry(RETRY))), KeepAlive::new()),
+        Some(error) if error.may_retry() => to_sse(stream::once(ready(failed(error).retry(RETRY))), KeepAlive::new()),
         _ => response,
     }
 }
 
-fn answer(events: impl Stream<Item = Event> + Send + 'static, keep_alive: KeepAlive) -> Response {
+fn to_sse(events: impl Stream<Item = Event> + Send + 'static, keep_alive: KeepAlive) -> Response {
     ([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)).into_response()
 }
 

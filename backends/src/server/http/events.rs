@@ -1,4 +1,4 @@
-//! `GET /v1/events`: questions about the log.
+//! `GET /v1/events`: queries of the log. A *place* is a position with a mark by which its event can be recognised.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use super::{
     HttpError, Permit, cloudevents,
     conditional::Tag,
     event_source,
-    fields::{Fields, of_number},
+    fields::{Fields, parse_u64},
     json, path,
     place::{OtherLog, event_at, place_at, place_of},
     role::catch_up,
@@ -84,7 +84,7 @@ pub(super) async fn list(
     let other_log = OtherLog::of_page(after, answer.read_at);
     if answer.events.is_empty()
         && let (Some(source), Some(id)) = (fields.text("source")?, fields.text("id")?)
-        && let Some(id) = cloudevents::id_beside_another(source, id)
+        && let Some(id) = cloudevents::derived_id(source, id)
     {
         answer = filter.query(&shared, Query { id: Some(id), ..query }).await?;
     }
@@ -132,18 +132,18 @@ pub(super) async fn list(
     Ok(response)
 }
 
-/// With the attributes of retired types. A place is that of the event without them.
+/// Adds the attributes of retired types to the events. A place refers to the event without them.
 pub(super) fn marked(shared: &Shared, events: &[Arc<Event>]) -> Vec<Arc<Event>> {
     let retirements = shared.access.retirements();
     events.iter().map(|event| retirements.marked(event)).collect()
 }
 
-/// The places of a page's events, which tell whether it has changed.
+/// The places of a page's events, which show whether the page has changed.
 pub(super) fn places(events: &[Arc<Event>]) -> Vec<String> {
     events.iter().map(|event| place_of(event)).collect()
 }
 
-/// The place where the log ended when a page was read; it is often one of the page's own.
+/// The place of the event at `end`. That event is often in the page, which saves a read.
 pub(super) async fn end_of(shared: &Shared, events: &[Arc<Event>], end: Position) -> Result<String, HttpError> {
     match events.iter().find(|event| event.position == end) {
         Some(last) => Ok(place_of(last)),
@@ -179,7 +179,7 @@ fn time(fields: &Fields, name: &str) -> Result<Option<WallTime>, HttpError> {
         .ok_or_else(|| HttpError::bad(format!("{name}={text:?} is not a time"), help))
 }
 
-/// The event at a position, and how the services ended it.
+/// Returns the event at a position, with its completions.
 pub(super) async fn one(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -195,7 +195,7 @@ pub(super) async fn one(
     }
     let fields = Fields::of(&uri, &["mode"])?;
     let mode = fields.text("mode")?;
-    let position = of_number("position", &path(position)?)
+    let position = parse_u64("position", &path(position)?)
         .map_err(|_| HttpError::bad("the path names no position", "give a number; ask for an id by /v1/events?id=…"))?;
     let (event, end) = event_at(&shared, Position(position)).await?;
     let event = event.ok_or_else(|| {
@@ -203,7 +203,7 @@ pub(super) async fn one(
     })?;
     let filter = ReadFilter::of(&shared, &permit.speaker);
     filter.admit(&[])?;
-    let (mut shown, unlimited) = (vec![Arc::clone(&event)], filter.is_unlimited("reading this event"));
+    let (mut shown, unlimited) = (vec![Arc::clone(&event)], filter.check_unlimited("reading this event"));
     filter.show(&mut shown);
     if shown.is_empty() {
         unlimited.clone()?;
@@ -212,7 +212,7 @@ pub(super) async fn one(
     match (mode, cloudevents::accepted(&headers)) {
         (Some("binary"), _) => {
             let (headers, data) = cloudevents::to_binary(&event);
-            // Bytes by themselves would be given a type, which an event without data does not have.
+            // Plain bytes would get a default content type, which an event without data must not have.
             return Ok((headers, Body::from(data)).into_response());
         }
         (Some("structured"), _) | (None, Some(_)) => {
@@ -227,7 +227,7 @@ pub(super) async fn one(
         }
         (None, None) => {}
     }
-    // They would tell one partner of the others.
+    // A limited token gets no completions, since they would reveal other partners.
     let completions = if unlimited.is_ok() { shared.port.completions(vec![event.position]).await? } else { Vec::new() };
     Ok(json(StatusCode::OK, &EventDetails { event, place, completions }))
 }

@@ -1,5 +1,5 @@
-//! The fields of a URL's query. An unknown field is an error: with a misspelt filter ignored, the answer would be to
-//! another question.
+//! Parses the fields of a URL's query. An unknown field is an error, since ignoring a misspelt filter would silently
+//! return the wrong events.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -50,19 +50,19 @@ impl Fields {
 
     /// A name, such as a key.
     pub(super) fn name<T: TryFrom<String, Error = NameError>>(&self, name: &str) -> Result<Option<T>, HttpError> {
-        self.text(name)?.map(|text| of_name(name, text)).transpose()
+        self.text(name)?.map(|text| parse_name(name, text)).transpose()
     }
 
-    /// Names; the field may stand several times, and each may hold several with commas. Since a name may have commas
-    /// itself, such a list is also taken as one name, so that `Shop.Paid, Shop` is found.
+    /// A list of names. The field may be repeated, and each value may be a comma-separated list. Since a name may contain
+    /// commas, such a list is also taken as one name, so that `Shop.Paid, Shop` is found.
     pub(super) fn names<T: TryFrom<String, Error = NameError>>(&self, name: &str) -> Result<Vec<T>, HttpError> {
         let mut names = Vec::new();
         for value in self.0.get(name).map(Vec::as_slice).unwrap_or_default() {
-            let list: Result<Vec<T>, _> = value.split(',').map(|text| of_name(name, text)).collect();
-            let whole = value.contains(',').then(|| of_name(name, value).ok()).flatten();
+            let list: Result<Vec<T>, _> = value.split(',').map(|text| parse_name(name, text)).collect();
+            let whole = value.contains(',').then(|| parse_name(name, value).ok()).flatten();
             match (list, &whole) {
                 (Ok(list), _) => names.extend(list),
-                // No list, such as `a,,b`, but a name.
+                // Not a valid list (such as `a,,b`), but a valid name.
                 (Err(_), Some(_)) => {}
                 (Err(error), None) => return Err(error),
             }
@@ -71,14 +71,14 @@ impl Fields {
         Ok(names)
     }
 
-    /// A position or a place to go on from.
+    /// A position or a place to continue from.
     pub(super) fn place(&self, name: &str) -> Result<Option<Place>, HttpError> {
         self.text(name)?.map(|text| Place::read(name, text)).transpose()
     }
 
     /// A whole number.
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, HttpError> {
-        self.text(name)?.map(|text| of_number(name, text)).transpose()
+        self.text(name)?.map(|text| parse_u64(name, text)).transpose()
     }
 
     /// `true` or `false`; absent is false.
@@ -104,12 +104,12 @@ impl Fields {
         }
     }
 
-    /// A `Link` to the same question with one field changed: the next page.
+    /// A `Link` header for the next page: the same request with one field changed.
     pub(super) fn link_to(&self, path: &str, changed: &str, value: &str) -> Option<HeaderValue> {
         let mut link = format!("<{path}?{changed}={}", encoded(value));
         for (name, values) in self.0.iter().filter(|(name, _)| *name != changed) {
             for value in values {
-                // Writing to a text cannot fail.
+                // Writing to a `String` cannot fail.
                 let _ = write!(link, "&{name}={}", encoded(value));
             }
         }
@@ -123,12 +123,12 @@ impl Fields {
     }
 }
 
-fn of_name<T: TryFrom<String, Error = NameError>>(name: &str, text: &str) -> Result<T, HttpError> {
+fn parse_name<T: TryFrom<String, Error = NameError>>(name: &str, text: &str) -> Result<T, HttpError> {
     T::try_from(text.to_owned()).map_err(|error| HttpError::bad(error.to_string(), format!("see the field {name:?}")))
 }
 
 /// A whole number.
-pub(super) fn of_number(name: &str, text: &str) -> Result<u64, HttpError> {
+pub(super) fn parse_u64(name: &str, text: &str) -> Result<u64, HttpError> {
     text.parse()
         .map_err(|_| HttpError::bad(format!("{name}={text:?} is not a whole number"), "give a number from 0 on"))
 }

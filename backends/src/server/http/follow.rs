@@ -1,4 +1,4 @@
-//! Following the log live.
+//! Follows the log live, for a client that streams events.
 //!
 //! The follower pulls: it reads a page once the last one was taken, and then waits for the log to grow. So a slow
 //! client holds one page in memory, and no event is ever dropped for it.
@@ -27,29 +27,29 @@ pub(super) struct Follower {
     shared: Arc<Shared>,
     permit: Permit,
     query: Query,
-    /// Everything up to here has been looked at.
+    /// The log has been scanned up to this position.
     after: Position,
     page: VecDeque<Arc<Event>>,
-    /// When something was last said.
+    /// When the last item was yielded.
     sent_at: Timestamp,
     failed: bool,
-    /// [`Shared::losses`] when it began.
+    /// The value of [`Shared::losses`] when the stream began.
     losses: u64,
 }
 
-/// What a follower comes upon.
+/// What a follower yields.
 pub(super) enum FollowItem {
     /// An event that was asked for.
     Event(Arc<Event>),
-    /// Nothing for a while, up to this position.
+    /// No event has matched for a while. The log has been scanned up to this position.
     Nothing(Position),
     /// The log cannot be read; nothing comes after this.
     Failed(HttpError),
 }
 
 impl Follower {
-    /// After `Last-Event-ID`, else after the cursor, else from now on. If the log does not hold that place, from its
-    /// beginning, and the reason is told beside it.
+    /// Starts after `Last-Event-ID`, or else after the cursor, or else at the end of the log. If the log does not hold that
+    /// place, it starts at the beginning, and also returns the reason.
     pub(super) async fn start(
         shared: &Arc<Shared>,
         permit: Permit,
@@ -68,7 +68,7 @@ impl Follower {
             Some(id) => Some(Place::read("Last-Event-ID", id)?),
         };
         let losses = shared.losses();
-        // The store is asked, since a page may have told of its end before the driver has.
+        // This asks the store, since a client may have read a page's end before the driver learned of it.
         let other = match resumed {
             Some(place) => place.missing_in(shared).await?,
             None => None,
@@ -91,12 +91,12 @@ impl Follower {
         Ok((follower, other))
     }
 
-    /// Everything up to here has been looked at, if nothing was taken yet.
+    /// The position after which the stream starts. Valid only before the first call of `next`.
     pub(super) fn after(&self) -> Position {
         self.after
     }
 
-    /// What comes next; none when the stream ends. Dropping the future loses nothing.
+    /// The next item, or `None` when the stream ends. Dropping the future loses nothing.
     pub(super) async fn next(&mut self) -> Option<FollowItem> {
         loop {
             if !self.shared.access.may_read(&self.shared.world, &self.permit.speaker) {
@@ -121,7 +121,7 @@ impl Follower {
             let answer = ReadFilter::of(&self.shared, &self.permit.speaker).query(&self.shared, query).await;
             match answer {
                 Ok(answer) => {
-                    // Without a next page, everything up to where the log ended has been looked at.
+                    // Without a next page, the log has been scanned up to its end.
                     self.after = answer.next.unwrap_or(answer.read_at).max(after);
                     self.page = answer.events.into();
                 }

@@ -21,10 +21,10 @@ use tokio::time::sleep;
 use super::{HttpError, cookie};
 use crate::server::{permit::Permit, rate::TokenShare, read_filter::ReadFilter, shared::Shared};
 
-/// Browsers cannot set a header for a WebSocket; they offer the token as one more sub-protocol, with this before it.
+/// Browsers cannot set a header for a WebSocket, so they offer the token as one more sub-protocol with this prefix.
 const SUBPROTOCOL_PREFIX: &str = "dacapo.bearer.";
 
-/// How the paths begin that show a limited token only its types. It may read no others.
+/// The path prefixes whose responses are filtered by type. A token that is limited to types may read no other paths.
 const FILTERED: [&str; 3] = ["/v1/events", "/v1/keys/", "/v1/cloudevents"];
 
 /// How long a request may be kept waiting.
@@ -34,18 +34,18 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 pub(super) async fn identify(State(shared): State<Arc<Shared>>, mut request: Request, next: Next) -> Response {
     match speaker_of(&shared, &request) {
         Ok(speaker) => {
-            let of_token = match shared.access.share(&shared.metrics, &speaker) {
-                Ok(of_token) => of_token,
+            let share = match shared.access.share(&shared.metrics, &speaker) {
+                Ok(share) => share,
                 Err(error) => return HttpError::from(error).into_response(),
             };
-            if let Some(of_token) = &of_token
-                && let Err(error) = pace(&shared, of_token, request.headers()).await
+            if let Some(share) = &share
+                && let Err(error) = throttle(&shared, share, request.headers()).await
             {
                 return error.into_response();
             }
             if let Some(permit) = request.extensions_mut().get_mut::<Permit>() {
                 permit.speaker = speaker;
-                permit.of_token = of_token;
+                permit.token_share = share;
             }
             next.run(request).await
         }
@@ -56,10 +56,10 @@ pub(super) async fn identify(State(shared): State<Arc<Shared>>, mut request: Req
     }
 }
 
-/// Lets a request wait that comes too soon; one that would have to wait for long is told to come again.
-async fn pace(shared: &Shared, of_token: &TokenShare, headers: &HeaderMap) -> Result<(), HttpError> {
+/// Delays a request that exceeds its token's rate. If the delay would be too long, it fails with 429.
+async fn throttle(shared: &Shared, share: &TokenShare, headers: &HeaderMap) -> Result<(), HttpError> {
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    let wait = of_token.pace().take(shared.world.clock.now().monotonic, 1, length.unwrap_or_default());
+    let wait = share.rates().take(shared.world.clock.now().monotonic, 1, length.unwrap_or_default());
     if wait.is_zero() {
         return Ok(());
     }
@@ -73,25 +73,24 @@ async fn pace(shared: &Shared, of_token: &TokenShare, headers: &HeaderMap) -> Re
 }
 
 fn speaker_of(shared: &Shared, request: &Request) -> Result<Speaker, Denied> {
-    let shown = token_of(request)?;
+    let secret = token_of(request)?;
     let now = shared.world.clock.now().wall;
-    let speaker = shared.access.speaker(shown.as_ref(), now)?;
+    let speaker = shared.access.speaker(secret.as_ref(), now)?;
     match (request.method(), request.uri().path()) {
         // Judged event by event, by the driver.
         (&Method::POST, "/v1/events") => speaker.may_publish(now, &[])?,
-        // It counts for reading alone.
+        // The cookie only allows reading.
         (&Method::PUT, cookie::PATH) => speaker.may_read(now)?,
-        // Frames are judged one by one, and the token may still come with the hello; whoever has no cookie may forget
-        // one.
+        // Frames are judged one by one, and the token may still come with the hello. Anyone may delete their cookie.
         (_, wire::PATH) | (&Method::DELETE, cookie::PATH) => {}
-        // Who only publishes by it need not read.
+        // A client that only publishes needs no right to read.
         (_, "/v1/cloudevents") if only_publishes(request.uri().query()) => speaker.may_publish(now, &[])?,
-        // It holds everything, what tokens hash to as well.
+        // A backup holds everything, including the hashes of tokens.
         (_, "/v1/backup") => speaker.may_administer(now)?,
         (&Method::GET | &Method::HEAD, path) if !path.starts_with("/v1/tokens") => {
             speaker.may_read(now)?;
             if !FILTERED.iter().any(|filtered| path.starts_with(filtered)) {
-                ReadFilter::of(shared, &speaker).is_unlimited(&format!("reading {path}"))?;
+                ReadFilter::of(shared, &speaker).check_unlimited(&format!("reading {path}"))?;
             }
         }
         _ => speaker.may_administer(now)?,
@@ -103,7 +102,7 @@ fn only_publishes(query: Option<&str>) -> bool {
     query.is_some_and(|query| query.split('&').any(|field| field == "follow=false"))
 }
 
-/// The token that a request shows, in one of three ways.
+/// The token that a request presents: in `Authorization`, as a sub-protocol, or in the cookie.
 pub(super) fn token_of(request: &Request) -> Result<Option<Secret>, Denied> {
     let headers = request.headers();
     let text = if let Some(value) = headers.get(header::AUTHORIZATION) {

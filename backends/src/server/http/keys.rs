@@ -38,7 +38,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<
     let fields = Fields::of(&uri, &["after", "limit"])?;
     let read = Read::Keys { after: fields.name("after")?, limit: fields.limit()? };
     let Page::Keys { heads, read_at, more } = shared.port.read(Arc::new(read)).await? else {
-        return Err(other_page());
+        return Err(wrong_page());
     };
     let next = heads.last().filter(|_| more).map(|(key, _)| key.clone());
     let tag = Tag::of(&(&heads, &next));
@@ -75,7 +75,7 @@ pub(super) async fn one(
     filter.admit(&types)?;
     let read = Read::Key { key: key.clone(), after, types, limit: fields.limit()? };
     let Page::Key { mut events, head, read_at, more } = shared.port.read(Arc::new(read)).await? else {
-        return Err(other_page());
+        return Err(wrong_page());
     };
     if head == Version::ZERO {
         return Err(HttpError::not_found(
@@ -91,8 +91,8 @@ pub(super) async fn one(
     Ok(tag.on(json(StatusCode::OK, &OneKey { key, version: head, events, next, position: read_at, position_place })))
 }
 
-/// A store that answers one question with the answer of another is broken, but the server goes on.
-pub(super) fn other_page() -> HttpError {
+/// The error for a store that returns the wrong kind of page. Such a store is broken, but the server keeps running.
+pub(super) fn wrong_page() -> HttpError {
     HttpError::new(
         StatusCode::INTERNAL_SERVER_ERROR,
         "the store answered with something else than was asked",

@@ -1,9 +1,8 @@
 //! The routes. Each answers in JSON; errors are problem details (RFC 9457) with a `help` that says what to do.
-//! `documents/openapi.json` describes them all; a test holds it against this router.
+//! `documents/openapi.json` describes them all, and a test checks it against this router.
 //!
-//! A route only translates. What changes the log or a lane is put to the bus as a connection of its own
-//! ([`Shared::publish`], [`Shared::admin`]); what only reads is asked of the store, so that a flood of questions costs
-//! the bus nothing.
+//! A route only translates. A request that changes the log or a lane goes to the bus as a connection of its own
+//! ([`Shared::publish`], [`Shared::admin`]). A read goes straight to the store, so that a flood of reads does not slow the bus.
 
 mod accept;
 mod backlog;
@@ -63,7 +62,7 @@ use super::{metrics, permit::Permit, shared::Shared, socket};
 /// The read buffer of a WebSocket. Tungstenite's own default of 128 KiB costs 2 GiB at the limit of connections.
 const SOCKET_BUFFER_BYTES: usize = 4 << 10;
 
-/// Every route, as it stands in the answer to an unknown one.
+/// Every route, as listed in the response to an unknown one.
 const ROUTES: &[&str] = &[
     "GET /healthz",
     "GET /readyz",
@@ -143,12 +142,12 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/timers/history", post(timers::history))
         .route("/v1/readers/{types}", get(readers::list))
         .route("/v1/retirements/{types}", put(retirements::retire).delete(retirements::cancel))
-        .route("/v1/tokens", get(tokens::list).post(tokens::make))
+        .route("/v1/tokens", get(tokens::list).post(tokens::create))
         .route("/v1/tokens/{name}", delete(tokens::revoke))
         .route("/v1/personal", get(personal::list).post(personal::declare))
         .route("/v1/forgotten", post(personal::forget))
         .route("/v1/forgotten/{person}", delete(personal::lift))
-        .route("/v1/cookie", put(cookie::keep).delete(cookie::forget))
+        .route("/v1/cookie", put(cookie::set).delete(cookie::clear))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), content::read))
         .route_layer(middleware::from_fn(conditional::tag))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), identify::identify))
@@ -166,14 +165,14 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/try.js", get(documents::script))
         .route("/parked", get(documents::parked_page))
         .route("/parked.js", get(documents::parked_script))
-        // A sender asks before it has anything to show.
+        // A webhook sender makes this request before it has a token to present.
         .route("/v1/events", options(cloudevents::webhook::consent))
         .merge(ungated)
         .merge(bus)
         .fallback(unknown_route)
         .method_not_allowed_fallback(unknown_method)
         .layer(DefaultBodyLimit::max(limits::FRAME_BYTES_MAX))
-        .layer(middleware::from_fn(event_source::invite))
+        .layer(middleware::from_fn(event_source::retry_layer))
         .layer(middleware::from_fn_with_state(Arc::new(browsers::AllowedNames::of(&shared.config)), browsers::admit))
         .with_state(shared)
 }
@@ -219,7 +218,7 @@ async fn open_socket(
 }
 
 async fn unknown_route(uri: Uri, request: Request) -> HttpError {
-    if old_clients::asks(&request) {
+    if old_clients::is_old_client(&request) {
         let help = "open /v1/bus; for clients of the old protocol, start the bus with --old-clients";
         return HttpError::not_found("there is no WebSocket on this path", help);
     }
@@ -232,7 +231,7 @@ async fn unknown_method(method: Method, uri: Uri) -> HttpError {
     HttpError::new(StatusCode::METHOD_NOT_ALLOWED, format!("{} does not take {method}", uri.path()), help)
 }
 
-/// A JSON answer.
+/// A JSON response.
 fn json<T: Serialize + ?Sized>(status: StatusCode, body: &T) -> Response {
     match serde_json::to_vec(body) {
         Ok(body) => {
@@ -243,7 +242,7 @@ fn json<T: Serialize + ?Sized>(status: StatusCode, body: &T) -> Response {
     }
 }
 
-/// The whole body, within the limit and the deadline.
+/// Reads the whole body, within the size limit and the deadline.
 async fn body(shared: &Shared, request: Request) -> Result<Bytes, HttpError> {
     match timeout(shared.config.request_deadline, Bytes::from_request(request, &())).await {
         Ok(Ok(body)) => Ok(body),
@@ -271,7 +270,7 @@ fn name<T: TryFrom<String, Error = NameError>>(text: String) -> Result<T, HttpEr
     T::try_from(text).map_err(|error| HttpError::bad(error.to_string(), "see the path"))
 }
 
-/// What stood in the path.
+/// Unwraps the path's parameters, or fails with 400.
 fn path<T>(path: Result<Path<T>, PathRejection>) -> Result<T, HttpError> {
     path.map(|Path(parts)| parts)
         .map_err(|rejection| HttpError::bad(rejection.body_text(), "percent-encode keys as UTF-8"))

@@ -1,4 +1,4 @@
-//! The way in for clients of the old protocol: a WebSocket on any path outside of `/v1/`.
+//! The entry point for clients of the old protocol: a WebSocket on any path outside of `/v1/`.
 //!
 //! They cannot set a header. So their rights are those of a token in the URL, or of their address. The URL is therefore
 //! never logged or repeated.
@@ -38,7 +38,7 @@ struct Entrance {
     groups: Arc<Groups>,
 }
 
-/// The routes, and the old protocol beside them.
+/// Wraps the routes in a layer that diverts old clients to the old protocol.
 pub(in crate::server) fn beside(routes: Router, shared: &Arc<Shared>, mut config: OldClients) -> Router {
     config.hosts = config.hosts.iter().filter_map(|name| host(name).ok()).collect();
     let old = Router::new()
@@ -48,18 +48,18 @@ pub(in crate::server) fn beside(routes: Router, shared: &Arc<Shared>, mut config
     routes.layer(middleware::from_fn_with_state(old, divert))
 }
 
-/// Whether an old client may have sent this.
-pub(super) fn asks(request: &Request) -> bool {
+/// Whether an old client may have sent this request.
+pub(super) fn is_old_client(request: &Request) -> bool {
     request.method() == Method::GET
         && text(request, header::UPGRADE).eq_ignore_ascii_case("websocket")
         && !request.uri().path().starts_with("/v1/")
 }
 
 async fn divert(State(old): State<Router>, mut request: Request, next: Next) -> Response {
-    if !asks(&request) {
+    if !is_old_client(&request) {
         return next.run(request).await;
     }
-    // Libraries of that time send the bus's own host as their origin. No browser leaves the scheme out.
+    // Old client libraries send the bus's own host as their origin. No browser leaves the scheme out.
     let origin = text(&request, header::ORIGIN);
     if origin == text(&request, header::HOST) && origin != "null" {
         request.headers_mut().remove(header::ORIGIN);
@@ -70,7 +70,7 @@ async fn divert(State(old): State<Router>, mut request: Request, next: Next) -> 
 /// The handshake is made without axum, whose sockets cannot send a message in fragments.
 async fn open(State(entrance): State<Arc<Entrance>>, mut request: Request) -> Result<Response, HttpError> {
     let shared = Arc::clone(&entrance.shared);
-    // Old clients do not try again.
+    // Old clients do not retry, so wait for a recovery to end.
     let _ = timeout(shared.config.request_deadline, shared.phase.wait_until(|phase| *phase != Phase::Recovering)).await;
     running(&shared)?;
     let Some(mut permit) = request.extensions_mut().remove::<Permit>() else { unreachable!("every request has one") };
@@ -83,7 +83,7 @@ async fn open(State(entrance): State<Arc<Entrance>>, mut request: Request) -> Re
             "an old client is refused"
         );
     })?;
-    permit.of_token = shared.access.share(&shared.metrics, &permit.speaker)?;
+    permit.token_share = shared.access.share(&shared.metrics, &permit.speaker)?;
     let response = create_response_with_body(&request, axum::body::Body::empty)
         .map_err(|error| HttpError::bad(error.to_string(), "use a WebSocket library"))?;
     let upgrade = hyper::upgrade::on(&mut request);
@@ -108,9 +108,9 @@ impl Entrance {
         }
         // A proxy may add the header. A cookie is for reading alone, and does not count.
         let has_header = request.headers().contains_key(header::AUTHORIZATION);
-        let shown = if has_header { identify::token_of(request)? } else { token_in(request.uri())? };
-        if shown.is_some() {
-            return Ok(access.speaker(shown.as_ref(), world.clock.now().wall)?);
+        let secret = if has_header { identify::token_of(request)? } else { token_in(request.uri())? };
+        if secret.is_some() {
+            return Ok(access.speaker(secret.as_ref(), world.clock.now().wall)?);
         }
         let Some(name) = permit.peer.and_then(|peer| self.config.token_of(peer.ip())) else {
             let error = "this bus requires a token, and neither the URL has one (/?token=…) nor the address (--old-client-address)";
@@ -131,7 +131,7 @@ impl Entrance {
     }
 }
 
-/// `?token=…`, or a part of the path.
+/// The token in a URL: `?token=…`, or a segment of the path.
 fn token_in(uri: &Uri) -> Result<Option<Secret>, Denied> {
     let mut fields = uri.query().unwrap_or_default().split('&');
     match fields.find_map(|field| field.strip_prefix("token=").or_else(|| field.strip_prefix("access_token="))) {

@@ -23,13 +23,13 @@ use crate::{
     server::shared::Shared,
 };
 
-/// Between two attempts at cleaning, each of which holds commits up for a moment.
+/// The pause between two attempts at cleaning, each of which holds commits up for a moment.
 const CLEANING_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
     let book = book(&shared).await?;
     let rules: Vec<_> = book.rules().collect();
-    // They stand beside the rules, since released clients refuse a rule with a further member.
+    // The prefixes are listed beside the rules, since released clients refuse a rule with an extra field.
     let prefixes: Vec<&str> = book.rules().map(Rule::prefix).collect();
     let forgotten = book.forgotten().count();
     Ok(json(StatusCode::OK, &serde_json::json!({ "personal": rules, "prefixes": prefixes, "forgotten": forgotten })))
@@ -44,12 +44,12 @@ pub(super) async fn declare(
     let change = Change::Declared(parse(&body(&shared, request).await?, help)?);
     checked(&shared, &change).await?;
     let outcome = commit(&shared, permit, &change).await?;
-    // The list is first written now.
+    // This cleans the store, which writes the list outside the store for the first time.
     checked(&shared, &change).await?;
     Ok(json(StatusCode::OK, &outcome))
 }
 
-/// Answers when the files are clean.
+/// Forgets persons, and responds once the store's files are clean.
 pub(super) async fn forget(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -63,22 +63,22 @@ pub(super) async fn forget(
         #[serde(default)]
         dry_run: bool,
     }
-    let asked: Asked = parse(&body(&shared, request).await?, r#"send {"persons": ["user-7"]}"#)?;
-    let change = Change::Forgotten(asked.persons.clone());
-    let mut search = Search::new(checked(&shared, &change).await?, &asked.persons);
+    let input: Asked = parse(&body(&shared, request).await?, r#"send {"persons": ["user-7"]}"#)?;
+    let change = Change::Forgotten(input.persons.clone());
+    let mut search = Search::new(checked(&shared, &change).await?, &input.persons);
     let mut outcome = Outcome::default();
-    if asked.search != Some(false) {
+    if input.search != Some(false) {
         while let Some(query) = search.query() {
             search.take(&shared.port.query(query).await?);
         }
         outcome.found = Some(search.findings());
     }
-    if !asked.dry_run {
+    if !input.dry_run {
         for copies in outcome.found.iter().flat_map(Findings::forgetting_copies) {
             commit(&shared, permit.clone(), &copies).await?;
         }
         outcome = Outcome { found: outcome.found, ..commit(&shared, permit, &change).await? };
-        outcome.not_reached = timeout(shared.config.request_deadline, cleaned(&shared)).await.map_err(|_| {
+        outcome.not_reached = timeout(shared.config.request_deadline, clean_store(&shared)).await.map_err(|_| {
             let detail = "the values are deleted, but the files are not clean yet: a backup or another process still \
                           reads an older state of the store";
             HttpError::new(StatusCode::SERVICE_UNAVAILABLE, detail, "forget again when it has ended")
@@ -110,21 +110,21 @@ async fn book(shared: &Shared) -> Result<Book, HttpError> {
     }
 }
 
-/// The book, if the store can forget and the change can come next. The bus checks it again.
+/// Checks that the store can forget, and that the change is valid, and returns the book. The bus checks the change again.
 async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
-    let refusal = |status, sentence: String| {
-        let (detail, help) = sentence.rsplit_once("; ").unwrap_or((&sentence, "see /openapi.json"));
+    let refusal = |status, message: String| {
+        let (detail, help) = message.rsplit_once("; ").unwrap_or((&message, "see /openapi.json"));
         HttpError::new(status, detail, help)
     };
     match shared.port.clean().await {
         Err(error) if error == Cleaning::unsupported() => {
             return Err(refusal(StatusCode::NOT_IMPLEMENTED, error.to_string()));
         }
-        Err(StoreError::NotAStore(sentence)) => return Err(refusal(StatusCode::INTERNAL_SERVER_ERROR, sentence)),
+        Err(StoreError::NotAStore(message)) => return Err(refusal(StatusCode::INTERNAL_SERVER_ERROR, message)),
         _ => {}
     }
     let book = book(shared).await?;
-    book.check(change).map_err(|sentence| refusal(StatusCode::BAD_REQUEST, sentence))?;
+    book.check(change).map_err(|message| refusal(StatusCode::BAD_REQUEST, message))?;
     Ok(book)
 }
 
@@ -144,7 +144,7 @@ async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result
     Ok(Outcome { position: Some(position), entry, ..Outcome::default() })
 }
 
-async fn cleaned(shared: &Shared) -> Result<Vec<String>, HttpError> {
+async fn clean_store(shared: &Shared) -> Result<Vec<String>, HttpError> {
     let to_error = |error| match error {
         StoreError::NotAStore(why) => {
             let detail = format!("the values are deleted, but the files are not clean: {why}");

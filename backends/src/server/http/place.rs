@@ -1,8 +1,8 @@
 //! A place in the log: a position, and a mark of the event there, such as `17-282144ad42a93843`.
 //!
-//! A position alone does not tell which log it is of: whoever remembers one while a backup takes the store's place goes
-//! on in the midst of other events, or waits for ever behind the end. The mark is the event's checksum, which covers
-//! all of its fields; `0` is the beginning of every log.
+//! A position alone does not identify its log. After a backup replaces the store, a client that remembers one would continue
+//! among other events, or wait for ever beyond the end. The mark is the event's checksum, which covers all of its
+//! fields. The place `0` is the beginning of every log.
 
 use std::sync::Arc;
 
@@ -27,14 +27,14 @@ pub(super) struct Place {
 pub(super) struct OtherLog(String);
 
 impl Place {
-    /// Reads what stood in the field or header of this name.
+    /// Parses the value of the field or header `name`.
     pub(super) fn read(name: &str, text: &str) -> Result<Self, HttpError> {
         let read = match text.split_once('-') {
             None => text.parse().ok().map(|position| Self { position: Position(position), mark: None }),
             Some((position, mark)) => position
                 .parse()
                 .ok()
-                .zip(mark_of(mark))
+                .zip(parse_mark(mark))
                 .map(|(position, mark)| Self { position: Position(position), mark: Some(mark) }),
         };
         read.ok_or_else(|| {
@@ -43,12 +43,12 @@ impl Place {
         })
     }
 
-    /// Whether it says which event it means.
+    /// Whether it has a mark, and so identifies its event.
     pub(super) fn is_marked(self) -> bool {
         self.mark.is_some()
     }
 
-    /// Why the log does not hold it; none if it does. A position alone is held by every log that is long enough.
+    /// Returns why the log does not hold this place, or `None` if it does. Every log that is long enough holds a bare position.
     pub(super) async fn missing_in(self, shared: &Shared) -> Result<Option<OtherLog>, HttpError> {
         let Self { position, mark } = self;
         if position == Position::ZERO {
@@ -65,10 +65,10 @@ impl Place {
     }
 }
 
-/// Sixteen digits in lower case, and nothing else: one text for one place.
-fn mark_of(text: &str) -> Option<u64> {
-    let is_one = text.len() == 16 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    is_one.then(|| u64::from_str_radix(text, 16).ok())?
+/// Parses a mark: exactly sixteen lower-case hex digits, so that each place has only one spelling.
+fn parse_mark(text: &str) -> Option<u64> {
+    let is_valid = text.len() == 16 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    is_valid.then(|| u64::from_str_radix(text, 16).ok())?
 }
 
 impl OtherLog {
@@ -76,19 +76,19 @@ impl OtherLog {
         Self(format!("the log ends at {end}, before the position {position}"))
     }
 
-    /// Some if a page was asked for after a position beyond the log's end.
+    /// Returns `Some` if a page was requested after a position beyond the log's end.
     pub(super) fn of_page(after: Position, end: Position) -> Option<Self> {
         (end < after).then(|| Self::ending_at(end, after))
     }
 
-    /// Tells it in a header. Released clients expect the status 200 for a page after any plain position.
+    /// Reports the problem in a header, because released clients expect status 200 for a page after any plain position.
     pub(super) fn warn(&self, response: &mut Response) {
         if let Ok(reason) = HeaderValue::try_from(self.reason()) {
             response.headers_mut().insert("dacapo-warning", reason);
         }
     }
 
-    /// In a sentence.
+    /// The problem, as a sentence.
     pub(super) fn reason(&self) -> String {
         format!("{}: the log was restored from a backup, or replaced", self.0)
     }
@@ -97,7 +97,7 @@ impl OtherLog {
 impl From<OtherLog> for HttpError {
     fn from(other: OtherLog) -> Self {
         let help = "read the log from its beginning, and rebuild what you built from the former log";
-        Self::new(StatusCode::CONFLICT, other.reason(), help).of_kind("other-log")
+        Self::new(StatusCode::CONFLICT, other.reason(), help).with_kind("other-log")
     }
 }
 

@@ -29,8 +29,8 @@ const HELP: &str = "send one event, an array of events, or {\"events\": […], \
                     an event has id, type, key, source, and may have expectation, correlation, causation, data, \
                     attributes";
 
-/// The fields of an event that is published. The wire ignores others, so that it can grow; here a misspelt
-/// `expectation` would publish over someone else's change.
+/// The fields of a published event. The wire protocol ignores unknown fields, so that it can grow. Here they are
+/// refused, because a misspelt `expectation` would publish over someone else's change.
 const EVENT_FIELDS: &[&str] =
     &["id", "type", "key", "expectation", "correlation", "causation", "source", "data", "attributes"];
 
@@ -69,7 +69,7 @@ impl<'de> Deserialize<'de> for Strict {
 }
 
 impl Batch {
-    /// Its events. Those that name no trace belong to that of the request.
+    /// The batch's events. Those that name no trace of their own join the request's trace.
     fn events(self, headers: &HeaderMap) -> Vec<NewEvent> {
         let trace = trace_of(headers);
         let in_trace = |Strict(event): Strict| NewEvent { attributes: event.attributes.caused_by(&trace), ..event };
@@ -92,8 +92,7 @@ fn decode(text: &[u8]) -> Result<Batch, HttpError> {
     }
 }
 
-/// What `POST /v1/events` makes of a request with these headers and this body, without a bus: the events, or why there
-/// are none.
+/// Parses a request as `POST /v1/events` would, without a bus. Returns the events, or the reason for refusing them.
 pub fn understood(headers: &[(&str, &str)], body: &[u8]) -> Result<Vec<NewEvent>, String> {
     let named =
         |(name, value): &(&str, &str)| Some((HeaderName::try_from(*name).ok()?, HeaderValue::try_from(*value).ok()?));
@@ -115,7 +114,7 @@ fn drafts(mode: Incoming, headers: &HeaderMap, body: &[u8]) -> Result<Vec<Draft>
     Ok(drafts)
 }
 
-/// One receipt for each event. All events of a batch bear the same status, and so does the answer.
+/// Publishes a batch, and responds with one receipt for each event. All receipts, and the response, have the same status.
 pub(super) async fn publish(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -130,7 +129,7 @@ pub(super) async fn publish(
     let headers = request.headers().clone();
     let incoming = Incoming::of(&headers)?;
     let text = body(&shared, request).await?;
-    // Not a running number: what a simulator draws for this request must not depend on the others.
+    // A digest, not a counter, so that the simulator's random choices for this request do not depend on other requests.
     let request_of = |events: &[NewEvent]| digest_of(0, &events.first().map(|event| &event.id));
     let answer = if let Some(mode) = incoming {
         let drafts = drafts(mode, &headers, &text)?;
@@ -174,8 +173,8 @@ pub(super) async fn publish(
 
 const PREFERENCE_APPLIED: HeaderName = HeaderName::from_static("preference-applied");
 
-/// Whether only the status matters to the sender, and if so, whether it is told that this was heeded. Knative's brokers
-/// say `reply`: they take a body for an event that answers theirs, and what is no event for a failure.
+/// `Some` if the sender wants only the status. The flag says whether to send `Preference-Applied`. Knative's brokers
+/// prefer `reply`: they treat a body as a reply event, and a body that is no event as a failure.
 fn wants_no_receipts(headers: &HeaderMap) -> Option<bool> {
     let values = headers.get_all("prefer").iter().filter_map(|value| value.to_str().ok());
     let preferences: Vec<String> = values
@@ -201,7 +200,7 @@ fn trace_of(headers: &HeaderMap) -> Attributes {
     with(trace, BAGGAGE, text(BAGGAGE))
 }
 
-/// A header that can be no attribute is no reason to refuse an event.
+/// Adds an attribute. An invalid value is ignored, since a bad header is no reason to refuse an event.
 fn with(attributes: Attributes, name: &str, value: Option<String>) -> Attributes {
     let more = value.and_then(|value| attributes.clone().with(name, &value).ok());
     more.unwrap_or(attributes)

@@ -1,4 +1,4 @@
-//! `GET /v1/readers/{types}`: who takes, reads and emits some types.
+//! `GET /v1/readers/{types}`: lists who takes, reads and emits the event types that match a pattern.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -17,10 +17,10 @@ use dacapo_core::{
 };
 use serde::Serialize;
 
-use super::{HttpError, Permit, fields::Fields, json, keys::other_page, name, path, services::Parts};
+use super::{HttpError, Permit, fields::Fields, json, keys::wrong_page, name, path, services::Parts};
 use crate::server::shared::Shared;
 
-/// Pages that are read for one lag, and for the types that a pattern stands for.
+/// At most this many pages are read to count one lag, or to find the types that match a pattern.
 const PAGES_MAX: usize = 10;
 
 #[derive(Serialize)]
@@ -28,7 +28,7 @@ struct Readers {
     types: BTreeSet<EventType>,
     takers: Vec<Taker>,
     reads: Vec<Reader>,
-    /// Limited tokens that may read them, and have not.
+    /// The limited tokens that may read these types, but never have.
     unused_tokens: Vec<TokenName>,
     emitters: BTreeSet<Source>,
     retirements: Vec<Retirement>,
@@ -43,7 +43,7 @@ struct Taker {
     event_type: EventType,
     #[serde(flatten)]
     lag: Lag,
-    /// Of its last completion.
+    /// The time of its last completion.
     time: Option<WallTime>,
 }
 
@@ -59,7 +59,7 @@ struct Reader {
 struct Lag {
     #[serde(rename = "lag")]
     events: usize,
-    /// Counting has stopped.
+    /// Whether counting stopped at its limit.
     more: bool,
     #[serde(skip)]
     first: Option<Position>,
@@ -117,9 +117,9 @@ pub(super) async fn list(
 
 /// The services that take one of these types.
 pub(super) async fn takers(shared: &Arc<Shared>, permit: Permit, pattern: &Glob) -> Result<Vec<String>, HttpError> {
-    let is_meant = |it: &Taken| fits(pattern, &it.event_type) || it.event_type.as_str() == EVERY_TYPE;
+    let is_match = |it: &Taken| fits(pattern, &it.event_type) || it.event_type.as_str() == EVERY_TYPE;
     let services = services(shared, permit).await?;
-    Ok(services.iter().filter(|it| it.types.iter().any(is_meant)).map(|it| it.name.to_string()).collect())
+    Ok(services.iter().filter(|it| it.types.iter().any(is_match)).map(|it| it.name.to_string()).collect())
 }
 
 fn fits(pattern: &Glob, event_type: &EventType) -> bool {
@@ -130,7 +130,7 @@ async fn services(shared: &Arc<Shared>, permit: Permit) -> Result<Vec<ServiceSta
     match shared.admin(permit, Admin::Services).await? {
         AdminAnswer::Services(services) => Ok(services),
         AdminAnswer::Error(error) => Err(error.into()),
-        _ => Err(other_page()),
+        _ => Err(wrong_page()),
     }
 }
 
@@ -158,7 +158,7 @@ async fn taker(shared: &Shared, service: &ServiceStatus, event_type: &EventType)
     let types = vec![Taken { event_type: event_type.clone(), since }];
     let read = |after| Read::Undone { service: service.name.clone(), after, types: types.clone(), limit: 0 };
     let lag = lag(shared, if service.lanes_behind == 0 { service.frontier } else { since }, read).await?;
-    // It has worked last among the newest events, or where its lag begins.
+    // Its last completion is among the newest events, or just before where its lag begins.
     let mut events = newest(shared, event_type, None).await?.events;
     if lag.first.is_some() {
         events.extend(newest(shared, event_type, lag.first).await?.events);
@@ -177,7 +177,7 @@ async fn lag(shared: &Shared, mut after: Position, read: impl Fn(Position) -> Re
                 (events.len(), events.first().map(|it| it.event.position), through, more)
             }
             Page::Log { events, through, more } => (events.len(), None, through, more),
-            _ => return Err(other_page()),
+            _ => return Err(wrong_page()),
         };
         (lag, after) = (Lag { events: lag.events + count, more, first: lag.first.or(first) }, through);
         if !more {

@@ -1,4 +1,4 @@
-//! `/v1/retirements/{types}`: retiring types, and taking that back.
+//! `/v1/retirements/{types}`: retires event types, and cancels a retirement.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use dacapo_core::{
 };
 use serde::Deserialize;
 
-use super::{HttpError, Permit, body, name, parse, path, readers::takers, services::Parts, tokens::ask};
+use super::{HttpError, Permit, body, name, parse, path, readers::takers, services::Parts, tokens::append};
 use crate::server::shared::Shared;
 
 const HELP: &str = r#"send {"on": "2027-03-01T00:00:00Z"}, and if you like "migration": a URL, and "force": true"#;
 
-/// It goes into a header of each event in binary mode.
+/// The length limit of the migration URL, which goes into a header of each event in binary mode.
 const MIGRATION_BYTES_MAX: usize = 1_024;
 
 pub(super) async fn retire(
@@ -66,7 +66,7 @@ pub(super) async fn retire(
         return Err(HttpError::new(StatusCode::CONFLICT, error, "move these services first, or force it (--force)"));
     }
     let event = Retirements::change(&types, Some(on), migration.as_deref(), permit.speaker.name());
-    ask(&shared, permit, event).await
+    append(&shared, permit, event).await
 }
 
 pub(super) async fn cancel(
@@ -82,5 +82,5 @@ pub(super) async fn cancel(
         ));
     }
     let event = Retirements::change(&types, None, None, permit.speaker.name());
-    ask(&shared, permit, event).await
+    append(&shared, permit, event).await
 }

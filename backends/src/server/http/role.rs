@@ -1,4 +1,4 @@
-//! What a server answers in which phase: `/readyz`, and the gate before the routes, which leads writers to the leader.
+//! What a server answers in each phase: `/readyz`, and the gate in front of the routes, which redirects writers to the leader.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::{
 /// With this header a bus of a cluster answers only once it shows that position.
 const MIN_POSITION: &str = "dacapo-min-position";
 
-/// Lets a request in while the bus runs, and not while the process is stopped.
+/// Middleware that admits a request if the server's phase allows it. It waits while the hooks pause the process.
 pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
     shared.pause().await;
     let is_read = only_reads(&request);
@@ -29,9 +29,9 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
         if let Some(leader) = wait_for_a_leader(&shared, node, is_read).await {
             return redirect(&leader, request.uri());
         }
-    } else if event_source::asks(&request) {
+    } else if event_source::is_requested(&request) {
         let recovered = shared.phase.wait_until(|phase| *phase != Phase::Recovering);
-        // In vain, if it takes longer; then it is told to come again.
+        // If the recovery takes longer, the client is asked to retry.
         let _ = timeout(shared.config.request_deadline, recovered).await;
     }
     if !shared.may_trust_tokens().await {
@@ -43,7 +43,7 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
                 Ok(position) => catch_up(&shared, position).await,
                 Err(error) => Err(error),
             }
-        } else if is_last_step_of_follower(&shared, &request) {
+        } else if is_follower_catching_up(&shared, &request) {
             Ok(())
         } else {
             running(&shared)
@@ -56,8 +56,8 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
     response
 }
 
-/// Whether a follower asks a bus that is shutting down, and lets it catch up.
-fn is_last_step_of_follower(shared: &Shared, request: &Request) -> bool {
+/// Whether this is a follower's request to a bus that is shutting down and waiting for it to catch up.
+fn is_follower_catching_up(shared: &Shared, request: &Request) -> bool {
     request.uri().path() == backup::CHANGES && shared.phase() == Phase::Closing && shared.has_followers()
 }
 
@@ -77,7 +77,7 @@ pub(super) fn running(shared: &Shared) -> Result<(), HttpError> {
     Err(HttpError::unavailable(reason))
 }
 
-/// A standby or a deposed bus is behind the leader: it must not say that the log lacks what a client was told there.
+/// Waits until this bus shows `position`. A standby or deposed bus lags, and must not deny what the leader told a client.
 pub(super) async fn catch_up(shared: &Shared, position: Position) -> Result<(), HttpError> {
     match shared.node() {
         Some(node) if !node.catch_up(position).await => {
@@ -116,13 +116,13 @@ pub(super) async fn ready(State(shared): State<Arc<Shared>>, uri: Uri) -> Result
 /// Why this bus could not take over.
 fn problem(node: &Node) -> Option<String> {
     match node.role.get() {
-        Role::Halted(sentence) => Some(sentence),
+        Role::Halted(message) => Some(message),
         _ => node.knowledge.get().problem,
     }
 }
 
-/// Holds a request for the time of a takeover, so that nobody is sent to a leader that has fallen silent. Tells the
-/// leader, if the request belongs there.
+/// Holds a request during a takeover, so that nobody is sent to a leader that has fallen silent. Returns the leader's
+/// address if the request must be redirected.
 async fn wait_for_a_leader(shared: &Shared, node: &Node, is_read: bool) -> Option<String> {
     let is_answered_here = |phase: &Phase| *phase != Phase::Recovering && (is_read || *phase != Phase::Standby);
     let settled = async {
@@ -139,16 +139,16 @@ async fn wait_for_a_leader(shared: &Shared, node: &Node, is_read: bool) -> Optio
 }
 
 fn redirect(leader: &str, uri: &Uri) -> Response {
-    let there = format!("{leader}{}", uri.path_and_query().map_or("/", PathAndQuery::as_str));
-    let Ok(location) = HeaderValue::from_str(&there) else {
+    let url = format!("{leader}{}", uri.path_and_query().map_or("/", PathAndQuery::as_str));
+    let Ok(location) = HeaderValue::from_str(&url) else {
         return HttpError::unavailable(format!("the leader's address {leader:?} is no URL")).into_response();
     };
     let help = format!("send the same request to the leader, {leader}");
-    let problem = HttpError::new(StatusCode::TEMPORARY_REDIRECT, "this bus stands by", help).of_kind("standby");
+    let problem = HttpError::new(StatusCode::TEMPORARY_REDIRECT, "this bus stands by", help).with_kind("standby");
     ([(header::LOCATION, location)], problem).into_response()
 }
 
-/// Whether a standby answers it. New routes are the leader's by default.
+/// Whether a standby may answer the request. New routes go to the leader by default.
 fn only_reads(request: &Request) -> bool {
     match (request.method(), request.uri().path()) {
         (_, cookie::PATH) => true,

@@ -1,4 +1,4 @@
-//! `/v1/services`: services, their lanes, and what an administrator may do to them. All of it is asked of the bus.
+//! `/v1/services`: services, their lanes, and what an administrator may do to them. All requests go to the bus.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     HttpError, Permit, body,
-    fields::{Fields, of_number},
+    fields::{Fields, parse_u64},
     json,
-    keys::other_page,
+    keys::wrong_page,
     name, parse, path,
 };
 use crate::server::shared::Shared;
@@ -37,7 +37,7 @@ pub(super) async fn list(
     ask(&shared, permit, Admin::Services, 0).await
 }
 
-/// A service's lanes, in memory or behind.
+/// A service's lanes that are in memory or lag behind.
 pub(super) async fn lanes(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -82,7 +82,7 @@ pub(super) async fn resume(
     Fields::of(&uri, &[])?;
     let resumed = ask(&shared, permit, Admin::Resume { service: name(path(service)?)? }, 0).await?;
     if let Some(node) = shared.node() {
-        node.end_doubt().await;
+        node.confirm_log().await;
     }
     Ok(resumed)
 }
@@ -96,7 +96,7 @@ pub(super) async fn skip_unreadable(
 ) -> Result<Response, HttpError> {
     let (service, key, position) = event_of(event, &uri)?;
     let read = Read::Log { after: Position(position.0.saturating_sub(1)), types: Vec::new(), limit: 1 };
-    let Page::Log { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(other_page()) };
+    let Page::Log { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(wrong_page()) };
     if !events.iter().any(|event| event.position == position && event.key == key) {
         let message = format!("{key} has no event at position {position}");
         let help = "take the position from the service's error".to_owned();
@@ -116,7 +116,7 @@ pub(super) async fn types(
     ask(&shared, permit, Admin::Types { service: name(path(service)?)? }, 0).await
 }
 
-/// Changes single types of a service.
+/// Adds or gives up individual types of a service.
 pub(super) async fn edit_types(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -167,9 +167,10 @@ pub(super) fn event_of(
 ) -> Result<(ServiceName, Key, Position), HttpError> {
     Fields::of(uri, &[])?;
     let (service, key, position) = path(parts)?;
-    Ok((name(service)?, name(key)?, Position(of_number("position", &position)?)))
+    Ok((name(service)?, name(key)?, Position(parse_u64("position", &position)?)))
 }
 
+/// Sends a request to the bus, and converts its answer to a response. `limit` is the page size for lanes.
 pub(super) async fn ask(
     shared: &Arc<Shared>,
     permit: Permit,
@@ -201,7 +202,7 @@ pub(super) async fn ask(
         }
         AdminAnswer::Types(types) => Ok(json(StatusCode::OK, &types)),
         AdminAnswer::Lane(_) | AdminAnswer::Waiting(_) | AdminAnswer::Call(_) | AdminAnswer::Outlook(_) => {
-            Err(other_page())
+            Err(wrong_page())
         }
         AdminAnswer::Error(error) => Err(error.into()),
     }

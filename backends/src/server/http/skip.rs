@@ -1,10 +1,10 @@
-//! `skip` of a parked lane's first event, or of a call.
+//! The `skip` routes, which skip a parked lane's first event, or give up a call.
 //!
 //! A call that is given up is never made, so a request that comes twice must not reach the next call:
 //!
 //! * A skip that names its call gives up that call or none.
-//! * One that names only the key stands for the key's first call, unless the call before that was given up. Then it cannot be
-//!   told from a repeat, and is refused. The store decides this, so it holds after any time, and with another bus.
+//! * A skip that names only the key means the key's first call. If the call before that was given up, the skip could be a
+//!   repeat, and is refused. The store decides this, so it holds after any delay, and on another bus.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use dacapo_core::{
 
 use super::{
     HttpError, Permit,
-    keys::other_page,
+    keys::wrong_page,
     services::{Parts, ask, event_of, lane_of},
 };
 use crate::server::shared::Shared;
@@ -31,7 +31,7 @@ use crate::server::shared::Shared;
 /// The last position that a store can hold.
 const END_OF_LOG: Position = Position(u64::MAX >> 1);
 
-/// Passes over a parked lane's first event for ever, or gives up the first call of a courier's lane.
+/// Skips a parked lane's first event for ever, or gives up the first call of a courier's lane.
 pub(super) async fn first(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -67,7 +67,7 @@ pub(super) async fn named(
     ask(&shared, permit, Admin::SkipCall { service, key, position }, 0).await
 }
 
-/// What the service takes; none if it is no courier.
+/// The types that the service takes. `None` if it is not a courier.
 async fn types_of_courier(
     shared: &Arc<Shared>,
     permit: &Permit,
@@ -80,7 +80,7 @@ async fn types_of_courier(
     let types = match shared.admin(permit.clone(), Admin::Lane { service: service.clone(), key: key.clone() }).await? {
         AdminAnswer::Lane(facts) => facts.types,
         AdminAnswer::Error(error) => return Err(error.into()),
-        _ => return Err(other_page()),
+        _ => return Err(wrong_page()),
     };
     let calls = EventType::of(format!("{CALL_REQUESTED}{service}"));
     let is_courier = types.iter().any(|taken| taken.event_type == calls);
@@ -95,7 +95,7 @@ async fn first_call(
 ) -> Result<UnhandledEvent, HttpError> {
     let service = courier.clone();
     let read = Read::Lane { service, key: key.clone(), after: Version::ZERO, through: END_OF_LOG, types, limit: 1 };
-    let Page::Undone { mut events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(other_page()) };
+    let Page::Undone { mut events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(wrong_page()) };
     events.pop().ok_or_else(|| {
         HttpError::not_found(
             format!("{courier} has no call of {key} to give up"),
@@ -112,9 +112,9 @@ async fn given_up_before(
 ) -> Result<Option<Position>, HttpError> {
     let Some(after) = call.previous.0.checked_sub(1) else { return Ok(None) };
     let read = Read::Key { key: call.event.key.clone(), after: Version(after), types: Vec::new(), limit: 1 };
-    let Page::Key { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(other_page()) };
+    let Page::Key { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(wrong_page()) };
     for completion in shared.port.completions(events.iter().map(|event| event.position).collect()).await? {
-        // What a fork or a join has passed over names that as its instance.
+        // A completion that a fork or a join has skipped has an instance, and does not count.
         if completion.service == *courier && completion.ended == Ended::Skipped && completion.instance.is_none() {
             return Ok(Some(completion.position));
         }

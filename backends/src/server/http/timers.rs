@@ -1,6 +1,6 @@
-//! `POST /v1/timers/history`: the events that set and end timers, from which an administrator folds those that wait.
+//! `POST /v1/timers/history`: the events that set and end timers, from which a client computes the waiting timers.
 //!
-//! `GET /v1/events` would note the administrator as a reader of the timers' types, and may refuse those that are retired.
+//! `GET /v1/events` would record the administrator as a reader of the timers' types, and may refuse those that are retired.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ struct HistoryQuery {
 #[derive(Serialize)]
 struct History {
     events: Vec<Arc<Event>>,
-    /// The cursor to go on from, also when the log has grown.
+    /// The cursor to continue from, even after the log has grown.
     through: Position,
     more: bool,
 }

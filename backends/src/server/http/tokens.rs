@@ -1,4 +1,4 @@
-//! `/v1/tokens`: making, listing and revoking bearer tokens. The bus never receives a secret: the client draws it, and
+//! `/v1/tokens`: creates, lists and revokes bearer tokens. The bus never receives a secret: the client generates it, and
 //! sends its hash.
 
 use std::sync::Arc;
@@ -54,8 +54,8 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Response {
     json(StatusCode::OK, &Tokens { tokens: tokens.collect() })
 }
 
-/// Makes one.
-pub(super) async fn make(
+/// Creates a token.
+pub(super) async fn create(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
     request: Request,
@@ -80,22 +80,22 @@ pub(super) async fn make(
     let by = permit.speaker.name().map(ToString::to_string);
     let event = {
         let book = shared.access.book();
-        let former = book.get(&name);
-        if former.is_some_and(|token| !token.revoked) {
+        let existing = book.get(&name);
+        if existing.is_some_and(|token| !token.revoked) {
             let error = format!("a token named {name} already exists");
             return Err(HttpError::new(StatusCode::CONFLICT, error, "revoke it first, or choose another name"));
         }
-        if former.is_none() && book.len() >= TOKENS_MAX {
+        if existing.is_none() && book.len() >= TOKENS_MAX {
             let error = format!("there are {TOKENS_MAX} names of tokens, which is the limit");
             return Err(HttpError::new(StatusCode::TOO_MANY_REQUESTS, error, "reuse the name of a revoked one"));
         }
-        let head = former.map_or(Version::ZERO, |token| token.version);
+        let head = existing.map_or(Version::ZERO, |token| token.version);
         access::granted(&name, hash, rights, expires, by, head)
     };
-    ask(&shared, permit, event).await
+    append(&shared, permit, event).await
 }
 
-/// Revokes one: with the answer it counts no more.
+/// Revokes a token. It is invalid everywhere by the time of the response.
 pub(super) async fn revoke(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -107,7 +107,7 @@ pub(super) async fn revoke(
     let token = known.ok_or_else(|| {
         HttpError::not_found(format!("there is no valid token {wanted}"), "GET /v1/tokens lists them")
     })?;
-    let answer = ask(&shared, permit, access::revoked(&token, by)).await?;
+    let answer = append(&shared, permit, access::revoked(&token, by)).await?;
     if !shared.outwait_standbys().await {
         let detail = "the token is revoked, but this bus lost the lead before it could tell the standbys";
         return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, detail, "it is invalid once a bus leads again"));
@@ -116,7 +116,7 @@ pub(super) async fn revoke(
 }
 
 /// Puts an event of the bus's own into the log.
-pub(super) async fn ask(shared: &Arc<Shared>, permit: Permit, event: SystemEvent) -> Result<Response, HttpError> {
+pub(super) async fn append(shared: &Arc<Shared>, permit: Permit, event: SystemEvent) -> Result<Response, HttpError> {
     #[derive(Serialize)]
     struct Done {
         position: Position,

@@ -7,7 +7,7 @@ use dacapo_core::{
 
 pub(super) use dacapo_core::calendar::rfc3339_micros as show;
 
-/// Reads a time; none if it is neither. Readers of CloudEvents refuse the shorter forms that people type.
+/// Parses a time in one of those two forms. Readers of CloudEvents refuse the shorter forms that people type.
 pub(in crate::server) fn parse(text: &str) -> Option<WallTime> {
     calendar::parse(text).filter(|it| it.form != TimeForm::Relaxed).map(|it| it.time)
 }

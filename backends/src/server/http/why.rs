@@ -1,7 +1,7 @@
-//! `GET /v1/why`: what waits. `GET /v1/services/{service}/lanes/{key}/why`: why a lane does not go on.
+//! `GET /v1/why` shows what is waiting. `GET /v1/services/{service}/lanes/{key}/why` explains why a lane is not advancing.
 //!
-//! The bus is asked first and the store after it, so that the store's answer is at least as new. What changes in
-//! between makes an answer that is true a moment later.
+//! The bus is queried first and the store after it, so that the store's answer is at least as new. If something changes
+//! in between, the response describes the slightly later state.
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ use dacapo_core::{
     why::{self, Ground},
 };
 
-use super::{HttpError, Permit, fields::Fields, json, keys::other_page, name, path};
+use super::{HttpError, Permit, fields::Fields, json, keys::wrong_page, name, path};
 use crate::{
     overview::{KeyOverview, Log, Overview, timers_of_key},
     server::shared::Shared,
 };
 
-/// Services whose oldest event an overview explains. Each takes four questions to the bus and two to the store.
+/// An overview explains the oldest event of at most this many services. Each takes four bus requests and two store reads.
 const EXPLAINED_MAX: usize = 64;
 
 pub(super) async fn overview(
@@ -33,7 +33,7 @@ pub(super) async fn overview(
     uri: Uri,
 ) -> Result<Response, HttpError> {
     Fields::of(&uri, &[])?;
-    let AdminAnswer::Waiting(facts) = ask(&shared, &permit, Admin::Waiting).await? else { return Err(other_page()) };
+    let AdminAnswer::Waiting(facts) = ask(&shared, &permit, Admin::Waiting).await? else { return Err(wrong_page()) };
     let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
     let log = &mut Log::Port(&*shared.port);
     let overview = Overview::read(log, &facts, &shared.sightings.get(), end, now).await?;
@@ -84,7 +84,7 @@ async fn explain(
     let (AdminAnswer::Lane(facts), AdminAnswer::Call(call), AdminAnswer::Outlook(outlook), AdminAnswer::Types(types)) =
         answers
     else {
-        return Err(other_page());
+        return Err(wrong_page());
     };
     let look_up = LookUp { heads: vec![key.clone()], ..LookUp::default() };
     let mut found = shared.port.look_up(Arc::new(look_up)).await?;
@@ -96,7 +96,7 @@ async fn explain(
         page = shared.port.read(Arc::clone(&read)).await?;
     }
     if !matches!(page, Page::Undone { .. }) {
-        return Err(other_page());
+        return Err(wrong_page());
     }
     let ground = Ground::of(head, found.read_at, page);
     let mut lane = why::explain_with_types(&facts, &ground, &types);

@@ -2,8 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counts by size. Reading it while it is written to gives buckets of slightly different moments, which Prometheus
-/// bears.
+/// A lock-free histogram. A concurrent read may see buckets from slightly different moments, which Prometheus tolerates.
 #[derive(Debug)]
 pub(in crate::server) struct Histogram {
     /// Upper bounds, inclusive, ascending.
@@ -26,7 +25,7 @@ impl Histogram {
         self.sum.fetch_add(size, Ordering::Relaxed);
     }
 
-    /// Each bound with how many were at most so large, then how many there were, then their sum.
+    /// Returns each bound with its cumulative count, the total count, and the sum of all values.
     pub(super) fn read(&self) -> (Vec<(u64, u64)>, u64, u64) {
         let mut count = 0;
         let mut cumulated = Vec::with_capacity(self.bounds.len());

@@ -19,16 +19,16 @@ use dacapo_core::{
 use histogram::Histogram;
 pub(super) use text::text;
 
-/// Events in a commit: powers of four up to the limit of a commit.
+/// The buckets for the events in a commit: powers of four up to the limit of a commit.
 const COMMIT_EVENTS: &[u64] = &[0, 1, 4, 16, 64, 256, 1_024];
 
-/// Microseconds, from a disk with a cache that survives a power cut to one that is about to fail.
+/// The buckets for a commit's microseconds: from a disk with a power-safe cache to one that is about to fail.
 const COMMIT_US: &[u64] = &[
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     10_000_000,
 ];
 
-/// The system events that are counted: what an operator wants to hear of.
+/// The system events that are counted, because they matter to an operator.
 const SYSTEM_EVENTS: [&str; 6] = ["$Fenced", "$OwnerLeft", "$Parked", "$Retried", "$Skipped", "$TypesChanged"];
 
 /// A number that only grows.
@@ -45,7 +45,7 @@ impl Counter {
     }
 }
 
-/// Kept by the driver and the connections.
+/// The counters, which the driver and the connections update.
 #[derive(Debug)]
 pub(super) struct Metrics {
     pub(super) restarts: Counter,
@@ -60,7 +60,7 @@ pub(super) struct Metrics {
     frames_received: Counter,
     publishes: Counter,
     commits_failed: Counter,
-    /// When the commit under way was handed to the store; there is one at a time.
+    /// When the commit in flight was handed to the store. There is only one at a time.
     commit_since: AtomicU64,
     commit_events: Histogram,
     commit_us: Histogram,
@@ -121,12 +121,12 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// A commit is handed to the store.
+    /// Records that a commit was handed to the store.
     pub(super) fn submitted(&self, now: Timestamp) {
         self.commit_since.store(now.0, Ordering::Relaxed);
     }
 
-    /// It is durable.
+    /// Records that a commit has become durable.
     pub(super) fn committed(&self, commit: &Commit, now: Timestamp) {
         let since = Timestamp(self.commit_since.load(Ordering::Relaxed));
         self.commit_us.observe(now.since(since).as_micros() as u64);

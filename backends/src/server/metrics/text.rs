@@ -1,4 +1,4 @@
-//! Writing the page: what was counted, and how the services are doing.
+//! Writes the `/metrics` page: the counters, and the state of the process, the cluster and the services.
 
 use std::sync::Arc;
 
@@ -24,22 +24,22 @@ pub(in crate::server) async fn text(shared: &Arc<Shared>, permit: Permit) -> Str
         Phase::Recovering | Phase::Standby | Phase::Full | Phase::Closing | Phase::Dead => (Vec::new(), None),
     };
     let mut page = MetricsPage::new();
-    of_process(shared, &mut page);
+    write_process(shared, &mut page);
     if let Some(node) = shared.node() {
-        of_cluster(shared, node, &mut page);
+        write_cluster(shared, node, &mut page);
     }
-    of_bus(&shared.metrics, &mut page);
+    write_bus(&shared.metrics, &mut page);
     let spans_lost = shared.metrics.spans_dropped.get() + shared.config.spans.as_ref().map_or(0, Spans::lost);
     let help = "Spans that are lost: too many waited for the collector, or it refused them.";
     page.counter("dacapo_spans_dropped_total", help, spans_lost);
-    of_services(shared, &services, &mut page);
+    write_services(shared, &services, &mut page);
     if let Some(overview) = &overview {
         waiting::write(overview, &mut page);
     }
     page.into_text()
 }
 
-fn of_process(shared: &Shared, page: &mut MetricsPage) {
+fn write_process(shared: &Shared, page: &mut MetricsPage) {
     page.header("dacapo_build_info", "Always 1; the label tells the version.", "gauge");
     page.labelled("dacapo_build_info", "version", dacapo_core::RELEASE, 1);
     let (ready, term) = match shared.phase() {
@@ -78,7 +78,7 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
     }
 }
 
-fn of_cluster(shared: &Shared, node: &Node, page: &mut MetricsPage) {
+fn write_cluster(shared: &Shared, node: &Node, page: &mut MetricsPage) {
     let (role, knowledge) = (node.role.get(), node.knowledge.get());
     page.header("dacapo_role", "1 for the role of this bus; halted means that the database has lost commits.", "gauge");
     page.labelled("dacapo_role", "role", "leader", u64::from(matches!(role, Role::Leader(_))));
@@ -105,7 +105,7 @@ fn of_cluster(shared: &Shared, node: &Node, page: &mut MetricsPage) {
     }
 }
 
-fn of_bus(metrics: &Metrics, page: &mut MetricsPage) {
+fn write_bus(metrics: &Metrics, page: &mut MetricsPage) {
     for (name, help, counter) in [
         ("dacapo_restarts_total", "Times that the bus stopped and recovered.", &metrics.restarts),
         ("dacapo_publishes_total", "Batches that were sent to be published.", &metrics.publishes),
@@ -162,10 +162,10 @@ fn of_bus(metrics: &Metrics, page: &mut MetricsPage) {
     histogram(page, "dacapo_commit_duration_seconds", help, &metrics.commit_us, 1_000_000);
 }
 
-/// What is told of each service.
+/// Computes one metric of a service.
 type Figure<'a> = &'a dyn Fn(&ServiceStatus) -> u64;
 
-fn of_services(shared: &Shared, services: &[ServiceStatus], page: &mut MetricsPage) {
+fn write_services(shared: &Shared, services: &[ServiceStatus], page: &mut MetricsPage) {
     let end = shared.position.get();
     let connected = |service: &ServiceStatus| service.instances.iter().filter(|it| it.connected).count() as u64;
     let ready = |service: &ServiceStatus| service.instances.iter().filter(|it| it.connected && it.ready).count() as u64;
@@ -208,7 +208,7 @@ fn of_services(shared: &Shared, services: &[ServiceStatus], page: &mut MetricsPa
     }
 }
 
-/// Where the system tells it as Linux does.
+/// The process's resident memory. `None` on a system without Linux's `/proc`.
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -216,7 +216,7 @@ fn resident_bytes() -> Option<u64> {
     Some(kib << 10)
 }
 
-/// Writes a histogram of whole numbers, told in a unit of which `per` of them make one.
+/// Writes a histogram, with its values divided by `per` to convert their unit.
 fn histogram(page: &mut MetricsPage, name: &str, help: &str, histogram: &Histogram, per: u64) {
     page.header(name, help, "histogram");
     let ((buckets, count, sum), bucket) = (histogram.read(), format!("{name}_bucket"));

@@ -11,13 +11,13 @@ use crate::{
 };
 use dacapo_http::MetricsPage;
 
-/// Half of Prometheus's default for a scrape: a store that hangs must not take the other metrics with it.
+/// Half of Prometheus's default scrape timeout, so that a store that hangs does not cost the other metrics too.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// What is told of each service.
+/// Computes one metric of a service.
 type Figure<'a> = &'a dyn Fn(&ServiceOverview) -> u64;
 
-/// The overview; none if the bus or its store does not answer in time.
+/// Reads the overview. Returns `None` if the bus or its store does not answer in time.
 pub(super) async fn read(shared: &Arc<Shared>, permit: Permit) -> Option<Overview> {
     let reading = async {
         let Ok(AdminAnswer::Waiting(facts)) = shared.admin(permit, Admin::Waiting).await else { return None };

@@ -1,7 +1,7 @@
-//! The clients of one type, as one instance of a service. A machine without IO.
+//! Presents the old clients of one type to the bus as one instance of a service. It is a state machine without IO.
 //!
-//! An acknowledgement completes a delivery. A delivery that its client ignores stays open while that holds nothing up.
-//! Then it is completed, so that later events come, and [`Members`] keeps it for the next client.
+//! An acknowledgement completes a delivery. A delivery that its client ignores stays open as long as it blocks nothing.
+//! Otherwise it is completed, so that later events can come, and [`Members`] keeps the event for the next client.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -18,23 +18,23 @@ use dacapo_core::{
 };
 
 use super::{
-    members::{Client, Members, PATIENCE},
+    members::{ACK_TIMEOUT, Client, Members},
     messages::Types,
 };
 
 /// The name of every group's instance.
 const INSTANCE: &str = "old-clients";
 
-/// How often time is looked at, and how long it takes to connect again after a failure.
+/// How often time-outs are checked, and the delay before reconnecting after a failure.
 const TICK: Duration = Duration::from_millis(100);
 
 /// How often the bus is asked whether more is pending, while a registration waits for that.
-const ASK_EVERY: Duration = Duration::from_millis(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
-/// A registration waits no longer after the last pending event: the rest may be parked, or with another instance.
-const QUIET: Duration = PATIENCE.saturating_mul(2);
+/// A registration waits at most this long after the last pending event. The rest may be parked, or with another instance.
+const QUIET: Duration = ACK_TIMEOUT.saturating_mul(2);
 
-/// How long after a window was full the bus is taken to have more.
+/// For this long after its delivery window was full, the bus is assumed to have more events waiting.
 const PRESSURE_LASTS: Duration = Duration::from_secs(10);
 
 /// What a group wants done on its connection to the bus.
@@ -43,10 +43,11 @@ pub(super) enum Output {
     Connect,
     Frame(ToBus),
     Admin(Admin),
-    /// Nothing of that connection may be handed in afterwards.
+    /// After this, no input from that connection may be passed to the group.
     Disconnect,
 }
 
+/// The state of the group's connection to the bus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
     Down {
@@ -56,10 +57,11 @@ enum Link {
     Preparing,
     Greeting,
     Up,
-    /// It waits for the answers to its completions, which a `bye` would overtake.
+    /// The group waits for the answers to its completions, which a `bye` would overtake.
     Leaving,
 }
 
+/// A delivery that is not completed yet.
 struct Open {
     position: Position,
     token: Token,
@@ -67,10 +69,10 @@ struct Open {
     extended: Timestamp,
 }
 
-/// What was pending at the `welcome` is still coming.
+/// Exists while the events that were pending at the `welcome` are still arriving.
 struct Backlog {
     last_came: Timestamp,
-    /// None while the bus is being asked.
+    /// When to ask the bus next whether more is pending. `None` while such a request is in flight.
     ask_at: Option<Timestamp>,
 }
 
@@ -80,7 +82,7 @@ pub(super) struct Group {
     limits: Limits,
     link: Link,
     outputs: Vec<Output>,
-    /// The types of this connection.
+    /// The types that were declared for the current connection.
     declared: BTreeSet<EventType>,
     /// Those of the service's types that old clients have declared. Only they are ever given up.
     registered: BTreeSet<EventType>,
@@ -90,14 +92,14 @@ pub(super) struct Group {
     /// Clients that wait for their registration, with the reason if it was refused.
     registering: BTreeMap<Client, Option<String>>,
     lanes: BTreeMap<Key, VecDeque<Open>>,
-    /// Offered to the members, and not known to be completed: they do not get it again after a reconnect.
+    /// The events that were offered to the members, and are not known to be completed. A reconnect does not offer them again.
     offered: BTreeSet<Position>,
-    /// Completions without an answer.
+    /// The number of completions that the bus has not answered yet.
     completing: usize,
     pressed_until: Timestamp,
     renew_at: Timestamp,
     is_ending: bool,
-    has_forgotten: bool,
+    has_warned: bool,
 }
 
 impl Group {
@@ -119,7 +121,7 @@ impl Group {
             pressed_until: Timestamp::ZERO,
             renew_at: Timestamp::ZERO,
             is_ending: false,
-            has_forgotten: false,
+            has_warned: false,
         }
     }
 
@@ -132,7 +134,7 @@ impl Group {
         }
         self.registering.insert(client, None);
         self.members.join(client, types);
-        if self.members.declared() != self.declared {
+        if self.members.declared_types() != self.declared {
             self.begin_leaving();
         }
     }
@@ -145,7 +147,7 @@ impl Group {
         }
     }
 
-    /// The answer to a client's `register`, once it has taken what was pending.
+    /// The answer to a client's `register`. `None` until the client has received all that was pending.
     pub(super) fn registration(&mut self, client: Client) -> Option<Result<(), String>> {
         let has_all = self.link == Link::Up
             && self.backlog.is_none()
@@ -156,7 +158,7 @@ impl Group {
         Some(self.registering.remove(&client)?.map_or(Ok(()), Err))
     }
 
-    /// The server ends, and should not wait for acknowledgements that will not come.
+    /// Notifies the group that the server is ending, so that it does not wait for acknowledgements that will not come.
     pub(super) fn end(&mut self) {
         self.is_ending = true;
     }
@@ -172,7 +174,7 @@ impl Group {
                 self.link = Link::Up;
                 self.welcomed_at = welcome.position;
                 self.backlog = Some(Backlog { last_came: now, ask_at: Some(now) });
-                if self.members.is_empty() || self.members.declared() != self.declared {
+                if self.members.is_empty() || self.members.declared_types() != self.declared {
                     self.begin_leaving();
                 } else {
                     self.send(Ready {});
@@ -202,7 +204,7 @@ impl Group {
                 if services.iter().any(|service| service.name == self.name && self.has_delivered_backlog(service)) {
                     self.backlog = None;
                 } else if let Some(backlog) = &mut self.backlog {
-                    backlog.ask_at = Some(now + ASK_EVERY);
+                    backlog.ask_at = Some(now + POLL_EVERY);
                 }
             }
             _ => {}
@@ -214,9 +216,9 @@ impl Group {
         self.disconnect(now + TICK);
     }
 
-    /// What is to be done now. It is called after every input, and within [`Self::timeout`].
+    /// Returns the outputs that are due. It must be called after every input, and within [`Self::timeout`].
     pub(super) fn poll(&mut self, now: Timestamp) -> Vec<Output> {
-        self.members.pass_time(now);
+        self.members.mark_overdue(now);
         self.complete(now);
         if self.is_ending && self.lanes.values().flatten().all(|open| self.members.is_ignored(now, open.position)) {
             self.begin_leaving();
@@ -227,7 +229,7 @@ impl Group {
         match self.link {
             Link::Down { until } if until <= now && !self.members.is_empty() && !self.is_ending => {
                 self.link = Link::Preparing;
-                self.declared = self.members.declared();
+                self.declared = self.members.declared_types();
                 self.outputs.extend([Output::Connect, Output::Admin(Admin::Types { service: self.name.clone() })]);
             }
             Link::Down { .. } => {}
@@ -237,23 +239,23 @@ impl Group {
         if self.backlog.as_mut().and_then(|backlog| backlog.ask_at.take_if(|at| *at <= now)).is_some() {
             self.outputs.push(Output::Admin(Admin::Services));
         }
-        self.forget();
+        self.evict();
         std::mem::take(&mut self.outputs)
     }
 
-    /// None while it has neither a client nor a connection.
+    /// The longest time until the next `poll`. `None` while the group has neither a client nor a connection.
     pub(super) fn timeout(&self) -> Option<Duration> {
         let is_idle = self.members.is_empty() && self.registering.is_empty() && matches!(self.link, Link::Down { .. });
-        (!is_idle).then(|| self.renew_every().min(if self.backlog.is_some() { ASK_EVERY } else { TICK }))
+        (!is_idle).then(|| self.renew_every().min(if self.backlog.is_some() { POLL_EVERY } else { TICK }))
     }
 
-    /// Entries of all that grows with events.
+    /// The number of entries in all collections that grow with events.
     #[cfg(test)]
     pub(super) fn size(&self) -> usize {
         self.members.size() + self.offered.len() + self.lanes.values().map(|lane| 1 + lane.len()).sum::<usize>()
     }
 
-    /// A registration replaces the former one. Types of other instances stay, also while those are away.
+    /// Updates the service's types: a registration replaces the previous one. Other instances' types stay, even while they are away.
     fn prepare(&mut self, status: &TypesStatus) {
         self.registered.retain(|it| status.types.iter().any(|taken| taken.event_type == *it));
         let mut types = self.declared.clone();
@@ -285,7 +287,7 @@ impl Group {
         self.send(Hello {
             service: self.name.clone(),
             instance: InstanceName::of(INSTANCE),
-            // It never outlives its bus.
+            // A group never outlives its bus.
             incarnation: 1,
             types: self.declared.iter().cloned().collect(),
             start: Start::Now,
@@ -311,9 +313,9 @@ impl Group {
 
     fn deliver(&mut self, now: Timestamp, Deliver { token, event, .. }: Deliver) {
         let (position, key, event_type) = (event.position, event.key.clone(), event.event_type.clone());
-        if self.offered.contains(&position) || self.members.has(position) {
+        if self.offered.contains(&position) || self.members.contains(position) {
             self.members.reopen(position);
-        } else if !self.members.offer(event) && !covers(&self.members.declared(), &event_type) {
+        } else if !self.members.offer(event) && !covers(&self.members.declared_types(), &event_type) {
             // The last client of this type has left. Another instance may want the event.
             return self.begin_leaving();
         }
@@ -329,24 +331,24 @@ impl Group {
         let limits = &self.limits;
         let open_max = (limits.credit_max as usize).min(limits.service_pending_max / 2).max(1);
         let lane_max = limits.lane_open_max.min(limits.lane_pending_max).min(limits.read_page_events);
-        // A suspect is delivered alone.
+        // An event that has failed often (a suspect) is delivered alone, so its lane is full.
         let is_full = |lane: &VecDeque<Open>| lane.len() >= lane_max || lane[0].token.attempt > limits.suspect_after();
         self.lanes.values().any(is_full) || self.lanes.values().map(VecDeque::len).sum::<usize>() >= open_max
     }
 
-    /// Completes each lane from its front, as far as it is acknowledged, or ignored and in the way.
+    /// Completes each lane's deliveries from the front, while they are acknowledged, or are ignored and block later ones.
     fn complete(&mut self, now: Timestamp) {
         if self.is_window_full() {
             self.pressed_until = now + PRESSURE_LASTS;
         }
         self.lanes.retain(|_, lane| {
             while let Some(&Open { position, token, since, .. }) = lane.front() {
-                let is_in_the_way = now < self.pressed_until || now.since(since) >= self.limits.delivery_deadline;
-                if self.members.has(position) && !(is_in_the_way && self.members.is_ignored(now, position)) {
+                let is_blocking = now < self.pressed_until || now.since(since) >= self.limits.delivery_deadline;
+                if self.members.contains(position) && !(is_blocking && self.members.is_ignored(now, position)) {
                     return true;
                 }
                 lane.pop_front();
-                self.members.keep(position);
+                self.members.retain(position);
                 self.completing += 1;
                 let complete = Complete { position, token, events: Vec::new(), guards: Vec::new() };
                 self.outputs.push(Output::Frame(complete.into()));
@@ -355,11 +357,11 @@ impl Group {
         });
     }
 
-    /// Keeps within the limits. What is forgotten and was not completed after all comes again.
-    fn forget(&mut self) {
-        while let Some(position) = self.members.forget_one() {
+    /// Evicts events to stay within the limits. An evicted event that was not completed after all is delivered again.
+    fn evict(&mut self) {
+        while let Some(position) = self.members.evict_oldest() {
             self.offered.remove(&position);
-            if !std::mem::replace(&mut self.has_forgotten, true) {
+            if !std::mem::replace(&mut self.has_warned, true) {
                 tracing::warn!(
                     client_type = %self.name,
                     "old clients leave more events unacknowledged than are kept (service_pending_max, \
@@ -367,7 +369,7 @@ impl Group {
                 );
             }
         }
-        // Those that another instance has completed are never answered.
+        // Events that another instance has completed are never answered, so this set needs a bound.
         while self.offered.len() > self.limits.service_pending_max + 2 * self.limits.credit_max as usize {
             self.offered.pop_first();
         }
@@ -377,7 +379,7 @@ impl Group {
         self.limits.heartbeat_deadline.min(self.limits.delivery_deadline) / 4
     }
 
-    /// The old protocol has no deadline for an event; a client that hangs is found by its socket.
+    /// Sends heartbeats and extends open deliveries. The old protocol has no deadline per event: a hung client is found by its socket.
     fn renew(&mut self, now: Timestamp) {
         if now >= self.renew_at {
             self.renew_at = now + self.renew_every();

@@ -1,4 +1,5 @@
-//! The groups of a server. Each has a task that connects it to the bus, and is shared with the sockets of its clients.
+//! Connects groups to the bus. A *group* is all old clients of one client type, which the bus sees as one instance.
+//! Each group has a task that talks to the bus, and shares its state with the sockets of its clients.
 
 use std::{
     collections::BTreeMap,
@@ -19,45 +20,45 @@ use crate::server::{
     shared::{Arrival, DriverGone, Phase, Shared},
 };
 
-/// By client type. One that the bus has registered stays, so `services_max` bounds them.
+/// The groups by client type. A group that the bus has registered is never removed, so `services_max` bounds their number.
 #[derive(Default)]
 pub(in crate::server) struct Groups(Mutex<BTreeMap<ServiceName, Arc<RunningGroup>>>);
 
 struct RunningGroup {
     name: ServiceName,
     state: Mutex<State>,
-    /// Wakes the task.
+    /// Wakes the group's task.
     changed: Notify,
-    /// The task has taken a step.
-    stepped: Notify,
+    /// Signals that the task has polled the group.
+    polled: Notify,
 }
 
 struct State {
     group: Group,
-    /// Wake the writers of the clients.
+    /// For each client, the signal that wakes its writer.
     writers: BTreeMap<Client, Arc<Notify>>,
     /// The token of the last registration, for the record of a change of types.
-    by: Option<TokenName>,
+    registered_by: Option<TokenName>,
 }
 
 impl RunningGroup {
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    fn update(&self, change: impl FnOnce(&mut State)) {
         change(&mut lock(&self.state));
         self.changed.notify_one();
     }
 }
 
-/// A client's place in a group, once it has registered.
+/// A client's membership in a group. It has none until the client has registered.
 pub(super) struct Membership {
     client: Client,
     groups: Arc<Groups>,
-    joined: Mutex<Option<Arc<RunningGroup>>>,
-    has_events: Arc<Notify>,
+    joined_group: Mutex<Option<Arc<RunningGroup>>>,
+    events_ready: Arc<Notify>,
 }
 
 impl Membership {
     pub(super) fn new(client: Client, groups: Arc<Groups>) -> Self {
-        Self { client, groups, joined: Mutex::default(), has_events: Arc::default() }
+        Self { client, groups, joined_group: Mutex::default(), events_ready: Arc::default() }
     }
 
     /// Returns when the client has taken what was pending, or has left. The caller has checked its rights.
@@ -65,52 +66,52 @@ impl Membership {
         &self,
         shared: &Arc<Shared>,
         register: &Register,
-        by: Option<TokenName>,
+        registered_by: Option<TokenName>,
     ) -> Result<(), String> {
-        if self.joined().is_some_and(|running| running.name != register.client_type) {
+        if self.joined_group().is_some_and(|running| running.name != register.client_type) {
             self.leave();
         }
         let running = {
             let mut groups = lock(&self.groups.0);
             let running =
-                groups.entry(register.client_type.clone()).or_insert_with_key(|name| self.start(shared, name));
-            running.change(|state| {
+                groups.entry(register.client_type.clone()).or_insert_with_key(|name| self.start_group(shared, name));
+            running.update(|state| {
                 state.group.join(self.client, register.event_types.clone());
-                state.writers.insert(self.client, Arc::clone(&self.has_events));
-                state.by = by;
+                state.writers.insert(self.client, Arc::clone(&self.events_ready));
+                state.registered_by = registered_by;
             });
             Arc::clone(running)
         };
-        *lock(&self.joined) = Some(Arc::clone(&running));
-        while self.joined().is_some() {
-            let stepped = running.stepped.notified();
+        *lock(&self.joined_group) = Some(Arc::clone(&running));
+        while self.joined_group().is_some() {
+            let polled = running.polled.notified();
             if let Some(answer) = lock(&running.state).group.registration(self.client) {
                 return answer;
             }
-            stepped.await;
+            polled.await;
         }
         Ok(())
     }
 
     pub(super) fn leave(&self) {
-        if let Some(running) = lock(&self.joined).take() {
-            running.change(|state| {
+        if let Some(running) = lock(&self.joined_group).take() {
+            running.update(|state| {
                 state.group.leave(self.client);
                 state.writers.remove(&self.client);
             });
-            running.stepped.notify_waiters();
+            running.polled.notify_waiters();
         }
     }
 
     pub(super) fn acknowledge(&self, now: Timestamp, key: Key, version: Version) {
-        if let Some(running) = self.joined() {
-            running.change(|state| state.group.members.acknowledge(now, key, version));
+        if let Some(running) = self.joined_group() {
+            running.update(|state| state.group.members.acknowledge(now, key, version));
         }
     }
 
-    /// The client's next event, if there is one and it may be sent.
-    pub(super) fn take(&self, now: Timestamp, may_be_sent: impl Fn(&Event) -> bool) -> Option<Arc<Event>> {
-        let running = self.joined()?;
+    /// Takes the client's next event, if there is one and it may be sent.
+    pub(super) fn take_event(&self, now: Timestamp, may_be_sent: impl Fn(&Event) -> bool) -> Option<Arc<Event>> {
+        let running = self.joined_group()?;
         let members = &mut lock(&running.state).group.members;
         members.peek(self.client).filter(|event| may_be_sent(event))?;
         running.changed.notify_one();
@@ -118,25 +119,25 @@ impl Membership {
     }
 
     /// Returns when there may be an event to take.
-    pub(super) async fn has_events(&self) {
-        self.has_events.notified().await;
+    pub(super) async fn wait_for_events(&self) {
+        self.events_ready.notified().await;
     }
 
-    fn joined(&self) -> Option<Arc<RunningGroup>> {
-        lock(&self.joined).clone()
+    fn joined_group(&self) -> Option<Arc<RunningGroup>> {
+        lock(&self.joined_group).clone()
     }
 
-    fn start(&self, shared: &Arc<Shared>, name: &ServiceName) -> Arc<RunningGroup> {
+    fn start_group(&self, shared: &Arc<Shared>, name: &ServiceName) -> Arc<RunningGroup> {
         let group = Group::new(name.clone(), shared.config.limits.clone());
-        let state = Mutex::new(State { group, writers: BTreeMap::new(), by: None });
+        let state = Mutex::new(State { group, writers: BTreeMap::new(), registered_by: None });
         let running =
-            Arc::new(RunningGroup { name: name.clone(), state, changed: Notify::new(), stepped: Notify::new() });
+            Arc::new(RunningGroup { name: name.clone(), state, changed: Notify::new(), polled: Notify::new() });
         let (shared, groups, driven) = (Arc::clone(shared), Arc::clone(&self.groups), Arc::clone(&running));
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = shared.dead() => {}
-                _ = drive(&shared, &groups, &driven) => {}
+                _ = run_group(&shared, &groups, &driven) => {}
             }
         });
         running
@@ -152,13 +153,14 @@ impl Drop for Membership {
 /// A group's connection to the bus.
 type Link = Option<(ConnId, Arc<Outbox>)>;
 
-async fn drive(shared: &Shared, groups: &Groups, running: &RunningGroup) -> Result<(), DriverGone> {
+/// The task of a group: passes its outputs to the bus, and the bus's responses back, until the group is unused.
+async fn run_group(shared: &Shared, groups: &Groups, running: &RunningGroup) -> Result<(), DriverGone> {
     let mut link: Link = None;
     let now = || shared.world.clock.now().monotonic;
     loop {
         tokio::task::consume_budget().await;
-        let (outputs, timeout, by) = {
-            let State { group, writers, by } = &mut *lock(&running.state);
+        let (outputs, timeout, token) = {
+            let State { group, writers, registered_by: token } = &mut *lock(&running.state);
             if shared.phase() == Phase::Draining {
                 group.end();
             }
@@ -166,11 +168,11 @@ async fn drive(shared: &Shared, groups: &Groups, running: &RunningGroup) -> Resu
             for (_, writer) in writers.iter().filter(|(client, _)| group.members.peek(**client).is_some()) {
                 writer.notify_one();
             }
-            (outputs, group.timeout(), by.clone())
+            (outputs, group.timeout(), token.clone())
         };
-        running.stepped.notify_waiters();
+        running.polled.notify_waiters();
         for output in outputs {
-            shared.hand_in(arrival(shared, &mut link, output, by.as_ref())).await?;
+            shared.hand_in(to_arrival(shared, &mut link, output, token.as_ref())).await?;
         }
         if timeout.is_none() && remove_if_unused(groups, running) {
             return Ok(());
@@ -201,7 +203,8 @@ async fn drive(shared: &Shared, groups: &Groups, running: &RunningGroup) -> Resu
     }
 }
 
-fn arrival(shared: &Shared, link: &mut Link, output: Output, by: Option<&TokenName>) -> Arrival {
+/// Turns an output of the group into a message for the bus's driver.
+fn to_arrival(shared: &Shared, link: &mut Link, output: Output, token: Option<&TokenName>) -> Arrival {
     // Credit bounds what waits in the outbox.
     let (conn, outbox) = link.get_or_insert_with(|| (shared.next_conn(), Arc::new(Outbox::new(usize::MAX))));
     let conn = *conn;
@@ -209,7 +212,7 @@ fn arrival(shared: &Shared, link: &mut Link, output: Output, by: Option<&TokenNa
         // Each client's rights are checked on its own socket; a group publishes nothing.
         Output::Connect => Arrival::Connected { conn, outbox: Arc::clone(outbox), speaker: Speaker::Anyone },
         Output::Frame(frame) => Arrival::Frame { conn, frame, room: None },
-        Output::Admin(admin) => Arrival::Admin { conn, admin, by: by.cloned() },
+        Output::Admin(admin) => Arrival::Admin { conn, admin, by: token.cloned() },
         Output::Disconnect => {
             *link = None;
             Arrival::Disconnected { conn }

@@ -1,7 +1,7 @@
-//! The clients of one type: which of them gets a key, and what they have not acknowledged.
+//! The old clients of one client type: which client gets the events of a key, and which events are not acknowledged yet.
 //!
-//! An event that is here is either still open at the bus, or *kept*: the bus counts it as done, and only this memory can
-//! give it to another client. Credit bounds the open ones. Of the kept ones, the oldest are forgotten.
+//! Each event here is either still *open* at the bus, or *retained*: the bus counts it as done, and only this copy in memory
+//! can go to another client. Credit bounds the open events. If too many are retained, the oldest are dropped.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,14 +13,14 @@ use dacapo_core::{Event, EventType, Key, Limits, Position, Timestamp, Version};
 
 use super::messages::Types;
 
-/// How long an acknowledgement is expected of a client that has sent none yet, or has acknowledged later events.
-pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+/// How long to wait for an acknowledgement from a client that has sent none yet, or has acknowledged later events.
+pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long an acknowledgement is expected of a client that has acknowledged everything before: it is probably slow.
-const LONG_PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for a client that has acknowledged all earlier events: it is probably just slow.
+const LONG_ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What an event takes besides its data, with its entries here.
-const EVENT_BYTES: usize = 512;
+/// The memory that an event takes besides its data, including its entries in these maps.
+const EVENT_OVERHEAD_BYTES: usize = 512;
 
 /// A connection's number.
 pub(super) type Client = u64;
@@ -28,22 +28,22 @@ pub(super) type Client = u64;
 struct Member {
     types: Types,
     unsent: BTreeSet<Position>,
-    /// When each event was sent that is not acknowledged, by the count of that sending.
+    /// When each unacknowledged event was sent, by its `send_seq`.
     sent: BTreeMap<u64, Timestamp>,
-    /// When it acknowledged last, and the latest sending that it has acknowledged.
-    acknowledged: Option<(Timestamp, u64)>,
-    /// It has let an event wait beyond its patience, and has not caught up since.
+    /// The time of the client's last acknowledgement, and the highest `send_seq` that it has acknowledged.
+    last_ack: Option<(Timestamp, u64)>,
+    /// The client has missed the timeout for an acknowledgement, and has not caught up since.
     is_overdue: bool,
-    /// The count at which it last got a new key.
+    /// The sequence number at which the client last got a new key.
     turn: u64,
 }
 
 struct OpenDelivery {
     event: Arc<Event>,
-    /// None while there is no client.
+    /// `None` while no client is connected.
     client: Option<Client>,
-    /// The count of its sending.
-    sending: Option<u64>,
+    /// The sequence number at which the event was sent. `None` if it is not sent yet.
+    send_seq: Option<u64>,
 }
 
 #[derive(Default)]
@@ -52,13 +52,13 @@ pub(super) struct Members {
     clients: BTreeMap<Client, Member>,
     events: BTreeMap<Position, OpenDelivery>,
     positions: BTreeMap<(Key, Version), Position>,
-    kept: BTreeSet<Position>,
-    kept_bytes: usize,
-    /// The client of each key, and the count at its last use.
+    retained: BTreeSet<Position>,
+    retained_bytes: usize,
+    /// The client of each key, and the sequence number of the key's last use.
     owners: BTreeMap<Key, (Client, u64)>,
     keys_by_use: BTreeMap<u64, Key>,
-    /// Orders what happens here.
-    count: u64,
+    /// A counter that grows whenever an event is assigned or sent.
+    sequence: u64,
 }
 
 impl Members {
@@ -74,8 +74,8 @@ impl Members {
         self.clients.contains_key(&client) || self.clients.len() < self.limits.instances_per_service_max
     }
 
-    /// What they take together.
-    pub(super) fn declared(&self) -> BTreeSet<EventType> {
+    /// The event types that at least one client has registered for.
+    pub(super) fn declared_types(&self) -> BTreeSet<EventType> {
         self.clients.values().flat_map(|member| member.types.declared()).collect()
     }
 
@@ -86,122 +86,123 @@ impl Members {
             member.unsent.clear();
         } else {
             let (unsent, sent) = Default::default();
-            self.clients.insert(client, Member { types, unsent, sent, acknowledged: None, is_overdue: false, turn: 0 });
+            self.clients.insert(client, Member { types, unsent, sent, last_ack: None, is_overdue: false, turn: 0 });
         }
-        self.assign_again(|it| it.client.is_none() || (it.client == Some(client) && it.sending.is_none()));
+        self.reassign(|it| it.client.is_none() || (it.client == Some(client) && it.send_seq.is_none()));
     }
 
-    /// What the client has not acknowledged goes to the others, or waits for the next.
+    /// Removes a client. Its unacknowledged events go to the other clients, or wait for the next one to join.
     pub(super) fn leave(&mut self, client: Client) {
         self.clients.remove(&client);
         if self.clients.is_empty() {
             self.owners.clear();
             self.keys_by_use.clear();
         }
-        self.assign_again(|it| it.client == Some(client));
+        self.reassign(|it| it.client == Some(client));
     }
 
-    /// Takes a delivered event; false if no client wants it.
+    /// Adds an event that the bus has delivered. Returns false if no client wants it.
     pub(super) fn offer(&mut self, event: Arc<Event>) -> bool {
         let position = event.position;
         self.positions.insert((event.key.clone(), event.version), position);
-        self.events.insert(position, OpenDelivery { event, client: None, sending: None });
+        self.events.insert(position, OpenDelivery { event, client: None, send_seq: None });
         self.assign(position);
-        self.has(position)
+        self.contains(position)
     }
 
-    pub(super) fn has(&self, position: Position) -> bool {
+    pub(super) fn contains(&self, position: Position) -> bool {
         self.events.contains_key(&position)
     }
 
-    /// What is to be sent to a client next.
+    /// The next event to send to a client.
     pub(super) fn peek(&self, client: Client) -> Option<&Arc<Event>> {
         Some(&self.events[self.clients.get(&client)?.unsent.first()?].event)
     }
 
-    /// Takes what is to be sent to a client next, and counts it as sent.
+    /// Takes the next event to send to a client, and marks it as sent.
     pub(super) fn take(&mut self, now: Timestamp, client: Client) -> Option<Arc<Event>> {
         let member = self.clients.get_mut(&client)?;
         let next = self.events.get_mut(&member.unsent.pop_first()?)?;
-        self.count += 1;
-        next.sending = Some(self.count);
-        member.sent.insert(self.count, now);
+        self.sequence += 1;
+        next.send_seq = Some(self.sequence);
+        member.sent.insert(self.sequence, now);
         Some(Arc::clone(&next.event))
     }
 
-    /// Any client of the type may acknowledge; twice, or something unknown, does nothing.
+    /// Any client of the type may acknowledge an event. A repeated or unknown acknowledgement does nothing.
     pub(super) fn acknowledge(&mut self, now: Timestamp, key: Key, version: Version) {
         let Some(&position) = self.positions.get(&(key, version)) else { return };
-        if let Some(OpenDelivery { client: Some(client), sending: Some(sending), .. }) = self.remove(position)
+        if let Some(OpenDelivery { client: Some(client), send_seq: Some(sending), .. }) = self.remove(position)
             && let Some(member) = self.clients.get_mut(&client)
         {
-            member.acknowledged = Some((now, member.acknowledged.map_or(sending, |(_, latest)| latest.max(sending))));
+            member.last_ack = Some((now, member.last_ack.map_or(sending, |(_, latest)| latest.max(sending))));
             member.is_overdue &= member.sent.first_key_value().is_some_and(|(oldest, _)| *oldest < sending);
         }
     }
 
-    /// Notes who has let an event wait.
-    pub(super) fn pass_time(&mut self, now: Timestamp) {
+    /// Marks the clients that have missed the timeout for an acknowledgement.
+    pub(super) fn mark_overdue(&mut self, now: Timestamp) {
         for member in self.clients.values_mut() {
             let Some((oldest, sent)) = member.sent.first_key_value() else { continue };
-            member.is_overdue |= match member.acknowledged {
-                Some((last, latest)) if latest < *oldest => now.since(last.max(*sent)) >= LONG_PATIENCE,
-                _ => now.since(*sent) >= PATIENCE,
+            member.is_overdue |= match member.last_ack {
+                Some((last, latest)) if latest < *oldest => now.since(last.max(*sent)) >= LONG_ACK_TIMEOUT,
+                _ => now.since(*sent) >= ACK_TIMEOUT,
             };
         }
     }
 
     /// Whether the event was sent, and no acknowledgement is to be expected.
     pub(super) fn is_ignored(&self, now: Timestamp, position: Position) -> bool {
-        let Some(OpenDelivery { client: Some(client), sending: Some(sending), .. }) = self.events.get(&position) else {
+        let Some(OpenDelivery { client: Some(client), send_seq: Some(sending), .. }) = self.events.get(&position)
+        else {
             return false;
         };
         let member = &self.clients[client];
         member.is_overdue
-            && member.acknowledged.is_none_or(|(last, latest)| *sending < latest || now.since(last) >= PATIENCE)
+            && member.last_ack.is_none_or(|(last, latest)| *sending < latest || now.since(last) >= ACK_TIMEOUT)
     }
 
-    /// The event is no longer open at the bus.
-    pub(super) fn keep(&mut self, position: Position) {
+    /// Marks an event as retained: it is no longer open at the bus.
+    pub(super) fn retain(&mut self, position: Position) {
         if let Some(it) = self.events.get(&position)
-            && self.kept.insert(position)
+            && self.retained.insert(position)
         {
-            self.kept_bytes += weight(&it.event);
+            self.retained_bytes += memory_bytes(&it.event);
         }
     }
 
     /// The event is open at the bus again.
     pub(super) fn reopen(&mut self, position: Position) {
-        if self.kept.remove(&position) {
-            self.kept_bytes -= weight(&self.events[&position].event);
+        if self.retained.remove(&position) {
+            self.retained_bytes -= memory_bytes(&self.events[&position].event);
         }
     }
 
-    /// The bus has taken an open event back. True if it is dropped here, since no client has it.
+    /// Handles that the bus has taken back an open event. Returns true if it is dropped here because it was not sent yet.
     pub(super) fn withdraw(&mut self, position: Position) -> bool {
-        self.keep(position);
-        self.events.get(&position).is_some_and(|it| it.sending.is_none()) && self.remove(position).is_some()
+        self.retain(position);
+        self.events.get(&position).is_some_and(|it| it.send_seq.is_none()) && self.remove(position).is_some()
     }
 
-    /// Forgets the oldest kept event, if there are too many.
-    pub(super) fn forget_one(&mut self) -> Option<Position> {
-        let is_over =
-            self.kept.len() > self.limits.service_pending_max || self.kept_bytes > self.limits.send_queue_bytes_max;
-        let oldest = *self.kept.first().filter(|_| is_over)?;
+    /// Drops the oldest retained event if too many are retained, and returns its position.
+    pub(super) fn evict_oldest(&mut self) -> Option<Position> {
+        let is_over_limit = self.retained.len() > self.limits.service_pending_max
+            || self.retained_bytes > self.limits.send_queue_bytes_max;
+        let oldest = *self.retained.first().filter(|_| is_over_limit)?;
         self.remove(oldest);
         Some(oldest)
     }
 
-    /// Entries of all that grows with events.
+    /// The total number of entries in all collections that grow with events.
     #[cfg(test)]
     pub(super) fn size(&self) -> usize {
-        let of_clients: usize = self.clients.values().map(|it| it.sent.len() + it.unsent.len()).sum();
+        let client_entries: usize = self.clients.values().map(|it| it.sent.len() + it.unsent.len()).sum();
         self.events.len()
             + self.positions.len()
-            + self.kept.len()
+            + self.retained.len()
             + self.owners.len()
             + self.keys_by_use.len()
-            + of_clients
+            + client_entries
     }
 
     fn remove(&mut self, position: Position) -> Option<OpenDelivery> {
@@ -210,14 +211,14 @@ impl Members {
         self.positions.remove(&(removed.event.key.clone(), removed.event.version));
         if let Some(member) = removed.client.and_then(|client| self.clients.get_mut(&client)) {
             member.unsent.remove(&position);
-            removed.sending.and_then(|sending| member.sent.remove(&sending));
+            removed.send_seq.and_then(|sending| member.sent.remove(&sending));
         }
         Some(removed)
     }
 
-    fn assign_again(&mut self, which: impl Fn(&OpenDelivery) -> bool) {
+    fn reassign(&mut self, filter: impl Fn(&OpenDelivery) -> bool) {
         let positions: Vec<Position> =
-            self.events.values().filter(|it| which(it)).map(|it| it.event.position).collect();
+            self.events.values().filter(|it| filter(it)).map(|it| it.event.position).collect();
         for position in positions {
             self.assign(position);
         }
@@ -225,8 +226,8 @@ impl Members {
 
     fn assign(&mut self, position: Position) {
         let event = Arc::clone(&self.events[&position].event);
-        let client = self.choose(&event);
-        self.events.insert(position, OpenDelivery { event, client, sending: None });
+        let client = self.choose_client(&event);
+        self.events.insert(position, OpenDelivery { event, client, send_seq: None });
         if let Some(member) = client.and_then(|client| self.clients.get_mut(&client)) {
             member.unsent.insert(position);
         } else if !self.clients.is_empty() {
@@ -234,23 +235,23 @@ impl Members {
         }
     }
 
-    /// The key's client; a key without one goes to the next in turn. A type that the key's client does not take goes to
-    /// the oldest that does.
-    fn choose(&mut self, event: &Event) -> Option<Client> {
-        self.count += 1;
+    /// Returns the client that owns the event's key. New keys go to the clients in turn. If the owner has not registered
+    /// for the event's type, the event goes to the oldest client that has.
+    fn choose_client(&mut self, event: &Event) -> Option<Client> {
+        self.sequence += 1;
         let owner = self.owners.get(&event.key).map(|(owner, _)| *owner).filter(|it| self.clients.contains_key(it));
-        let takers = self.clients.iter_mut().filter(|(_, member)| member.types.has(&event.event_type));
+        let candidates = self.clients.iter_mut().filter(|(_, member)| member.types.contains(&event.event_type));
         let chosen = if let Some(owner) = owner {
-            *takers.min_by_key(|(client, _)| **client != owner)?.0
+            *candidates.min_by_key(|(client, _)| **client != owner)?.0
         } else {
-            let (client, member) = takers.min_by_key(|(_, member)| member.turn)?;
-            member.turn = self.count;
+            let (client, member) = candidates.min_by_key(|(_, member)| member.turn)?;
+            member.turn = self.sequence;
             *client
         };
-        if let Some((_, used)) = self.owners.insert(event.key.clone(), (owner.unwrap_or(chosen), self.count)) {
+        if let Some((_, used)) = self.owners.insert(event.key.clone(), (owner.unwrap_or(chosen), self.sequence)) {
             self.keys_by_use.remove(&used);
         }
-        self.keys_by_use.insert(self.count, event.key.clone());
+        self.keys_by_use.insert(self.sequence, event.key.clone());
         if self.owners.len() > self.limits.idle_lanes_max + self.limits.credit_max as usize
             && let Some((_, oldest)) = self.keys_by_use.pop_first()
         {
@@ -260,6 +261,6 @@ impl Members {
     }
 }
 
-fn weight(event: &Event) -> usize {
-    EVENT_BYTES + event.data.as_str().len() + event.attributes.bytes()
+fn memory_bytes(event: &Event) -> usize {
+    EVENT_OVERHEAD_BYTES + event.data.as_str().len() + event.attributes.bytes()
 }

@@ -1,4 +1,5 @@
-//! The messages of the old protocol. Its values of a key count from 0, so a value is one less than the version.
+//! Decodes and encodes the JSON messages of the old protocol.
+//! It numbers the events of a key from 0, so an event's *consistency value* is its version minus one.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +17,16 @@ use sha1::{Digest as _, Sha1};
 
 use crate::server::http::wall_time;
 
-const MICROS: u64 = 1_000_000;
+const MICROS_PER_SEC: u64 = 1_000_000;
 
-/// What a client says.
+/// A message from a client.
 #[derive(Debug)]
 pub(super) enum FromClient {
     Request(Request),
     Ack(Key, Version),
 }
 
-/// What a client wants an answer to.
+/// A message from a client that needs a response.
 #[derive(Debug)]
 pub(super) enum Request {
     Register(Register),
@@ -67,22 +68,22 @@ impl Types {
         matches!(&self.0[..], [only] if only.as_str() == "*")
     }
 
-    pub(super) fn has(&self, event_type: &EventType) -> bool {
+    pub(super) fn contains(&self, event_type: &EventType) -> bool {
         if self.is_all() {
-            // The old platform had none of these.
+            // The old platform had neither bookkeeping events nor calls.
             !is_bookkeeping(event_type) && !event_type.as_str().starts_with(CALL_REQUESTED)
         } else {
             self.0.contains(event_type)
         }
     }
 
-    /// As a `hello` says them.
+    /// The types in the form in which a `hello` frame declares them.
     pub(super) fn declared(&self) -> BTreeSet<EventType> {
         if self.is_all() { [EventType::of(EVERY_TYPE)].into() } else { self.0.iter().cloned().collect() }
     }
 }
 
-/// The parts of an id that an event of an old client gets: its connection, and its number there.
+/// The parts of the id that an old client's event gets: the session (one connection), and the event's number in it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Serial {
     pub(super) session: u64,
@@ -90,7 +91,7 @@ pub(super) struct Serial {
 }
 
 impl Serial {
-    pub(super) fn of(id: &EventId) -> Option<Self> {
+    pub(super) fn parse(id: &EventId) -> Option<Self> {
         let (session, number) = id.as_str().strip_prefix("old-")?.split_once('-')?;
         Some(Self { session: u64::from_str_radix(session, 16).ok()?, number: number.parse().ok()? })
     }
@@ -109,7 +110,7 @@ struct Consistency {
 }
 
 impl Consistency {
-    /// None for the next one.
+    /// The consistency value. `None` means that the event is simply the key's next one.
     fn value(&self) -> Result<Option<u64>, String> {
         let number = match &self.value {
             Value::Null => return Ok(None),
@@ -130,8 +131,8 @@ struct Draft {
 }
 
 impl Draft {
-    /// Refuses here what the bus would: a receipt has no word for it, and one bad event drops its whole batch.
-    fn checked(self, id: EventId) -> Result<NewEvent, String> {
+    /// Rejects here what the bus would reject: an old receipt has no status for that, and one bad event drops its whole batch.
+    fn validate(self, id: EventId) -> Result<NewEvent, String> {
         let expectation = self.consistency.value()?.map_or(Expectation::Any, |it| Expectation::Version(Version(it)));
         let Self { event_type, correlation_id, consistency: Consistency { key, .. }, data } = self;
         if event_type.is_reserved() || key.is_reserved() {
@@ -170,39 +171,39 @@ pub(super) fn decode(message: &[u8], ids: &mut Serial) -> Result<FromClient, Str
     struct Ack {
         consistency: Consistency,
     }
-    let request = match read::<Head>(message)?.message_type.as_str() {
+    let request = match parse_json::<Head>(message)?.message_type.as_str() {
         "ack" => {
-            let Ack { consistency } = read(message)?;
+            let Ack { consistency } = parse_json(message)?;
             let value = consistency.value()?.ok_or("an `ack` needs the consistency value of its event")?;
             return Ok(FromClient::Ack(consistency.key, Version(value.saturating_add(1))));
         }
-        "register" => Request::Register(read(message)?),
+        "register" => Request::Register(parse_json(message)?),
         "new" => {
-            let New { events } = read(message)?;
+            let New { events } = parse_json(message)?;
             if events.len() > BATCH_EVENTS_MAX {
                 return Err(format!("the batch has {} events, the limit is {BATCH_EVENTS_MAX}", events.len()));
             }
-            Request::New(events.into_iter().map(|draft| draft.checked(ids.next_id())).collect::<Result<_, _>>()?)
+            Request::New(events.into_iter().map(|draft| draft.validate(ids.next_id())).collect::<Result<_, _>>()?)
         }
         "query" => {
-            let Since { event_types, since } = read(message)?;
-            Request::Query(Query { types: event_types, from: second_after(&since)? })
+            let Since { event_types, since } = parse_json(message)?;
+            Request::Query(Query { types: event_types, from: parse_since(&since)? })
         }
         other => return Err(format!("the message types are register, new, query and ack, and not {other:?}")),
     };
     Ok(FromClient::Request(request))
 }
 
-fn read<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
+fn parse_json<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
     serde_json::from_slice(message).map_err(|error| error.to_string())
 }
 
-/// None for the beginning.
-fn second_after(since: &str) -> Result<Option<WallTime>, String> {
+/// Parses `since`, and returns the next full second after it. `None` means the beginning of the log.
+fn parse_since(since: &str) -> Result<Option<WallTime>, String> {
     let year = since.split_once('-').and_then(|(year, _)| year.parse::<u16>().ok().filter(|_| year.len() == 4));
     match (year, wall_time::parse(since)) {
-        (Some(_), Some(time)) => Ok(Some(WallTime((time.0 / MICROS + 1) * MICROS))),
-        // Before the clock began.
+        (Some(_), Some(time)) => Ok(Some(WallTime((time.0 / MICROS_PER_SEC + 1) * MICROS_PER_SEC))),
+        // The time lies before the Unix epoch.
         (Some(..=1970), None) => Ok(None),
         _ if since == "*" => Ok(None),
         _ => Err("`since` is neither a time of RFC 3339 nor \"*\"".to_owned()),
@@ -214,7 +215,7 @@ pub(super) fn registration(register: &Register) -> String {
     json!({"message_type": "registration", "client_type": client_type, "event_types": types}).to_string()
 }
 
-/// For events, each with whether it was accepted.
+/// Encodes a `receipt` message. Each event comes with whether it was accepted.
 pub(super) fn receipt<'a>(
     sender: &Source,
     now: WallTime,
@@ -227,7 +228,7 @@ pub(super) fn receipt<'a>(
     json!({"message_type": "receipt", "sender": sender, "timestamp": rfc2822(now), "receipts": receipts}).to_string()
 }
 
-/// An event as a message of this type.
+/// Encodes an event as a message with the given `message_type`.
 pub(super) fn event(message_type: &str, event: &Event) -> String {
     let mut text = json!({
         "message_type": message_type,
@@ -236,9 +237,9 @@ pub(super) fn event(message_type: &str, event: &Event) -> String {
         "consistency": {"key": event.key, "value": event.version.0 - 1},
         "sender": event.source,
         // 31 bits fit the integers of every language.
-        "session_id": Serial::of(&event.id).map_or(0, |serial| serial.session >> 33),
+        "session_id": Serial::parse(&event.id).map_or(0, |serial| serial.session >> 33),
         "timestamp": rfc2822(event.time),
-        "timestamp_raw": event.time.0 / MICROS,
+        "timestamp_raw": event.time.0 / MICROS_PER_SEC,
     })
     .to_string();
     // The data goes in as text, so that its numbers and the order of its keys stay.
@@ -246,9 +247,9 @@ pub(super) fn event(message_type: &str, event: &Event) -> String {
     text + r#","data":"# + &json::readable(event.data.as_str()) + "}"
 }
 
-/// No part of the old protocol; its clients log it as a message of an unknown type.
-pub(super) fn error(sentence: &str) -> String {
-    json!({"message_type": "error", "message": sentence}).to_string()
+/// Encodes an `error` message. The old protocol has none, so its clients log it as a message of an unknown type.
+pub(super) fn error(message: &str) -> String {
+    json!({"message_type": "error", "message": message}).to_string()
 }
 
 /// The SHA-1 of the compact JSON: no spaces, no needless escapes; keys and numbers as they came.
@@ -265,11 +266,11 @@ pub(super) fn checksum(data: &Data) -> String {
     }
 }
 
-/// `Tue, 29 Feb 2000 08:15:30 +0000`
+/// Formats a time like `Tue, 29 Feb 2000 08:15:30 +0000`.
 pub(super) fn rfc2822(time: WallTime) -> String {
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let (days, seconds) = (time.0 / MICROS / DAY_SECONDS, time.0 / MICROS % DAY_SECONDS);
+    let (days, seconds) = (time.0 / MICROS_PER_SEC / DAY_SECONDS, time.0 / MICROS_PER_SEC % DAY_SECONDS);
     let (year, month, day) = date(days);
     let (weekday, month) = (DAYS[(days % 7) as usize], MONTHS[month as usize - 1]);
     format!(

@@ -1,4 +1,4 @@
-//! The protocol of the platform that Dacapo succeeds, translated to the bus's own. docs/guides/migration.md describes it.
+//! Translates the protocol of the older platform that Dacapo replaces to the bus's own. See docs/guides/migration.md.
 //!
 //! A client type is a service, and all its clients together are one instance of it. So the bus keeps what is pending, in
 //! order and durably, and this module decides which client gets it.
@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `messages` | the messages and their JSON |
 //! | `members` | the clients of one type, and what they have not acknowledged; no IO |
-//! | `group` | the instance that they are to the bus; no IO |
+//! | `group` | those clients as one instance of a service; no IO |
 //! | `groups` | the tasks that connect groups to the bus |
 //! | `socket` | one WebSocket |
 //! | `requests` | `new`, `register` and `query`, in their order |
@@ -34,10 +34,10 @@ pub(super) use groups::Groups;
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct OldClients {
-    /// Rights of clients that send no token, where tokens are demanded. The narrowest range counts.
+    /// The rights of clients that send no token, where tokens are demanded. The narrowest matching range wins.
     pub addresses: Vec<AddressRights>,
-    /// The server's names besides its addresses and `localhost`. What may be a web page has rights by its address only
-    /// under these, since a page could let its own name point here.
+    /// The server's host names besides its addresses and `localhost`. A client that may be a web page gets rights by its
+    /// address only under these names, since a page could point its own name at this server.
     pub hosts: Vec<String>,
 }
 
@@ -60,7 +60,7 @@ pub struct AddressRights {
     token: TokenName,
 }
 
-/// Why a text gives no rights to an address. It does not repeat the text, which may hold a secret by mistake.
+/// Why a text is not a valid `AddressRights`. It does not repeat the text, which may hold a secret by mistake.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("write an IP address or a range, `=`, and the name of a token (not its secret), such as 10.1.0.0/16=accounts")]
 pub struct AddressRightsError;

@@ -1,7 +1,7 @@
-//! The requests of one old client, carried out in their order.
+//! Carries out the requests of one old client, in the order in which they came.
 //!
-//! The old protocol judges each event by itself, the bus a batch as a whole. So all events that wait go as one batch,
-//! which is halved while it fails. One batch is under way at a time: sending it again changes no order.
+//! The old protocol accepts or rejects each event by itself, but the bus a batch as a whole. So all waiting events go as one
+//! batch, which is halved for as long as it fails. Only one batch is in flight at a time, so a retry changes no order.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -27,23 +27,23 @@ use crate::server::{
 /// The source of events of a client that has not registered.
 const UNREGISTERED: &str = "old-client";
 
-/// How long a batch waits that was throttled or not answered. Its ids make sending it again harmless.
-const AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// The delay before retrying a batch that was throttled or not answered. The ids of its events make a retry harmless.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Returns when no request is left and none can come.
-pub(super) async fn answer(session: &Session, requests: Items<Request>) {
-    if let Err(ending) = answer_all(session, requests).await {
-        session.answer(Answer::End(ending)).await;
+/// Handles requests until none is left and no more can come.
+pub(super) async fn serve(session: &Session, requests: Items<Request>) {
+    if let Err(ending) = handle_requests(session, requests).await {
+        session.queue_answer(Answer::End(ending)).await;
     }
 }
 
-async fn answer_all(session: &Session, mut requests: Items<Request>) -> Result<(), Ending> {
+async fn handle_requests(session: &Session, mut requests: Items<Request>) -> Result<(), Ending> {
     let mut source = Source::of(UNREGISTERED);
     loop {
         let mut waiting = Vec::new();
         tokio::select! {
             biased;
-            () = session.shared.closing_to_writers() => return Err(shutdown()),
+            () = session.shared.closing_to_writers() => return Err(shutdown_ending()),
             count = requests.recv_many(&mut waiting, BATCH_EVENTS_MAX) => if count == 0 { return Ok(()) },
         }
         let (waiting, _room): (Vec<_>, Vec<_>) = waiting.into_iter().unzip();
@@ -56,18 +56,18 @@ async fn answer_all(session: &Session, mut requests: Items<Request>) -> Result<(
             match request {
                 Request::New(events) => match speaker.may_publish(now, &events) {
                     Ok(()) => batches.push(events),
-                    Err(denied) => session.complain(&counted(session, &denied)).await,
+                    Err(denied) => session.send_error(&record_denial(session, &denied)).await,
                 },
-                Request::Query(query) => match speaker.may_read(now).and_then(|()| is_unlimited(session)) {
+                Request::Query(query) => match speaker.may_read(now).and_then(|()| check_full_read(session)) {
                     Ok(()) => match ReadFilter::of(&session.shared, speaker).admit(&query.types.0) {
-                        Ok(()) => session.answer(Answer::Rebuild(query, session.shared.position.get())).await,
-                        Err(why) => session.complain(&why.into_frame(None).message).await,
+                        Ok(()) => session.queue_answer(Answer::Rebuild(query, session.shared.position.get())).await,
+                        Err(reason) => session.send_error(&reason.into_frame(None).message).await,
                     },
-                    Err(denied) => session.complain(&counted(session, &denied)).await,
+                    Err(denied) => session.send_error(&record_denial(session, &denied)).await,
                 },
-                Request::Register(wanted) => {
-                    register(session, &wanted).await?;
-                    source = wanted.client_type.into();
+                Request::Register(registration) => {
+                    register(session, &registration).await?;
+                    source = registration.client_type.into();
                 }
             }
         }
@@ -80,36 +80,36 @@ async fn register(session: &Session, register: &Register) -> Result<(), Ending> 
     let speaker = &session.permit.speaker;
     let mut answer = speaker
         .may_be(session.now().wall, &register.client_type)
-        .and_then(|()| is_unlimited(session))
-        .map_err(|it| counted(session, &it));
+        .and_then(|()| check_full_read(session))
+        .map_err(|it| record_denial(session, &it));
     if answer.is_ok() && !session.is_gone.load(Ordering::Relaxed) {
         answer = tokio::select! {
             biased;
-            () = session.shared.closing_to_writers() => return Err(shutdown()),
+            () = session.shared.closing_to_writers() => return Err(shutdown_ending()),
             answer = session.membership.register(&session.shared, register, speaker.name().cloned()) => answer,
         };
     }
     let text = answer.as_ref().map_or_else(|sentence| messages::error(sentence), |()| messages::registration(register));
-    session.answer(Answer::Text(text)).await;
+    session.queue_answer(Answer::Text(text)).await;
     answer.map_err(|sentence| Ending(CloseCode::Policy, sentence))
 }
 
-/// Publishes the events of several `new`, and answers each as soon as all its events are judged.
+/// Publishes the events of several `new` messages, and answers each message once all its events have a receipt.
 async fn publish(session: &Session, source: &Source, batches: &[Vec<NewEvent>]) -> Result<(), Ending> {
     let events: Vec<NewEvent> = batches.iter().flatten().map(|it| it.clone().with_source(source.clone())).collect();
-    session.published.fetch_max(last_number(&events), Ordering::Relaxed);
-    let (mut receipts, mut answered, mut size) = (Vec::new(), 0, BATCH_EVENTS_MAX);
+    session.last_published.fetch_max(last_event_number(&events), Ordering::Relaxed);
+    let (mut receipts, mut answered, mut part_size) = (Vec::new(), 0, BATCH_EVENTS_MAX);
     for batch in batches {
         while receipts.len() < answered + batch.len() {
-            let part = &events[receipts.len()..events.len().min(receipts.len() + size)];
-            let judged = judge(session, part).await?;
-            if judged.iter().all(is_accepted) {
-                size = (size * 2).min(BATCH_EVENTS_MAX);
+            let part = &events[receipts.len()..events.len().min(receipts.len() + part_size)];
+            let part_receipts = publish_with_retries(session, part).await?;
+            if part_receipts.iter().all(is_accepted) {
+                part_size = (part_size * 2).min(BATCH_EVENTS_MAX);
             } else if part.len() > 1 {
-                size = part.len() / 2;
+                part_size = part.len() / 2;
                 continue;
             }
-            receipts.extend(judged);
+            receipts.extend(part_receipts);
         }
         send_receipt(session, source, batch, &receipts[answered..answered + batch.len()]).await;
         answered += batch.len();
@@ -122,18 +122,18 @@ async fn send_receipt(session: &Session, source: &Source, batch: &[NewEvent], re
     for receipt in receipts {
         if let Receipt::Refused { message, .. } = receipt {
             refused += 1;
-            session.complain(message).await;
+            session.send_error(message).await;
         }
     }
-    // Told `inconsistent`, a client would send a refused event again for ever.
+    // If all events were refused, send no receipt: a client that gets `inconsistent` would retry them for ever.
     if refused == 0 || refused < batch.len() {
         let text = messages::receipt(source, session.now().wall, batch.iter().zip(receipts.iter().map(is_accepted)));
-        session.answer(Answer::Receipt(text, last_number(batch))).await;
+        session.queue_answer(Answer::Receipt(text, last_event_number(batch))).await;
     }
 }
 
-/// One final receipt for each event. The old protocol cannot say "later", so this waits for the bus.
-async fn judge(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, Ending> {
+/// Returns one final receipt for each event. The old protocol cannot say "try later", so this retries until the bus decides.
+async fn publish_with_retries(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, Ending> {
     while session.shared.phase() != Phase::Closing {
         session.check_token().map_err(|denied| Ending(CloseCode::Policy, denied.to_string()))?;
         let publish = Publish { request: 1, events: events.to_vec(), guards: Vec::new() };
@@ -144,31 +144,31 @@ async fn judge(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, E
             {
                 return Err(Ending(CloseCode::Policy, error.message));
             }
-            _ => sleep(AGAIN_AFTER).await,
+            _ => sleep(RETRY_DELAY).await,
         }
     }
-    Err(shutdown())
+    Err(shutdown_ending())
 }
 
-/// The clients of one type share their events, whatever token each has.
-fn is_unlimited(session: &Session) -> Result<(), Denied> {
-    ReadFilter::of(&session.shared, &session.permit.speaker).is_unlimited("reading by the old protocol")
+/// Denies a token that may read only part of the log: the clients of one type share their events, whatever their tokens.
+fn check_full_read(session: &Session) -> Result<(), Denied> {
+    ReadFilter::of(&session.shared, &session.permit.speaker).check_unlimited("reading by the old protocol")
 }
 
 fn is_accepted(receipt: &Receipt) -> bool {
     matches!(receipt, Receipt::Accepted { .. } | Receipt::Duplicate { .. })
 }
 
-fn last_number(events: &[NewEvent]) -> u64 {
-    events.last().and_then(|last| Serial::of(&last.id)).map_or(0, |serial| serial.number)
+fn last_event_number(events: &[NewEvent]) -> u64 {
+    events.last().and_then(|last| Serial::parse(&last.id)).map_or(0, |serial| serial.number)
 }
 
-/// Counts a denial; its sentence.
-fn counted(session: &Session, denied: &Denied) -> String {
+/// Counts a denial in the metrics, and returns its message.
+fn record_denial(session: &Session, denied: &Denied) -> String {
     session.shared.metrics.denied.add(1);
     denied.to_string()
 }
 
-fn shutdown() -> Ending {
+fn shutdown_ending() -> Ending {
     Ending(CloseCode::Away, "the bus is shutting down".to_owned())
 }

@@ -1,4 +1,4 @@
-//! One WebSocket of an old client. Reading, answering and writing go on side by side, with bounded queues between them.
+//! Serves the WebSocket of one old client. Reading, handling requests and writing run concurrently, with bounded queues.
 //!
 //! A wrong message is logged and answered with an error, and the connection stays open. It is closed when the client
 //! loses its rights, answers no ping, or breaks the WebSocket protocol.
@@ -41,11 +41,11 @@ use super::{
 };
 use crate::server::{permit::Permit, rate::RateLimits, shared::Shared, socket::wait_for_rate};
 
-/// What an item of a queue takes besides its text.
-const ITEM_BYTES: usize = 256;
+/// The memory that an item of a queue takes besides its text.
+const ITEM_OVERHEAD_BYTES: usize = 256;
 
-/// An error may quote the message that it is about.
-const SENTENCE_CHARS_MAX: usize = 1_000;
+/// Errors are cut to this length, since they may quote the message that they are about.
+const ERROR_CHARS_MAX: usize = 1_000;
 
 pub(in crate::server) type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -56,17 +56,17 @@ pub(super) struct Ending(pub(super) CloseCode, pub(super) String);
 pub(super) struct Session {
     pub(super) shared: Arc<Shared>,
     pub(super) permit: Permit,
-    /// In the ids of its events.
+    /// A random number that is part of the ids of the client's events.
     pub(super) id: u64,
     pub(super) membership: Membership,
-    /// The number of its last event that has gone to the bus.
-    pub(super) published: AtomicU64,
-    /// Events that were sent to it since anything came from it.
-    pub(super) unheard: AtomicU64,
-    /// The client has left; what it has sent is still published.
+    /// The number of the client's last event that has gone to the bus.
+    pub(super) last_published: AtomicU64,
+    /// How many events were sent to the client since anything was last received from it.
+    pub(super) sent_since_received: AtomicU64,
+    /// The client has left. What it has sent is still published.
     pub(super) is_gone: AtomicBool,
     answers: Queue<Answer>,
-    complaints: AtomicU64,
+    errors_sent: AtomicU64,
 }
 
 impl Session {
@@ -74,13 +74,13 @@ impl Session {
         self.shared.world.clock.now()
     }
 
-    /// How long a client may answer no ping. It has as long as for a delivery, since many handle events and pings on one
-    /// thread, and none comes back by itself.
+    /// How long a client may leave pings unanswered. It gets at least as long as for a delivery, because many clients handle
+    /// events and pings on one thread, and none reconnects by itself.
     pub(super) fn silence_max(&self) -> Duration {
         self.shared.config.limits.heartbeat_deadline.max(self.shared.config.limits.delivery_deadline)
     }
 
-    /// Whether its token is neither revoked nor expired.
+    /// Fails if the client's token is revoked or has expired.
     pub(super) fn check_token(&self) -> Result<(), Denied> {
         if !self.shared.access.is_current(&self.permit.speaker) {
             return Err(Denied::UnknownToken);
@@ -88,29 +88,29 @@ impl Session {
         self.permit.speaker.may_publish(self.now().wall, &[])
     }
 
-    pub(super) async fn answer(&self, answer: Answer) {
+    pub(super) async fn queue_answer(&self, answer: Answer) {
         let bytes = answer.bytes();
         self.answers.push(answer, bytes).await;
     }
 
-    /// Tells the client and, the first few times, the log.
-    pub(super) async fn complain(&self, sentence: &str) {
-        let sentence: String = sentence.chars().take(SENTENCE_CHARS_MAX).collect();
-        if self.complaints.fetch_add(1, Ordering::Relaxed) < u64::from(self.shared.config.malformed_messages_max) {
+    /// Sends an error to the client. The first few errors are also logged.
+    pub(super) async fn send_error(&self, message: &str) {
+        let message: String = message.chars().take(ERROR_CHARS_MAX).collect();
+        if self.errors_sent.fetch_add(1, Ordering::Relaxed) < u64::from(self.shared.config.malformed_messages_max) {
             let peer = self.permit.peer.map(|peer| tracing::field::display(peer.ip()));
-            tracing::warn!(peer, reason = sentence, "a message of an old client is refused");
+            tracing::warn!(peer, reason = message, "a message of an old client is refused");
         }
-        self.answer(Answer::Text(messages::error(&sentence))).await;
+        self.queue_answer(Answer::Text(messages::error(&message))).await;
     }
 }
 
-/// The receiving end of a [`Queue`]. An item has its room until the permit is dropped.
+/// The receiving end of a [`Queue`]. An item counts against the queue's limit until its permit is dropped.
 pub(super) type Items<T> = mpsc::UnboundedReceiver<(T, OwnedSemaphorePermit)>;
 
-/// Bounded in bytes.
+/// A queue whose limit is in bytes.
 struct Queue<T> {
     sender: mpsc::UnboundedSender<(T, OwnedSemaphorePermit)>,
-    room: Arc<Semaphore>,
+    free_bytes: Arc<Semaphore>,
     bytes_max: usize,
 }
 
@@ -118,12 +118,12 @@ impl<T> Queue<T> {
     fn new(bytes_max: usize) -> (Self, Items<T>) {
         let bytes_max = bytes_max.min(u32::MAX as usize).min(Semaphore::MAX_PERMITS);
         let (sender, items) = mpsc::unbounded_channel();
-        (Self { sender, room: Arc::new(Semaphore::new(bytes_max)), bytes_max }, items)
+        (Self { sender, free_bytes: Arc::new(Semaphore::new(bytes_max)), bytes_max }, items)
     }
 
     async fn push(&self, item: T, bytes: usize) {
-        let bytes = (bytes + ITEM_BYTES).min(self.bytes_max) as u32;
-        if let Ok(room) = Arc::clone(&self.room).acquire_many_owned(bytes).await {
+        let bytes = (bytes + ITEM_OVERHEAD_BYTES).min(self.bytes_max) as u32;
+        if let Ok(room) = Arc::clone(&self.free_bytes).acquire_many_owned(bytes).await {
             // Without a receiver the connection is ending.
             let _ = self.sender.send((item, room));
         }
@@ -132,7 +132,7 @@ impl<T> Queue<T> {
 
 /// Runs a connection to its end.
 pub(in crate::server) async fn run(socket: Socket, shared: Arc<Shared>, groups: Arc<Groups>, permit: Permit) {
-    let _counted = shared.count_socket();
+    let _socket_count = shared.count_socket();
     let (answers, to_write) = Queue::new(shared.config.limits.send_queue_bytes_max);
     let (requests, to_answer) = Queue::new(FRAME_BYTES_MAX);
     let session = Session {
@@ -140,22 +140,22 @@ pub(in crate::server) async fn run(socket: Socket, shared: Arc<Shared>, groups: 
         membership: Membership::new(shared.next_conn().0, groups),
         shared,
         permit,
-        published: AtomicU64::new(0),
-        unheard: AtomicU64::new(0),
+        last_published: AtomicU64::new(0),
+        sent_since_received: AtomicU64::new(0),
         is_gone: AtomicBool::new(false),
         answers,
-        complaints: AtomicU64::new(0),
+        errors_sent: AtomicU64::new(0),
     };
     tokio::select! {
         biased;
         () = session.shared.dead() => {}
-        _ = join(converse(socket, &session, requests, to_write), requests::answer(&session, to_answer)) => {}
+        _ = join(read_and_write(socket, &session, requests, to_write), requests::serve(&session, to_answer)) => {}
     }
 }
 
-async fn converse(socket: Socket, session: &Session, requests: Queue<Request>, answers: Items<Answer>) {
+async fn read_and_write(socket: Socket, session: &Session, requests: Queue<Request>, answers: Items<Answer>) {
     let (mut sink, mut stream) = socket.split();
-    let written = async {
+    let writing = async {
         match writer::run(&mut sink, session, answers).await {
             Some(ending) => ending,
             // What the client sent before it went away is still read.
@@ -165,19 +165,19 @@ async fn converse(socket: Socket, session: &Session, requests: Queue<Request>, a
     let ending = tokio::select! {
         biased;
         ending = read(&mut stream, session, requests) => ending,
-        ending = written => Some(ending),
+        ending = writing => Some(ending),
     };
     session.is_gone.store(true, Ordering::Relaxed);
     session.membership.leave();
-    let Some(Ending(code, sentence)) = ending else { return };
+    let Some(Ending(code, message)) = ending else { return };
     if code != CloseCode::Away {
         let peer = session.permit.peer.map(|peer| tracing::field::display(peer.ip()));
-        tracing::warn!(peer, reason = sentence, "an old client is disconnected");
+        tracing::warn!(peer, reason = message, "an old client is disconnected");
     }
     let close_deadline = session.shared.config.close_deadline;
     let close = async {
         // A control frame holds 125 bytes.
-        let reason: String = sentence.char_indices().take_while(|(at, _)| *at < 120).map(|(_, it)| it).collect();
+        let reason: String = message.char_indices().take_while(|(at, _)| *at < 120).map(|(_, it)| it).collect();
         if sink.send(Message::Close(Some(CloseFrame { code, reason: reason.into() }))).await.is_ok() {
             // Closing over unread bytes would reset the connection.
             while stream.next().await.is_some() {}
@@ -189,16 +189,16 @@ async fn converse(socket: Socket, session: &Session, requests: Queue<Request>, a
     let _ = timeout(close_deadline, close).await;
 }
 
-/// None if the client has left by itself.
+/// Reads messages until the connection must be closed, and returns why. Returns `None` if the client has left by itself.
 async fn read(stream: &mut SplitStream<Socket>, session: &Session, requests: Queue<Request>) -> Option<Ending> {
     let Session { shared, permit, .. } = session;
-    let pace = RateLimits::new(shared.config.limits.frames_per_second_max, shared.config.limits.bytes_per_second_max);
+    let limits = RateLimits::new(shared.config.limits.frames_per_second_max, shared.config.limits.bytes_per_second_max);
     let mut ids = Serial { session: session.id, number: 0 };
     loop {
         let Ok(received) = timeout(session.silence_max(), stream.next()).await else {
             return Some(Ending(CloseCode::Policy, format!("it answered no ping for {:?}", session.silence_max())));
         };
-        session.unheard.store(0, Ordering::Relaxed);
+        session.sent_since_received.store(0, Ordering::Relaxed);
         let message = match received? {
             Ok(message @ (Message::Text(_) | Message::Binary(_))) => message.into_data(),
             Ok(_) => continue,
@@ -210,16 +210,16 @@ async fn read(stream: &mut SplitStream<Socket>, session: &Session, requests: Que
                 return None;
             }
         };
-        wait_for_rate(shared, &pace, permit.of_token.as_deref(), 1, message.len()).await;
+        wait_for_rate(shared, &limits, permit.token_share.as_deref(), 1, message.len()).await;
         if let Err(denied) = session.check_token() {
             return Some(Ending(CloseCode::Policy, denied.to_string()));
         }
         match messages::decode(&message, &mut ids) {
             Ok(FromClient::Ack(key, version)) => session.membership.acknowledge(session.now().monotonic, key, version),
             Ok(FromClient::Request(request)) => requests.push(request, message.len()).await,
-            Err(sentence) => {
+            Err(message) => {
                 shared.metrics.messages_malformed.add(1);
-                session.complain(&sentence).await;
+                session.send_error(&message).await;
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What is sent to one old client: answers in their order, its events, and pings.
+//! Writes to the WebSocket of one old client: the responses in their order, the client's events, and pings.
 
 use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
@@ -19,17 +19,17 @@ use super::{
 };
 use crate::server::read_filter::ReadFilter;
 
-/// A ping follows so many events: a client that works through a full buffer finds one now and then.
+/// A ping is sent after this many events, so that a client that works through a full buffer finds one now and then.
 const EVENTS_PER_PING: u32 = 32;
 
 /// How often the token of an idle connection is checked. Otherwise it is checked with every message.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Answer {
     Text(String),
-    /// With the number of the last event that it is about.
+    /// A receipt, and the number of the last event that it covers.
     Receipt(String, u64),
-    /// With the end of the log when it was asked for.
+    /// A query for past events, and the end of the log at the time of the query.
     Rebuild(Query, Position),
     End(Ending),
 }
@@ -43,11 +43,11 @@ impl Answer {
     }
 }
 
-/// Why writing ends; none if the socket is broken.
+/// Why writing ends. It is `None` if the socket is broken.
 type Stop = Option<Ending>;
 
 pub(super) async fn run(sink: &mut SplitSink<Socket, Message>, session: &Session, answers: Items<Answer>) -> Stop {
-    let mut writer = Writer { sink, session, pinged: session.now().monotonic, events_since_ping: 0, receipted: 0 };
+    let mut writer = Writer { sink, session, last_ping: session.now().monotonic, events_since_ping: 0, receipted: 0 };
     let Err(stop) = writer.write_all(answers).await;
     stop
 }
@@ -55,9 +55,9 @@ pub(super) async fn run(sink: &mut SplitSink<Socket, Message>, session: &Session
 struct Writer<'a> {
     sink: &'a mut SplitSink<Socket, Message>,
     session: &'a Session,
-    pinged: Timestamp,
+    last_ping: Timestamp,
     events_since_ping: u32,
-    /// The client's own events up to this number have their receipts.
+    /// The client has got receipts for its own events up to this number.
     receipted: u64,
 }
 
@@ -65,20 +65,20 @@ impl Writer<'_> {
     async fn write_all(&mut self, mut answers: Items<Answer>) -> Result<Infallible, Stop> {
         let session = self.session;
         loop {
-            self.check().await?;
+            self.ping_and_check_token().await?;
             let mut answer = answers.try_recv().ok();
             if answer.is_none() {
-                if let Some(event) = session.membership.take(session.now().monotonic, |it| self.may_send(it)) {
+                if let Some(event) = session.membership.take_event(session.now().monotonic, |it| self.may_send(it)) {
                     self.events_since_ping += 1;
-                    session.unheard.fetch_add(1, Ordering::Relaxed);
+                    session.sent_since_received.fetch_add(1, Ordering::Relaxed);
                     self.send(Message::text(messages::event("event", &event))).await?;
                     continue;
                 }
                 answer = tokio::select! {
                     biased;
                     answer = answers.recv() => answer,
-                    () = session.membership.has_events() => None,
-                    () = sleep(CHECK_EVERY.min(self.ping_every())) => None,
+                    () = session.membership.wait_for_events() => None,
+                    () = sleep(TOKEN_CHECK_INTERVAL.min(self.ping_interval())) => None,
                 };
             }
             let Some((answer, _room)) = answer else { continue };
@@ -88,30 +88,30 @@ impl Writer<'_> {
                     self.receipted = self.receipted.max(through);
                     self.send(Message::text(text)).await?;
                 }
-                Answer::Rebuild(query, end) => self.rebuild(&query, end).await?,
+                Answer::Rebuild(query, end) => self.send_rebuild(&query, end).await?,
                 Answer::End(ending) => return Err(Some(ending)),
             }
         }
     }
 
-    /// A client that hangs must not get more events into its buffers than are kept for the next one.
+    /// Holds back an event that the client has published itself until its receipt is sent. Also limits the events in the
+    /// buffers of a client that hangs: it must not get more than are retained for the next client.
     fn may_send(&self, event: &Event) -> bool {
-        let unheard_max =
-            (self.session.shared.config.limits.service_pending_max as u64 / 2).max(EVENTS_PER_PING.into());
-        self.session.unheard.load(Ordering::Relaxed) < unheard_max && !self.awaits_receipt(event)
+        let sent_max = (self.session.shared.config.limits.service_pending_max as u64 / 2).max(EVENTS_PER_PING.into());
+        self.session.sent_since_received.load(Ordering::Relaxed) < sent_max && !self.awaits_receipt(event)
     }
 
     fn awaits_receipt(&self, event: &Event) -> bool {
-        let awaited = self.receipted + 1..=self.session.published.load(Ordering::Relaxed);
-        Serial::of(&event.id).is_some_and(|it| it.session == self.session.id && awaited.contains(&it.number))
+        let awaited = self.receipted + 1..=self.session.last_published.load(Ordering::Relaxed);
+        Serial::parse(&event.id).is_some_and(|it| it.session == self.session.id && awaited.contains(&it.number))
     }
 
-    /// One message, however long the log is. A large one goes in fragments, so that only a page is in memory.
-    async fn rebuild(&mut self, Query { types, from }: &Query, end: Position) -> Result<(), Stop> {
+    /// Answers a query with one message, however long the log is. It goes in fragments, so that only a page is in memory.
+    async fn send_rebuild(&mut self, Query { types, from }: &Query, end: Position) -> Result<(), Stop> {
         let mut text = r#"{"message_type":"rebuild","events":["#.to_owned();
         let (mut kind, mut separator) = (Data::Text, "");
         let listed = if types.is_all() { Vec::new() } else { types.0.clone() };
-        // To the store, no types would mean all.
+        // To the store, an empty list of types would mean all types, so it is not asked at all.
         let mut cursor = (!types.0.is_empty()).then_some(Position::ZERO);
         while cursor.is_some_and(|cursor| cursor < end) {
             let query = store::Query { cursor, types: listed.clone(), from: *from, ..store::Query::default() };
@@ -119,8 +119,8 @@ impl Writer<'_> {
                 .query(&self.session.shared, query)
                 .await;
             let page = page.map_err(|error| Ending(CloseCode::Error, error.to_string()))?;
-            self.check().await?;
-            for event in page.events.iter().filter(|event| event.position <= end && types.has(&event.event_type)) {
+            self.ping_and_check_token().await?;
+            for event in page.events.iter().filter(|event| event.position <= end && types.contains(&event.event_type)) {
                 text += std::mem::replace(&mut separator, ",");
                 text += &messages::event("rebuild", event);
             }
@@ -133,15 +133,15 @@ impl Writer<'_> {
         self.send(Message::Frame(Frame::message(text + "]}", OpCode::Data(kind), true))).await
     }
 
-    fn ping_every(&self) -> Duration {
+    fn ping_interval(&self) -> Duration {
         self.session.silence_max() / 6
     }
 
-    /// Pings if it is time, and stops if the token counts no more.
-    async fn check(&mut self) -> Result<(), Stop> {
+    /// Sends a ping if one is due, and stops the writer if the token is no longer valid.
+    async fn ping_and_check_token(&mut self) -> Result<(), Stop> {
         let now = self.session.now().monotonic;
-        if now.since(self.pinged) >= self.ping_every() || self.events_since_ping >= EVENTS_PER_PING {
-            (self.pinged, self.events_since_ping) = (now, 0);
+        if now.since(self.last_ping) >= self.ping_interval() || self.events_since_ping >= EVENTS_PER_PING {
+            (self.last_ping, self.events_since_ping) = (now, 0);
             self.send(Message::Ping(Bytes::new())).await?;
         }
         self.session.check_token().map_err(|denied| Some(Ending(CloseCode::Policy, denied.to_string())))

@@ -1,10 +1,10 @@
 //! OpenTelemetry spans for events of a sampled trace (W3C Trace Context, the attribute `traceparent`).
 //!
-//! There are two: `publish`, from the decision about an event until it is durable, and `deliver`, from sending it to an
-//! owner until that answers. Both are children of the span that the event names. The bus never waits for the exporter:
+//! There are two spans: `publish`, from the decision about an event until it is durable, and `deliver`, from sending it to
+//! an instance until that answers. Both are children of the span that the event names. The bus never waits for the exporter:
 //! a span that finds the queue full is dropped and counted, as is one that the collector refuses.
 //!
-//! A span with an error names its kind, and never its text. That may quote personal values, and no forgetting reaches a collector.
+//! A span names only the kind of an error. The text may quote personal data, which could not be erased from a collector.
 
 mod otlp;
 
@@ -32,18 +32,18 @@ use tokio::sync::mpsc;
 
 pub use otlp::{Collector, export};
 
-/// Spans that wait for the exporter at most.
-const WAITING_MAX: usize = 4_096;
+/// At most this many spans wait for the exporter.
+const QUEUE_SPANS_MAX: usize = 4_096;
 
-/// Where spans go.
+/// The sending end of the queue of spans.
 #[derive(Debug, Clone)]
 pub struct Spans {
     sender: mpsc::Sender<Span>,
-    /// Those that the exporter could not bring to the collector.
+    /// How many spans the exporter could not deliver to the collector.
     lost: Arc<AtomicU64>,
 }
 
-/// Where an exporter gets them.
+/// The receiving end of the queue of spans, from which an exporter reads.
 #[derive(Debug)]
 pub struct Exported {
     spans: mpsc::Receiver<Span>,
@@ -51,9 +51,9 @@ pub struct Exported {
 }
 
 impl Spans {
-    /// Both ends.
+    /// Creates the queue, and returns both its ends.
     pub fn channel() -> (Self, Exported) {
-        let (sender, spans) = mpsc::channel(WAITING_MAX);
+        let (sender, spans) = mpsc::channel(QUEUE_SPANS_MAX);
         let lost = Arc::new(AtomicU64::new(0));
         (Self { sender, lost: Arc::clone(&lost) }, Exported { spans, lost })
     }
@@ -67,12 +67,12 @@ impl Spans {
 /// Something that the bus did.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Span {
-    /// 32 digits.
-    trace: String,
-    /// 16 digits.
+    /// 32 hex digits.
+    trace_id: String,
+    /// 16 hex digits.
     id: String,
-    /// 16 digits.
-    parent: String,
+    /// 16 hex digits.
+    parent_id: String,
     name: &'static str,
     began: WallTime,
     ended: WallTime,
@@ -101,14 +101,14 @@ impl Failure {
         }
     }
 
-    fn of_nack(nack: &Nack) -> Option<Self> {
+    fn from_nack(nack: &Nack) -> Option<Self> {
         match nack.pause() {
             None => Some(Self::Handler),
             Some(_) => (!nack.gives_back()).then_some(Self::Attempt),
         }
     }
 
-    fn of_completion(event: &Event, complete: &Complete) -> Option<Self> {
+    fn from_completion(event: &Event, complete: &Complete) -> Option<Self> {
         #[derive(Deserialize)]
         struct Response {
             in_doubt: bool,
@@ -119,17 +119,17 @@ impl Failure {
     }
 }
 
-/// A delivery of a sampled event that is open.
+/// An open delivery of a sampled event.
 #[derive(Debug)]
-struct Open {
+struct OpenDelivery {
     deliver: Deliver,
     began: WallTime,
-    /// What its completion says, until that is durable.
+    /// The failure that the completion reports. It is stored here until the completion is durable.
     failure: Option<Failure>,
 }
 
-/// The trace and the span that an event names, if it is to be sampled.
-fn sampled(event: &Event) -> Option<(&str, &str)> {
+/// Returns the trace id and span id in the event's `traceparent`, if its sampled flag is set.
+fn sampled_parent(event: &Event) -> Option<(&str, &str)> {
     let traceparent = event.attributes.get(TRACEPARENT).filter(|text| is_traceparent(text))?;
     let (trace, rest) = traceparent.get(3..)?.split_once('-')?;
     let (span, flags) = rest.split_once('-')?;
@@ -139,30 +139,30 @@ fn sampled(event: &Event) -> Option<(&str, &str)> {
 
 /// What the driver remembers between the beginning and the end of a span.
 #[derive(Debug, Default)]
-pub(super) struct Watch {
+pub(super) struct SpanTracker {
     spans: Option<Spans>,
     services: BTreeMap<ConnId, ServiceName>,
-    /// As many as there are open deliveries at most.
-    open: BTreeMap<(ConnId, Position), Open>,
+    /// Has at most one entry for each open delivery.
+    open: BTreeMap<(ConnId, Position), OpenDelivery>,
 }
 
-impl Watch {
+impl SpanTracker {
     pub(super) fn new(spans: Option<Spans>) -> Self {
         Self { spans, ..Self::default() }
     }
 
-    /// A frame came. Returns how many spans were dropped.
-    pub(super) fn received(&mut self, conn: ConnId, frame: &ToBus, now: WallTime) -> usize {
+    /// Handles a frame from a client. Returns how many spans were dropped.
+    pub(super) fn on_received(&mut self, conn: ConnId, frame: &ToBus, now: WallTime) -> usize {
         match frame {
             ToBus::Hello(hello) => drop(self.services.insert(conn, hello.service.clone())),
             ToBus::Nack(nack)
                 if self.open.get(&(conn, nack.position)).is_some_and(|it| it.deliver.token == nack.token) =>
             {
-                return self.ended(conn, nack.position, Failure::of_nack(nack), now);
+                return self.end_delivery(conn, nack.position, Failure::from_nack(nack), now);
             }
             ToBus::Complete(complete) => {
                 if let Some(open) = self.open.get_mut(&(conn, complete.position)) {
-                    open.failure = Failure::of_completion(&open.deliver.event, complete);
+                    open.failure = Failure::from_completion(&open.deliver.event, complete);
                 }
             }
             _ => {}
@@ -171,52 +171,52 @@ impl Watch {
     }
 
     /// A commit is durable. Returns how many spans were dropped.
-    pub(super) fn committed(&mut self, commit: &Commit, now: WallTime) -> usize {
+    pub(super) fn on_committed(&mut self, commit: &Commit, now: WallTime) -> usize {
         let Some(spans) = &self.spans else { return 0 };
         // The bus itself writes the response of a call that is given up.
         let failure = |event: &Event| event.id.as_str().starts_with(GIVEN_UP_ID_PREFIX).then_some(Failure::UnknownCall);
         let span = |event: &Event| {
-            let parent = sampled(event)?;
-            Some(span(event, "publish", &(), event.time, now, failure(event), parent))
+            let parent = sampled_parent(event)?;
+            Some(build_span(event, "publish", &(), event.time, now, failure(event), parent))
         };
         let dropped = |span: Span| usize::from(spans.sender.try_send(span).is_err());
         commit.events.iter().filter_map(|event| span(event)).map(dropped).sum()
     }
 
     /// A frame goes out. Returns how many spans were dropped.
-    pub(super) fn sent(&mut self, conn: ConnId, frame: &FromBus, now: WallTime) -> usize {
+    pub(super) fn on_sent(&mut self, conn: ConnId, frame: &FromBus, now: WallTime) -> usize {
         if self.spans.is_none() {
             return 0;
         }
         match frame {
-            FromBus::Deliver(deliver) if sampled(&deliver.event).is_some() => {
-                let open = Open { deliver: deliver.clone(), began: now, failure: None };
+            FromBus::Deliver(deliver) if sampled_parent(&deliver.event).is_some() => {
+                let open = OpenDelivery { deliver: deliver.clone(), began: now, failure: None };
                 self.open.insert((conn, deliver.event.position), open);
                 0
             }
-            FromBus::Completed(completed) => self.ended(conn, completed.position, None, now),
-            FromBus::Fenced(fenced) => self.ended(conn, fenced.position, Some(Failure::Fenced), now),
+            FromBus::Completed(completed) => self.end_delivery(conn, completed.position, None, now),
+            FromBus::Fenced(fenced) => self.end_delivery(conn, fenced.position, Some(Failure::Fenced), now),
             _ => 0,
         }
     }
 
     /// A connection is gone. Returns how many spans were dropped.
-    pub(super) fn parted(&mut self, conn: ConnId, now: WallTime) -> usize {
-        let of_conn = (conn, Position::ZERO)..=(conn, Position(u64::MAX));
-        let open: Vec<Position> = self.open.range(of_conn).map(|((_, position), _)| *position).collect();
+    pub(super) fn on_disconnected(&mut self, conn: ConnId, now: WallTime) -> usize {
+        let conn_range = (conn, Position::ZERO)..=(conn, Position(u64::MAX));
+        let open: Vec<Position> = self.open.range(conn_range).map(|((_, position), _)| *position).collect();
         let dropped =
-            open.into_iter().map(|position| self.ended(conn, position, Some(Failure::Disconnected), now)).sum();
+            open.into_iter().map(|position| self.end_delivery(conn, position, Some(Failure::Disconnected), now)).sum();
         self.services.remove(&conn);
         dropped
     }
 
-    fn ended(&mut self, conn: ConnId, position: Position, failure: Option<Failure>, now: WallTime) -> usize {
+    fn end_delivery(&mut self, conn: ConnId, position: Position, failure: Option<Failure>, now: WallTime) -> usize {
         let (Some(open), Some(spans)) = (self.open.remove(&(conn, position)), &self.spans) else { return 0 };
         let (deliver, began, failure) = (open.deliver, open.began, failure.or(open.failure));
-        let Some(parent) = sampled(&deliver.event) else { return 0 };
+        let Some(parent) = sampled_parent(&deliver.event) else { return 0 };
         let service = self.services.get(&conn);
-        let which = (service, deliver.token.epoch, deliver.token.attempt);
-        let mut span = span(&deliver.event, "deliver", &which, began, now, failure, parent);
+        let id_input = (service, deliver.token.epoch, deliver.token.attempt);
+        let mut span = build_span(&deliver.event, "deliver", &id_input, began, now, failure, parent);
         span.attributes.push(("dacapo.attempt", deliver.token.attempt.to_string()));
         if let Some(service) = service {
             span.attributes.push(("messaging.consumer.group.name", service.to_string()));
@@ -225,21 +225,21 @@ impl Watch {
     }
 }
 
-fn span(
+fn build_span(
     event: &Event,
     name: &'static str,
-    which: &impl std::hash::Hash,
+    id_input: &impl std::hash::Hash,
     began: WallTime,
     ended: WallTime,
     failure: Option<Failure>,
     (trace, parent): (&str, &str),
 ) -> Span {
-    // A digest that is zero would be no span.
-    let id = digest_of(0, &(name, &event.id, which)).max(1);
+    // Zero is not a valid span id.
+    let id = digest_of(0, &(name, &event.id, id_input)).max(1);
     Span {
-        trace: trace.to_owned(),
+        trace_id: trace.to_owned(),
         id: format!("{id:016x}"),
-        parent: parent.to_owned(),
+        parent_id: parent.to_owned(),
         name,
         began,
         ended: ended.max(began),

@@ -17,16 +17,16 @@ use tokio::{
 
 use super::{Exported, Span};
 
-/// Spans in one request.
+/// The most spans in one request.
 const BATCH_MAX: usize = 512;
 /// How long the first span of a batch waits for others.
-const GATHER: Duration = Duration::from_secs(1);
-/// How long a collector may take.
+const BATCH_DELAY: Duration = Duration::from_secs(1);
+/// How long a collector may take to respond.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How soon a batch is sent again that was refused for now; it doubles each time.
-const PAUSE_FIRST: Duration = Duration::from_millis(500);
-/// The longest such pause, also if the collector asks for more: new spans wait behind.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The first delay before a batch is sent again. It doubles with each retry.
+const RETRY_DELAY_FIRST: Duration = Duration::from_millis(500);
+/// The longest delay, even if the collector asks for more: new spans are waiting meanwhile.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// A collector's address.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,12 +35,12 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// From an endpoint such as `http://127.0.0.1:4318`; none if it is not one.
+    /// Parses an endpoint such as `http://127.0.0.1:4318`. Returns `None` if it has another form.
     pub fn of(endpoint: &str) -> Option<Self> {
         let authority = endpoint.strip_prefix("http://")?.trim_end_matches('/');
         let (host, port) = authority.rsplit_once(':')?;
-        let is_one = !host.is_empty() && !authority.contains('/') && port.parse::<u16>().is_ok();
-        is_one.then(|| Self { authority: authority.to_owned() })
+        let is_valid = !host.is_empty() && !authority.contains('/') && port.parse::<u16>().is_ok();
+        is_valid.then(|| Self { authority: authority.to_owned() })
     }
 }
 
@@ -48,8 +48,8 @@ impl Collector {
 pub async fn export(mut exported: Exported, collector: Collector) {
     while let Some(first) = exported.spans.recv().await {
         let mut batch = vec![first];
-        let over = sleep(GATHER);
-        tokio::pin!(over);
+        let batch_timer = sleep(BATCH_DELAY);
+        tokio::pin!(batch_timer);
         while batch.len() < BATCH_MAX {
             tokio::select! {
                 biased;
@@ -57,37 +57,37 @@ pub async fn export(mut exported: Exported, collector: Collector) {
                     Some(span) => batch.push(span),
                     None => break,
                 },
-                () = &mut over => break,
+                () = &mut batch_timer => break,
             }
         }
-        let lost = bring(&collector, &batch, &exported).await;
+        let lost = send_with_retries(&collector, &batch, &exported).await;
         exported.lost.fetch_add(lost, Ordering::Relaxed);
     }
 }
 
-/// What a collector says to a batch.
+/// A collector's response to a batch.
 #[derive(Debug, PartialEq, Eq)]
 enum CollectorReply {
-    /// It has them, but for so many.
-    Taken { but: u64 },
+    /// The collector has accepted the batch, except for this many spans.
+    Taken { rejected: u64 },
     /// It will never take them.
     Refused { status: u16 },
-    /// It may take them later; perhaps it says when.
+    /// It may take them later. `after` comes from its `Retry-After` header.
     Later { status: u16, after: Option<Duration> },
 }
 
-/// Sends a batch until the collector has said yes or no to it; how many spans are lost. Twice the same span is one: its
-/// id tells.
-async fn bring(collector: &Collector, batch: &[Span], exported: &Exported) -> u64 {
+/// Sends a batch until the collector accepts or refuses it, and returns how many spans are lost.
+/// A span that is sent twice does no harm, since it has the same id.
+async fn send_with_retries(collector: &Collector, batch: &[Span], exported: &Exported) -> u64 {
     let count = batch.len() as u64;
-    let mut pause = PAUSE_FIRST;
+    let mut pause = RETRY_DELAY_FIRST;
     loop {
-        let mut after = None;
+        let mut retry_after = None;
         match timeout(DEADLINE, send(collector, batch)).await {
-            Ok(Ok(CollectorReply::Taken { but: 0 })) => return 0,
-            Ok(Ok(CollectorReply::Taken { but })) => {
-                tracing::warn!(count = but, "the collector refuses some of the spans");
-                return but.min(count);
+            Ok(Ok(CollectorReply::Taken { rejected: 0 })) => return 0,
+            Ok(Ok(CollectorReply::Taken { rejected })) => {
+                tracing::warn!(count = rejected, "the collector refuses some of the spans");
+                return rejected.min(count);
             }
             Ok(Ok(CollectorReply::Refused { status })) => {
                 tracing::warn!(status, count, "the collector refuses spans");
@@ -95,7 +95,7 @@ async fn bring(collector: &Collector, batch: &[Span], exported: &Exported) -> u6
             }
             Ok(Ok(CollectorReply::Later { status, after: asked })) => {
                 tracing::warn!(status, count, "the collector refuses spans for now; they are sent again");
-                after = asked;
+                retry_after = asked;
             }
             Ok(Err(error)) => tracing::warn!(%error, count, "spans cannot be sent for now; they are sent again"),
             Err(_) => tracing::warn!(count, "the collector does not respond; the spans are sent again"),
@@ -103,12 +103,12 @@ async fn bring(collector: &Collector, batch: &[Span], exported: &Exported) -> u6
         if exported.spans.is_closed() {
             return count;
         }
-        sleep(after.unwrap_or(pause).min(PAUSE_MAX)).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        sleep(retry_after.unwrap_or(pause).min(RETRY_DELAY_MAX)).await;
+        pause = (pause * 2).min(RETRY_DELAY_MAX);
     }
 }
 
-/// One request.
+/// Sends the spans in one request.
 async fn send(
     collector: &Collector,
     spans: &[Span],
@@ -119,30 +119,32 @@ async fn send(
     let request = Request::post("/v1/traces")
         .header(header::HOST, &collector.authority)
         .header(header::CONTENT_TYPE, "application/json")
-        .body(Full::new(Bytes::from(body(spans).to_string())))?;
-    let answer = sender.send_request(request).await?;
-    let status = answer.status().as_u16();
-    let after = answer.headers().get(header::RETRY_AFTER).and_then(|after| after.to_str().ok()?.parse().ok());
-    let reply = answer.into_body().collect().await?.to_bytes();
+        .body(Full::new(Bytes::from(encode_spans(spans).to_string())))?;
+    let response = sender.send_request(request).await?;
+    let status = response.status().as_u16();
+    let after = response.headers().get(header::RETRY_AFTER).and_then(|after| after.to_str().ok()?.parse().ok());
+    let reply = response.into_body().collect().await?.to_bytes();
     connection.abort();
-    Ok(understood(status, after.map(Duration::from_secs), &reply))
+    Ok(parse_reply(status, after.map(Duration::from_secs), &reply))
 }
 
-/// An answer, as OTLP means it.
-fn understood(status: u16, after: Option<Duration>, reply: &[u8]) -> CollectorReply {
+/// Interprets an HTTP response by the rules of OTLP.
+fn parse_reply(status: u16, after: Option<Duration>, reply: &[u8]) -> CollectorReply {
     match status {
         200..=299 => {
             let reply: Value = serde_json::from_slice(reply).unwrap_or_default();
-            let but = &reply["partialSuccess"]["rejectedSpans"];
-            // Numbers of 64 bits are texts there.
-            CollectorReply::Taken { but: but.as_u64().or_else(|| but.as_str()?.parse().ok()).unwrap_or_default() }
+            let count = &reply["partialSuccess"]["rejectedSpans"];
+            // OTLP's JSON encodes 64-bit numbers as strings.
+            CollectorReply::Taken {
+                rejected: count.as_u64().or_else(|| count.as_str()?.parse().ok()).unwrap_or_default(),
+            }
         }
         429 | 502 | 503 | 504 => CollectorReply::Later { status, after },
         _ => CollectorReply::Refused { status },
     }
 }
 
-fn body(spans: &[Span]) -> Value {
+fn encode_spans(spans: &[Span]) -> Value {
     let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
     let spans: Vec<Value> = spans
         .iter()
@@ -150,11 +152,11 @@ fn body(spans: &[Span]) -> Value {
             let mut attributes: Vec<Value> = span.attributes.iter().map(|(key, value)| text(key, value)).collect();
             attributes.extend(span.failure.map(|failure| text("error.type", failure.name())));
             json!({
-                "traceId": span.trace,
+                "traceId": span.trace_id,
                 "spanId": span.id,
-                "parentSpanId": span.parent,
+                "parentSpanId": span.parent_id,
                 "name": span.name,
-                // The bus is told of an event, or tells of it.
+                // OTLP's span kinds: 5 is consumer (the bus receives the event), and 4 is producer (it delivers the event).
                 "kind": if span.name == "publish" { 5 } else { 4 },
                 "startTimeUnixNano": (u128::from(span.began.0) * 1_000).to_string(),
                 "endTimeUnixNano": (u128::from(span.ended.0) * 1_000).to_string(),
@@ -176,13 +178,13 @@ mod tests {
     #[test]
     fn an_answer_means_what_otlp_says() {
         let second = Some(Duration::from_secs(1));
-        assert_eq!(understood(200, None, b"{}"), CollectorReply::Taken { but: 0 });
-        assert_eq!(understood(200, None, b""), CollectorReply::Taken { but: 0 });
+        assert_eq!(parse_reply(200, None, b"{}"), CollectorReply::Taken { rejected: 0 });
+        assert_eq!(parse_reply(200, None, b""), CollectorReply::Taken { rejected: 0 });
         let partly = br#"{"partialSuccess":{"rejectedSpans":"3","errorMessage":"too old"}}"#;
-        assert_eq!(understood(200, None, partly), CollectorReply::Taken { but: 3 });
-        assert_eq!(understood(503, second, b""), CollectorReply::Later { status: 503, after: second });
-        assert_eq!(understood(429, None, b""), CollectorReply::Later { status: 429, after: None });
-        assert_eq!(understood(400, second, b""), CollectorReply::Refused { status: 400 });
+        assert_eq!(parse_reply(200, None, partly), CollectorReply::Taken { rejected: 3 });
+        assert_eq!(parse_reply(503, second, b""), CollectorReply::Later { status: 503, after: second });
+        assert_eq!(parse_reply(429, None, b""), CollectorReply::Later { status: 429, after: None });
+        assert_eq!(parse_reply(400, second, b""), CollectorReply::Refused { status: 400 });
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Writing the rows of a reply into a copy, within the caller's transactions.
+//! Writes the rows of the bus's reply into a follower's copy of the store, within the caller's transactions.
 
 use dacapo_core::{
     planted::{Bug, Planted},
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Applies a reply to the copy that it was read for. Personal values go to `values`, and never into the copy.
-pub(super) fn reply(
+pub(super) fn write_reply(
     reply: &[u8],
     copy: &Connection,
     values: Option<&Connection>,
@@ -29,7 +29,7 @@ pub(super) fn reply(
     let end = row::end(copy)?.0 as i64;
     add_tables(copy, &summary)?;
     set_read_at(copy, &summary).map_err(error::map)?;
-    let (mut rows, mut columns) = (RowReader::of(reply)?, Vec::new());
+    let (mut rows, mut columns) = (RowReader::new(reply)?, Vec::new());
     // Most rows are of the same kind as the one before.
     let mut prepared: Option<(Kind, CachedStatement<'_>)> = None;
     while !rows.is_empty() {
@@ -41,15 +41,15 @@ pub(super) fn reply(
                 }
             }
             (Kind::Forgotten, [person]) => {
-                forget(person.as_str().map_err(|_| unreadable())?, copy, values).map_err(error::map)?;
+                forget_person(person.as_str().map_err(|_| unreadable())?, copy, values).map_err(error::map)?;
             }
             (Kind::TimerGone, _) if !summary.has_timers => {}
             (Kind::Completion, [ValueRef::Integer(position), ..])
                 if planted.is(Bug::FollowerSkipsLateCompletions) && *position <= end => {}
             _ => {
                 let statement = match &mut prepared {
-                    Some((former, statement)) if *former == kind => statement,
-                    other => &mut other.insert((kind, copy.prepare_cached(sql(kind)?).map_err(error::map)?)).1,
+                    Some((previous, statement)) if *previous == kind => statement,
+                    other => &mut other.insert((kind, copy.prepare_cached(sql_for(kind)?).map_err(error::map)?)).1,
                 };
                 let parameters = columns.iter().copied().map(ToSqlOutput::Borrowed);
                 statement.execute(params_from_iter(parameters)).map_err(error::map)?;
@@ -59,7 +59,7 @@ pub(super) fn reply(
     Ok(())
 }
 
-/// Returns where the store was at the last reply; the default if that reply has made the copy whole.
+/// Returns the store's cursor at the last reply, while the copy is catching up. Returns the default once it is complete.
 pub(super) fn read_at(copy: &Connection) -> Result<Cursor, StoreError> {
     if !copy.table_exists(Some("main"), "read_at").map_err(error::map)? {
         return Ok(Cursor::default());
@@ -78,7 +78,7 @@ fn set_read_at(copy: &Connection, summary: &Summary) -> rusqlite::Result<()> {
     copy.execute("INSERT INTO read_at VALUES (?1)", [cursor]).map(drop)
 }
 
-fn sql(kind: Kind) -> Result<&'static str, StoreError> {
+fn sql_for(kind: Kind) -> Result<&'static str, StoreError> {
     Ok(match kind {
         Kind::Name => "INSERT INTO names VALUES (?, ?, ?)",
         Kind::Correlation => "INSERT INTO correlations VALUES (?, ?)",
@@ -106,24 +106,25 @@ fn sql(kind: Kind) -> Result<&'static str, StoreError> {
 fn add_tables(copy: &Connection, summary: &Summary) -> Result<(), StoreError> {
     if summary.has_personal && !personal::has_tables(copy)? {
         copy.execute_batch(personal::TABLES).map_err(error::map)?;
-        // The bus of a restored store then brings its list of the forgotten up to date.
+        // Marks cleaning as due, so that the bus of a restored store updates its list of forgotten persons.
         copy.execute_batch("INSERT INTO personal_cleaning VALUES (1)").map_err(error::map)?;
     }
     if summary.has_timers && !timers::has_table(copy)? {
         copy.execute_batch(timers::TABLE).map_err(error::map)?;
     }
     schema::fix_log_view(copy).map_err(error::map)?;
-    schema::raise_to(copy, summary.schema)
+    schema::raise_version(copy, summary.schema)
 }
 
-fn forget(person: &str, copy: &Connection, values: Option<&Connection>) -> rusqlite::Result<()> {
+/// Erases the personal values of a person, and removes their rows from the index `personal_about`.
+fn forget_person(person: &str, copy: &Connection, values: Option<&Connection>) -> rusqlite::Result<()> {
     // A restore without personal values forgets those of everybody.
-    let whose = if person == ALL_VALUES { "?1 IS NOT NULL" } else { "person = ?1" };
+    let filter = if person == ALL_VALUES { "?1 IS NOT NULL" } else { "person = ?1" };
     if let Some(values) = values {
-        let mut ids = copy.prepare_cached(&format!("SELECT id FROM personal_about WHERE {whose}"))?;
+        let mut ids = copy.prepare_cached(&format!("SELECT id FROM personal_about WHERE {filter}"))?;
         for id in ids.query_map([person], |row| row.get(0))? {
             values::erase(values, id?)?;
         }
     }
-    copy.execute(&format!("DELETE FROM personal_about WHERE {whose}"), [person]).map(drop)
+    copy.execute(&format!("DELETE FROM personal_about WHERE {filter}"), [person]).map(drop)
 }

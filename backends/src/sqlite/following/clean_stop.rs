@@ -1,7 +1,7 @@
-//! A follower that has stopped cleanly follows at once, and leaves its files to the [slow check](super::scrub).
+//! After a clean stop, a follower skips the full check at its start, and relies on the [background check](super::scrub).
 //!
-//! * At such a stop, a small file notes the size and the time of each of its files.
-//! * The next start removes that file. It checks all files whole unless they are still as noted.
+//! * At a clean stop, a small marker file records the size and modification time of each of the follower's files.
+//! * The next start removes the marker. It checks all files fully unless they are still as recorded.
 
 use std::{fmt::Write as _, fs, os::unix::fs::MetadataExt as _, path::PathBuf};
 
@@ -14,30 +14,30 @@ use crate::{
 };
 
 impl Follower {
-    /// Notes a clean stop, unless the files may need mending. If that fails, the next start only takes longer.
+    /// Records a clean stop, unless the files may need repair. If that fails, the next start only takes longer.
     #[doc(hidden)]
     pub fn note_clean_stop(self) {
-        let is_sound = self.is_checked && self.replaces.is_none() && self.scrub.difference.is_none();
+        let is_sound = self.is_checked && self.damaged_cursor.is_none() && self.scrub.difference.is_none();
         if is_sound && self.backup.is_named {
-            drop(fs::write(self.note_of_stop(), self.stamps()));
+            drop(fs::write(self.marker_path(), self.file_stamps()));
         }
     }
 
     /// Whether the files are as a clean stop has left them, so that the start needs no [`check`](Self::check).
     #[doc(hidden)]
     pub fn take_clean_stop(&mut self) -> Result<bool, StoreError> {
-        let path = self.note_of_stop();
-        let Ok(noted) = fs::read(&path) else { return Ok(false) };
+        let path = self.marker_path();
+        let Ok(recorded) = fs::read(&path) else { return Ok(false) };
         fs::remove_file(&path).map_err(|error| io_error(&path, &error))?;
-        self.is_checked = self.backup.is_named && noted == self.stamps().into_bytes();
+        self.is_checked = self.backup.is_named && recorded == self.file_stamps().into_bytes();
         Ok(self.is_checked)
     }
 
-    fn note_of_stop(&self) -> PathBuf {
+    fn marker_path(&self) -> PathBuf {
         beside(&self.backup.path, ".stopped")
     }
 
-    fn stamps(&self) -> String {
+    fn file_stamps(&self) -> String {
         let (backup, values) = (&self.backup, &self.values);
         let mut stamps = String::new();
         for file in [backup.path.clone(), backup.twin(), values.path.clone(), values.twin(), list::beside(&backup.path)]

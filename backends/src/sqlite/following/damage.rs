@@ -1,4 +1,4 @@
-//! Whether one file of a following backup is sound. Nothing is changed here.
+//! Checks a single file of a following backup for damage. Nothing is changed here.
 
 use std::{
     ops::{ControlFlow, RangeInclusive},
@@ -11,10 +11,9 @@ use rusqlite::Connection;
 use super::{apply, notes, values, wire::Cursor};
 use crate::sqlite::{Db, error, personal, rows::row, schema, verify::indexes};
 
-/// Events that are read in one walk.
-const WALK: u64 = 4_096;
+const BATCH_EVENTS: u64 = 4_096;
 
-/// A higher version is damage, and no newer release.
+/// A higher schema version is taken for damage, not for a newer release.
 const VERSION_MAX: i32 = 255;
 
 /// Returns what is wrong with a file, given the result of its check. A file that cannot be read counts as damaged.
@@ -30,20 +29,20 @@ pub(super) fn describe(path: &Path, checked: Result<(), StoreError>) -> Result<O
     }
 }
 
-/// Returns what is wrong with a file of which only the twin is left.
-pub(super) fn missing(path: &Path) -> String {
+/// Describes a file that is missing while its twin exists.
+pub(super) fn describe_missing(path: &Path) -> String {
     format!("{} is missing", path.display())
 }
 
-/// Whether a copy is the store as of one commit. A twin that catches up is not.
-pub(in crate::sqlite) fn is_whole(copy: &Connection) -> Result<bool, StoreError> {
+/// Whether a copy equals the store as of one commit. A twin that is still catching up does not.
+pub(in crate::sqlite) fn is_complete(copy: &Connection) -> Result<bool, StoreError> {
     Ok(apply::read_at(copy)? == Cursor::default())
 }
 
-/// Checks all that a restore would, and the notes.
+/// Checks everything that a restore would check, and also the table `notes`.
 pub(super) fn check_backup(copy: Connection) -> Result<(), StoreError> {
-    check_marks(&copy)?;
-    if !is_whole(&copy)? {
+    check_header(&copy)?;
+    if !is_complete(&copy)? {
         return check_pages(copy);
     }
     notes::check_all(&copy)?;
@@ -79,11 +78,11 @@ pub(super) fn check_events(
     positions: RangeInclusive<u64>,
 ) -> Result<(), StoreError> {
     let end = *positions.end();
-    for first in positions.step_by(WALK as usize) {
-        let walk: Vec<Position> = (first..=end.min(first + WALK - 1)).map(Position).collect();
+    for first in positions.step_by(BATCH_EVENTS as usize) {
+        let batch: Vec<Position> = (first..=end.min(first + BATCH_EVENTS - 1)).map(Position).collect();
         let mut checked = Ok(());
         backup.snapshot(|snapshot| {
-            snapshot.events(&walk, |event| {
+            snapshot.events(&batch, |event| {
                 if let Some(values) = values {
                     checked = check_values_of(&event, values);
                 }
@@ -99,11 +98,11 @@ fn check_values_of(event: &Event, values: &Connection) -> Result<(), StoreError>
     if dacapo_core::personal::parts(event).is_empty() {
         return Ok(());
     }
-    personal::shown(values, Event::clone(&dacapo_core::personal::stored(event))).map(drop)
+    personal::with_values(values, Event::clone(&dacapo_core::personal::stored(event))).map(drop)
 }
 
-/// The file of a newer release is not judged, since its rules are not known.
-pub(super) fn check_marks(copy: &Connection) -> Result<(), StoreError> {
+/// Checks the application id and the schema version. The file of a newer release is refused, since its rules are unknown.
+pub(super) fn check_header(copy: &Connection) -> Result<(), StoreError> {
     let application: i32 = copy.pragma_query_value(None, "application_id", |row| row.get(0)).map_err(error::map)?;
     let version = schema::version(copy)?;
     if application != schema::APPLICATION_ID || !(schema::VERSION..=VERSION_MAX).contains(&version) {

@@ -1,12 +1,12 @@
-//! A backup that follows a bus: it asks for the rows that have changed, again and again.
+//! A backup that follows a bus: a *follower* asks the bus again and again for the rows that have changed.
 //!
-//! * **The file is the cursor.** What a follower asks for follows from its files alone, so it goes on after any crash.
+//! * **The file is the cursor.** A follower derives its requests from its files alone, so it can resume after any crash.
 //!   The bus keeps nothing for a follower between two requests, and reads a reply whole before it sends it.
-//! * **The work follows the changes.** Events are found by position, and the rest through the store's `notes`.
-//! * **Only a whole state gets the backup's name.** A reply is limited in size, so catching up may take many, each read
+//! * **The cost depends only on the changes.** Events are found by position, and other rows through the table `notes`.
+//! * **Only a complete state gets the backup's name.** A reply is limited in size, so catching up may take many, each read
 //!   at another moment. A row that changes meanwhile has a later note. So after the reply that reaches the end of both
 //!   log and notes, the copy is the store as that reply saw it. The first copy is made in the same way.
-//! * **A file is never written while it has that name.** Its twin is, and then the two swap names.
+//! * **A file is never written while it has that name.** A second copy, its *twin*, is written, and then the two swap names.
 //! * **The bus must hold all that the backup holds.** Hashes over the log and over the notes show that.
 //!
 //! | module | what lives there |

@@ -1,11 +1,11 @@
-//! Notes: which completions and lanes each commit has changed. No index of the store tells that.
+//! The table `notes` records which completions and lanes each commit has changed, since no index shows that to a follower.
 //!
-//! * A store gets the table when it is first followed. Its first notes name all that is there.
+//! * A store gets the table when it is first followed. Its first notes list everything that the store holds.
 //! * A commit that only appends events needs no note.
 //! * Each new term gets a note. An older release ignores the table, so the term then shows that notes are missing, and
-//!   all that is there is named again. That is why the table needs no new version of the schema.
-//! * A note's digest covers its commit and all notes before it. So it shows a store that was set back, also by
-//!   completions alone.
+//!   everything is listed again. That is why the table needs no new version of the schema.
+//! * A note's digest covers its commit and all notes before it. So it reveals a store that was rolled back, even if only
+//!   completions were lost.
 //! * Notes stay, as the log does: a follower may be away for any time.
 
 use dacapo_core::{
@@ -32,10 +32,10 @@ CREATE TABLE IF NOT EXISTS notes (
 ) STRICT;
 ";
 
-/// Positions or lanes in one of the notes that name everything. A reply cannot end within a note.
-const NAMED_AT_ONCE: usize = 1_024;
+/// The most positions or lanes in one note when everything is listed. A reply cannot end within a note.
+const ITEMS_PER_NOTE: usize = 1_024;
 
-/// What a note says.
+/// The changes that one note records.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Changes {
@@ -44,13 +44,13 @@ pub(super) struct Changes {
     pub(super) done: Vec<(i64, i64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) lanes: Vec<(ServiceName, Key)>,
-    /// Only the lanes of later notes exist.
+    /// The list of lanes starts again here: only the lanes in later notes exist.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) anew: bool,
 }
 
 impl Changes {
-    fn of(commit: &Commit) -> Self {
+    fn from_commit(commit: &Commit) -> Self {
         let mut changes = Self::default();
         let mut positions: Vec<i64> = commit.completions.iter().map(|done| done.position.0 as i64).collect();
         positions.sort_unstable();
@@ -76,7 +76,7 @@ impl Changes {
     }
 }
 
-/// A note without what it says.
+/// The header of a note: its row without the changes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Note {
     pub(super) number: i64,
@@ -102,28 +102,28 @@ impl Note {
     }
 
     fn seal(self, changes: &str) -> Seal {
-        Seal::of("notes").number(self.number).number(self.term).text(changes).number(self.digest)
+        Seal::new("notes").number(self.number).number(self.term).text(changes).number(self.digest)
     }
 }
 
 impl Db {
-    /// Gives the store the table, unless it has it.
+    /// Creates the table `notes`, unless the store has it.
     pub(in crate::sqlite) fn begin_notes(&mut self) -> Result<(), StoreError> {
-        if let Some(why) = &self.unknown_ground {
+        if let Some(why) = &self.needs_recovery {
             return Err(StoreError::Io(why.clone()));
         }
-        let transaction = Transaction::to_write(&self.connection)?;
+        let transaction = Transaction::begin_write(&self.connection)?;
         let term = stored_term(&self.connection)?;
         if has_table(&self.connection)? {
             return Ok(());
         }
         self.connection.execute_batch(TABLE).map_err(error::map)?;
-        name_everything(&self.connection, term)?;
-        transaction.commit().inspect_err(|error| self.unknown_ground = Some(error.to_string()))
+        note_everything(&self.connection, term)?;
+        transaction.commit().inspect_err(|error| self.needs_recovery = Some(error.to_string()))
     }
 }
 
-/// Notes a commit, within its transaction.
+/// Writes the note for a commit, within its transaction.
 pub(in crate::sqlite) fn note_commit(connection: &Connection, commit: &Commit) -> Result<(), StoreError> {
     let Commit { term, completions, services, frontiers, lanes, .. } = commit;
     let only_appends = completions.is_empty() && services.is_empty() && frontiers.is_empty() && lanes.is_empty();
@@ -131,10 +131,10 @@ pub(in crate::sqlite) fn note_commit(connection: &Connection, commit: &Commit) -
         return Ok(());
     }
     let content = digest_of(0, &(completions, services, frontiers, lanes));
-    append(connection, term.0 as i64, &Changes::of(commit), content)
+    append(connection, term.0 as i64, &Changes::from_commit(commit), content)
 }
 
-/// Notes a term, before it is stored.
+/// Writes the note for a new term. Call it before the term is stored.
 pub(in crate::sqlite) fn note_term(connection: &Connection, term: i64) -> Result<(), StoreError> {
     if !has_table(connection)? {
         return Ok(());
@@ -142,11 +142,11 @@ pub(in crate::sqlite) fn note_term(connection: &Connection, term: i64) -> Result
     if are_complete(connection)? {
         append(connection, term, &Changes::default(), 0)
     } else {
-        name_everything(connection, term)
+        note_everything(connection, term)
     }
 }
 
-/// Whether the writer of the present term keeps notes.
+/// Whether the notes are complete, that is, whether the bus of the current term writes notes.
 pub(super) fn are_complete(connection: &Connection) -> Result<bool, StoreError> {
     Ok(stored_term(connection)? == Note::last(connection)?.term)
 }
@@ -161,7 +161,7 @@ pub(super) fn check_all(connection: &Connection) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// SQLite knows it without reading, once the connection has read anything in this transaction.
+/// SQLite answers from its cached schema, which is current once the connection has read anything in this transaction.
 pub(super) fn has_table(connection: &Connection) -> Result<bool, StoreError> {
     connection.table_exists(Some("main"), "notes").map_err(error::map)
 }
@@ -170,15 +170,15 @@ fn stored_term(connection: &Connection) -> Result<i64, StoreError> {
     connection.query_row("SELECT term FROM meta", [], |row| row.get(0)).map_err(error::map)
 }
 
-fn name_everything(connection: &Connection, term: i64) -> Result<(), StoreError> {
-    let services = digest_of(0, &recover::services(connection)?);
+fn note_everything(connection: &Connection, term: i64) -> Result<(), StoreError> {
+    let services = digest_of(0, &recover::read_services(connection)?);
     append(connection, term, &Changes { anew: true, ..Changes::default() }, services)?;
     let end = row::end(connection)?.0 as i64;
-    for first in (1..=end).step_by(NAMED_AT_ONCE) {
-        let done = vec![(first, end.min(first + NAMED_AT_ONCE as i64 - 1))];
+    for first in (1..=end).step_by(ITEMS_PER_NOTE) {
+        let done = vec![(first, end.min(first + ITEMS_PER_NOTE as i64 - 1))];
         append(connection, term, &Changes { done, ..Changes::default() }, 0)?;
     }
-    for records in recover::lanes(connection)?.chunks(NAMED_AT_ONCE) {
+    for records in recover::read_lanes(connection)?.chunks(ITEMS_PER_NOTE) {
         let lanes = records.iter().map(|lane| (lane.service.clone(), lane.key.clone())).collect();
         append(connection, term, &Changes { lanes, ..Changes::default() }, digest_of(0, records))?;
     }
@@ -192,5 +192,5 @@ fn append(connection: &Connection, term: i64, changes: &Changes, content: u64) -
     let note = Note { number: last.number + 1, term, digest };
     let changes = serde_json::to_string(changes).expect("names and numbers are always JSON");
     let mut insert = connection.prepare_cached("INSERT INTO notes VALUES (?1, ?2, ?3, ?4, ?5)").map_err(error::map)?;
-    insert.execute((note.number, term, &changes, digest, note.seal(&changes).close())).map(drop).map_err(error::map)
+    insert.execute((note.number, term, &changes, digest, note.seal(&changes).value())).map(drop).map_err(error::map)
 }

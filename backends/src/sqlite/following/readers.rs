@@ -1,6 +1,6 @@
-//! Whether another process would notice if a file were written.
+//! Detects whether another process is reading a file, so that a follower does not write into it meanwhile.
 //!
-//! On a local disk Linux tells of every reader, such as `cp`. Elsewhere only a restore is seen, by its lock; readers
+//! On a local disk Linux reveals every reader, such as `cp`. Elsewhere only a restore is seen, by its lock; readers
 //! that use SQLite are protected by SQLite's locks.
 
 use std::{
@@ -10,14 +10,14 @@ use std::{
 };
 
 /// Keeps a follower from writing into this backup, for as long as the result lives.
-pub(in crate::sqlite) fn hold(backup: &Path) -> Option<File> {
+pub(in crate::sqlite) fn lock_shared(backup: &Path) -> Option<File> {
     let file = File::open(backup).ok()?;
-    // Where there are no locks there is no follower, and a follower holds none on the named copy.
+    // Failure is harmless: a file system without locks has no follower, and a follower holds no lock on the named copy.
     file.try_lock_shared().ok()?;
     Some(file)
 }
 
-/// This process must not have the file open. A further name counts as a reader: it is somebody's dated backup.
+/// Whether the file has readers. This process must not have it open. A hard link counts too: it is somebody's dated backup.
 pub(in crate::sqlite) fn exist(path: &Path) -> bool {
     let Ok(file) = File::open(path) else { return false };
     file.metadata().is_ok_and(|file| file.nlink() > 1)
@@ -32,7 +32,7 @@ fn is_open_elsewhere(file: &File) -> bool {
     use std::{io, os::fd::AsRawFd as _};
 
     const F_SETSIG: libc::c_int = 10;
-    /// NFS, CIFS and SMB2 also refuse a lease for reasons of their own.
+    /// The file system types NFS, CIFS and SMB2, which also refuse a lease for reasons of their own.
     const REMOTE: [u32; 3] = [0x6969, 0xFF53_4D42, 0xFE53_4D42];
 
     if rustix::fs::fstatfs(file).is_ok_and(|system| REMOTE.contains(&(system.f_type as u32))) {

@@ -1,4 +1,4 @@
-//! Reading a reply from one state of a store. The bus does it for a follower, and the follower for the backup's twin.
+//! Builds a reply from one snapshot of a store. The bus does that for a follower, and the follower for the backup's twin.
 //!
 //! Rows are sent as they are stored, with their checksums. Events are also decoded, so a damaged one is never sent.
 
@@ -17,11 +17,11 @@ use crate::{
     sqlite::{self, Snapshot, error, rows::row, schema},
 };
 
-/// About what the row of an event takes in a reply, besides its texts.
+/// The approximate size of an event's row in a reply, without its texts.
 const EVENT_BYTES: usize = 128;
 
 impl Head {
-    /// Returns the default if the store has no such event.
+    /// Reads the head at a position. Returns the default if the store has no such event.
     fn at(connection: &Connection, position: i64) -> Result<Self, StoreError> {
         let sql = "SELECT (SELECT time FROM events WHERE position = 1), hex(chain) || ':' || checksum
                    FROM events WHERE position = ?1";
@@ -36,7 +36,7 @@ impl Head {
 }
 
 impl Cursor {
-    /// Reads how far a store has come, in a few steps of its indexes.
+    /// Reads the cursor of a store or copy. It takes only a few index look-ups.
     pub(super) fn of(connection: &Connection) -> Result<Self, StoreError> {
         let head = Head::at(connection, row::end(connection)?.0 as i64)?;
         let Note { number, digest, .. } = Note::last(connection)?;
@@ -60,21 +60,21 @@ impl Snapshot<'_> {
     pub(in crate::sqlite) fn changes(&mut self, request: &str) -> Result<Vec<u8>, StoreError> {
         let request: Request = serde_json::from_str(request)
             .map_err(|error| StoreError::NotAStore(format!("the request for changes cannot be read: {error}")))?;
-        match obstacle(self.connection, &request)? {
-            Some(outcome) => Ok(outcome.with(Rows::default())),
+        match check_request(self.connection, &request)? {
+            Some(outcome) => Ok(outcome.encode(Rows::default())),
             None => self.rows_after(&request.after, request.bytes_max),
         }
     }
 
-    /// Returns a reply for a copy that this store holds.
+    /// Builds the reply for a copy at the cursor `after`. This store must hold all that the copy holds.
     pub(super) fn rows_after(&mut self, after: &Cursor, bytes_max: usize) -> Result<Vec<u8>, StoreError> {
         let connection = self.connection;
-        let own = Cursor::of(connection)?;
+        let current = Cursor::of(connection)?;
         let mut reply = Reply { connection, rows: Rows::default(), bytes_max: bytes_max.clamp(1, REPLY_BYTES_MAX) };
-        let (mut position, mut is_whole) = (after.head.position, own == *after);
+        let (mut position, mut is_whole) = (after.head.position, current == *after);
         if !is_whole && reply.add_names(after.names)? {
-            position = reply.add_events(self, after, own.head.position)?;
-            is_whole = position == own.head.position && reply.add_notes(after.note)?;
+            position = reply.add_events(self, after, current.head.position)?;
+            is_whole = position == current.head.position && reply.add_notes(after.note)?;
             if is_whole {
                 reply.add(Kind::Service, "SELECT * FROM services", [])?;
                 reply.add(Kind::Meta, "SELECT * FROM meta", [])?;
@@ -84,17 +84,17 @@ impl Snapshot<'_> {
         let summary = Summary {
             head: Head::at(connection, position)?,
             is_whole,
-            store: own,
+            store: current,
             schema: schema::version(connection)?,
             has_personal: sqlite::personal::has_tables(connection)?,
             has_timers: sqlite::timers::has_table(connection)?,
         };
-        Ok(Outcome::Rows(summary).with(reply.rows))
+        Ok(Outcome::Rows(summary).encode(reply.rows))
     }
 }
 
 /// Returns why the request gets no rows, if it gets none.
-fn obstacle(connection: &Connection, request: &Request) -> Result<Option<Outcome>, StoreError> {
+fn check_request(connection: &Connection, request: &Request) -> Result<Option<Outcome>, StoreError> {
     if let Some(kept) = &request.kept
         && !kept.is_in(connection)?
     {
@@ -113,7 +113,7 @@ fn obstacle(connection: &Connection, request: &Request) -> Result<Option<Outcome
     Ok(None)
 }
 
-/// A reply, while it is read.
+/// A reply that is being built.
 struct Reply<'a> {
     connection: &'a Connection,
     rows: Rows,
@@ -140,7 +140,7 @@ impl Reply<'_> {
         self.rows.push(kind, (0..row.as_ref().column_count()).map(|column| row.get_ref_unwrap(column)));
     }
 
-    /// Returns whether all had room.
+    /// Adds the names whose ids are above `after`. Returns whether all of them fitted.
     fn add_names(&mut self, after: i64) -> Result<bool, StoreError> {
         let sql = "SELECT * FROM names WHERE id > ?1 ORDER BY id";
         let mut statement = self.connection.prepare_cached(sql).map_err(error::map)?;
@@ -154,11 +154,11 @@ impl Reply<'_> {
         Ok(true)
     }
 
-    /// Adds events with all that follows from them. Returns the position of the last one that had room.
+    /// Adds events with the rows that derive from them. Returns the position of the last event that fitted.
     fn add_events(&mut self, snapshot: &mut Snapshot<'_>, after: &Cursor, end: i64) -> Result<i64, StoreError> {
         let first = after.head.position + 1;
-        let most = self.bytes_max / EVENT_BYTES + 1;
-        let positions: Vec<Position> = (first as u64..=end as u64).take(most).map(Position).collect();
+        let count_max = self.bytes_max / EVENT_BYTES + 1;
+        let positions: Vec<Position> = (first as u64..=end as u64).take(count_max).map(Position).collect();
         let (mut last, mut bytes, mut added) = (after.head.position, 0, Ok(()));
         snapshot.events(&positions, |event| {
             last = event.position.0 as i64;
@@ -198,7 +198,7 @@ impl Reply<'_> {
 
     fn add_personal(&mut self, event: &Event) -> Result<(), StoreError> {
         for (part, number) in personal::parts(event).iter().zip(0..) {
-            let id = sqlite::personal::id(event.position, number);
+            let id = sqlite::personal::value_id(event.position, number);
             self.add(Kind::Value, "SELECT * FROM personal_values WHERE id = ?1", [id])?;
             for person in &part.about {
                 let about = "SELECT * FROM personal_about WHERE person = ?1 AND id = ?2";
@@ -207,7 +207,7 @@ impl Reply<'_> {
         }
         if let Some(personal::Change::Forgotten(persons)) = personal::Change::of(event) {
             for person in &persons {
-                // That name itself erases nothing. A restore with values repeats it from the list of the forgotten.
+                // `ALL_VALUES` by itself erases nothing: a restore with values repeats it from the list of forgotten persons.
                 if person.as_str() == ALL_VALUES && self.has_values_before(event.position)? {
                     continue;
                 }
@@ -217,21 +217,21 @@ impl Reply<'_> {
         Ok(())
     }
 
-    /// Asks whom values are about, since a backup has only that table.
+    /// Whether any personal value precedes the position. It reads `personal_about`, since a backup has only that table.
     fn has_values_before(&self, position: Position) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT 1 FROM personal_about WHERE id < ?1)";
-        self.connection.query_row(sql, [sqlite::personal::id(position, 0)], |row| row.get(0)).map_err(error::map)
+        self.connection.query_row(sql, [sqlite::personal::value_id(position, 0)], |row| row.get(0)).map_err(error::map)
     }
 
-    /// Adds notes, and the rows that they name as those are now. Returns whether all had room.
+    /// Adds notes, and the current state of the rows that they list. Returns whether all of them fitted.
     fn add_notes(&mut self, after: i64) -> Result<bool, StoreError> {
         let sql = "SELECT * FROM notes WHERE number > ?1 ORDER BY number";
         let mut statement = self.connection.prepare_cached(sql).map_err(error::map)?;
         let mut rows = statement.query([after]).map_err(error::map)?;
-        // Several services complete one event, each in a commit of its own.
+        // The positions already sent. Several services complete one event, each in a commit of its own.
         let mut sent = BTreeSet::new();
         while let Some(row) = rows.next().map_err(error::map)? {
-            // Positions without completions take time, though no room.
+            // Also limit the positions: those without completions cost time, though they add no bytes.
             if self.is_full() || sent.len() > self.bytes_max / EVENT_BYTES {
                 return Ok(false);
             }

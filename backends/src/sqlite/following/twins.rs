@@ -1,8 +1,8 @@
-//! Two copies of a SQLite file that take turns: one has the name, and the other, its twin, is written.
+//! Two copies of a SQLite file that take turns: the *named* copy has the file's real name, and only its *twin* is written.
 //!
-//! A file that SQLite writes is whole only together with its journal. The named copy never has one, so it can be
+//! A file that SQLite writes is consistent only together with its journal. The named copy never has one, so it can be
 //! copied or restored alone, after any crash. A process that opened it may still be reading when it has become the
-//! twin. The follower then waits for about as long as a new twin would take, and makes one if that was in vain.
+//! twin. The follower then waits for about as long as copying a new twin would take, and copies one if the reader is still there.
 
 use std::{
     fs::File,
@@ -20,25 +20,25 @@ use crate::sqlite::{
     wal::spare::{beside, io_error},
 };
 
-/// The twin.
-pub(super) const NEXT: &str = ".next";
-/// The twin, as long as no copy has the name.
-const FIRST: &str = ".partial";
-/// A new twin, until it is complete.
-const COPYING: &str = ".copying";
-/// The named copy, on its way to become the twin.
-const FORMER: &str = ".former";
-/// A damaged copy that is kept aside. Further ones get a number.
+/// The suffix of the twin.
+pub(super) const TWIN_SUFFIX: &str = ".next";
+/// The suffix of the twin during a first copy, while no copy has the real name.
+const FIRST_COPY_SUFFIX: &str = ".partial";
+/// The suffix of a new twin, until it is complete.
+const COPYING_SUFFIX: &str = ".copying";
+/// The suffix of the named copy during a swap, before it becomes the twin.
+const SWAP_SUFFIX: &str = ".former";
+/// The suffix of a damaged copy that is kept aside. Further ones also get a number.
 const DAMAGED: &str = ".damaged";
 
-/// A reader is waited for during so many steps, and one more for each [`BYTES_PER_WAIT`] of the file.
+/// The follower waits for a reader for this many steps, plus one for each [`BYTES_PER_WAIT`] of the file.
 const WAITS_MIN: u64 = 3;
 const BYTES_PER_WAIT: u64 = 32 << 20;
 
 #[derive(Debug)]
 pub(super) struct Twins {
     pub(super) path: PathBuf,
-    /// Whether a copy has got the name. A damaged or missing one does not count while it is copied from the bus again.
+    /// Whether a copy has the real name. A damaged or missing one does not count while it is copied from the bus again.
     pub(super) is_named: bool,
     /// For how many steps the twin has had a reader.
     waits: u64,
@@ -51,13 +51,13 @@ impl Twins {
     pub(super) fn recover(path: PathBuf, options: &Options) -> Result<Self, StoreError> {
         let files = options.files();
         let mut twins = Self { is_named: false, path, waits: 0, options: options.clone(), files };
-        twins.remove(&beside(&twins.path, COPYING))?;
-        let (former, next) = (beside(&twins.path, FORMER), beside(&twins.path, NEXT));
-        if twins.files.exists(&former) {
-            if twins.files.exists(&next) {
-                twins.remove(&former)?;
+        twins.remove(&beside(&twins.path, COPYING_SUFFIX))?;
+        let (swapping, twin) = (beside(&twins.path, SWAP_SUFFIX), beside(&twins.path, TWIN_SUFFIX));
+        if twins.files.exists(&swapping) {
+            if twins.files.exists(&twin) {
+                twins.remove(&swapping)?;
             } else {
-                twins.with_path(twins.files.rename(&former, &next))?;
+                twins.with_path(twins.files.rename(&swapping, &twin))?;
             }
         }
         twins.is_named = twins.was_named();
@@ -69,12 +69,11 @@ impl Twins {
         !self.files.exists(&self.path)
     }
 
-    /// Whether a damaged copy lies aside.
-    pub(super) fn has_one_aside(&self) -> bool {
+    pub(super) fn has_damaged_copy(&self) -> bool {
         self.files.exists(&beside(&self.path, DAMAGED))
     }
 
-    /// Gives the named copy a further name, under which it outlasts its replacement. None if it is missing.
+    /// Gives the named copy a hard link, under which it survives being replaced. Returns that path, or `None` if it is missing.
     pub(super) fn keep_aside(&self) -> Result<Option<PathBuf>, StoreError> {
         if self.is_missing() {
             return Ok(None);
@@ -88,9 +87,9 @@ impl Twins {
         Ok(Some(aside))
     }
 
-    /// Returns the names that exist only once a copy was named.
-    pub(super) fn lasting_names(&self) -> [PathBuf; 2] {
-        [self.path.clone(), beside(&self.path, NEXT)]
+    /// Returns the paths that exist only after the first copy has got the real name.
+    pub(super) fn final_paths(&self) -> [PathBuf; 2] {
+        [self.path.clone(), beside(&self.path, TWIN_SUFFIX)]
     }
 
     pub(super) fn has_twin(&self) -> bool {
@@ -119,7 +118,7 @@ impl Twins {
         open::reader(&self.path, &self.options)
     }
 
-    /// Opens the twin for writing. One that is missing is made: as a copy of the named file, or empty.
+    /// Opens the twin for writing. A missing twin is created: as a copy of the named file, or else empty.
     pub(super) fn open_twin(&self) -> Result<Connection, StoreError> {
         let twin = self.twin();
         if !self.has_twin() {
@@ -138,21 +137,21 @@ impl Twins {
         Ok(connection)
     }
 
-    /// Gives the name to the twin, which must be closed. At any moment the name leads to one of the two.
+    /// Swaps the two copies. The twin must be closed. At any moment the real name leads to one of the two.
     pub(super) fn swap(&mut self) -> Result<(), StoreError> {
         if !self.is_named {
             // A damaged file may have left its twin.
-            self.discard_if_there(NEXT)?;
-            return self.replace();
+            self.discard_if_exists(TWIN_SUFFIX)?;
+            return self.promote_twin();
         }
-        let former = beside(&self.path, FORMER);
-        self.with_path(self.files.link(&self.path, &former))?;
-        self.replace()?;
-        self.with_path(self.files.rename(&former, &self.twin()))
+        let swapping = beside(&self.path, SWAP_SUFFIX);
+        self.with_path(self.files.link(&self.path, &swapping))?;
+        self.promote_twin()?;
+        self.with_path(self.files.rename(&swapping, &self.twin()))
     }
 
-    /// Gives the name to the twin, and drops the copy that had it.
-    pub(super) fn replace(&mut self) -> Result<(), StoreError> {
+    /// Gives the real name to the twin, and drops the copy that had it.
+    pub(super) fn promote_twin(&mut self) -> Result<(), StoreError> {
         self.with_path(self.files.rename(&self.twin(), &self.path))?;
         self.is_named = true;
         Ok(())
@@ -163,12 +162,12 @@ impl Twins {
         self.remove(&beside(&self.twin(), "-journal"))
     }
 
-    /// Removes a copy from the bus that was begun for a damage, and is not needed any more.
+    /// Removes a fresh copy from the bus that was begun because of damage, and is no longer needed.
     pub(super) fn discard_first_copy(&self) -> Result<(), StoreError> {
-        self.discard_if_there(FIRST)
+        self.discard_if_exists(FIRST_COPY_SUFFIX)
     }
 
-    /// Goes back to the copies that a copy from the bus was to replace.
+    /// Abandons a fresh copy from the bus, and goes back to the copies that it was to replace.
     pub(super) fn give_up_first_copy(&mut self) -> Result<(), StoreError> {
         self.is_named = self.was_named();
         self.discard_first_copy()
@@ -181,7 +180,7 @@ impl Twins {
     }
 
     /// Asks the system to drop both copies from its cache.
-    pub(super) fn evict(&self) {
+    pub(super) fn drop_from_cache(&self) {
         #[cfg(target_os = "linux")]
         for path in [&self.path, &self.twin()] {
             if self.options.vfs.is_none()
@@ -200,21 +199,21 @@ impl Twins {
     }
 
     pub(super) fn twin(&self) -> PathBuf {
-        beside(&self.path, if self.is_named { NEXT } else { FIRST })
+        beside(&self.path, if self.is_named { TWIN_SUFFIX } else { FIRST_COPY_SUFFIX })
     }
 
     fn was_named(&self) -> bool {
-        self.lasting_names().iter().any(|name| self.files.exists(name))
+        self.final_paths().iter().any(|name| self.files.exists(name))
     }
 
     fn copy_to_twin(&self, file: &Path) -> Result<(), StoreError> {
-        let copying = beside(&self.path, COPYING);
+        let copying = beside(&self.path, COPYING_SUFFIX);
         self.with_path(self.files.copy(file, &copying))?;
         self.with_path(self.files.rename(&copying, &self.twin()))
     }
 
-    fn discard_if_there(&self, ending: &str) -> Result<(), StoreError> {
-        let path = beside(&self.path, ending);
+    fn discard_if_exists(&self, suffix: &str) -> Result<(), StoreError> {
+        let path = beside(&self.path, suffix);
         if self.files.exists(&path) {
             self.remove(&path)?;
             self.remove(&beside(&path, "-journal"))?;

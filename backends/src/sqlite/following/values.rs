@@ -20,13 +20,13 @@ pub(super) fn add_tables(values: &Connection) -> Result<()> {
     )
 }
 
-/// Returns up to which event the file has the values.
+/// Returns the head of the log up to which the file has the values.
 pub(super) fn head(values: &Connection) -> Result<Head> {
     let (position, log, hash) = values.query_row("SELECT position, log, hash FROM backup", [], |row| row.try_into())?;
     Ok(Head { log, position, hash })
 }
 
-/// Moves the head, unless it is further.
+/// Moves the head forward. Does nothing if it is already further.
 pub(super) fn advance(values: &Connection, head: &Head) -> Result<()> {
     let sql = "UPDATE backup SET position = ?1, log = ?2, hash = ?3 WHERE position < ?1";
     values.execute(sql, (head.position, head.log, &head.hash)).map(drop)
@@ -35,7 +35,7 @@ pub(super) fn advance(values: &Connection, head: &Head) -> Result<()> {
 pub(super) fn add(values: &Connection, id: i64, salted: &[u8]) -> Result<()> {
     let added =
         values.prepare_cached("INSERT OR IGNORE INTO personal_values VALUES (?1, ?2)")?.execute((id, salted))?;
-    // It was forgotten between its two arrivals, so no row will say whose it was.
+    // The value was forgotten between its two arrivals, so no row will say whose it was. Erase it here.
     if added == 0 && salted.iter().all(|byte| *byte == 0) {
         erase(values, id)?;
     }
@@ -53,7 +53,7 @@ pub(super) fn erase(values: &Connection, id: i64) -> Result<()> {
 pub(super) fn catch_up(twin: &Connection, named: &Connection) -> Result<()> {
     let transaction = twin.unchecked_transaction()?;
     let mut added = named.prepare("SELECT id, salted FROM personal_values WHERE id > ?1 ORDER BY id")?;
-    for row in added.query_map([last_id(&head(twin)?)], |row| <(i64, Vec<u8>)>::try_from(row))? {
+    for row in added.query_map([last_value_id(&head(twin)?)], |row| <(i64, Vec<u8>)>::try_from(row))? {
         let (id, salted) = row?;
         add(twin, id, &salted)?;
     }
@@ -66,16 +66,16 @@ pub(super) fn catch_up(twin: &Connection, named: &Connection) -> Result<()> {
     transaction.commit()
 }
 
-/// Removes the values of later events.
-pub(super) fn cut_back(values: &Connection, head: &Head) -> Result<()> {
+/// Removes the values of events after `head`.
+pub(super) fn truncate(values: &Connection, head: &Head) -> Result<()> {
     let transaction = values.unchecked_transaction()?;
-    values.execute("DELETE FROM personal_values WHERE id > ?1", [last_id(head)])?;
+    values.execute("DELETE FROM personal_values WHERE id > ?1", [last_value_id(head)])?;
     values.execute("UPDATE backup SET position = ?1, log = ?2, hash = ?3", (head.position, head.log, &head.hash))?;
     transaction.commit()?;
-    // Deleting moves rows, which may leave copies of them that no forgetting would reach.
+    // Deleting moves rows, which may leave copies of them that a later erasure would not reach.
     values.execute_batch("VACUUM")
 }
 
-fn last_id(head: &Head) -> i64 {
-    personal::id(Position(head.position as u64), u16::MAX)
+fn last_value_id(head: &Head) -> i64 {
+    personal::value_id(Position(head.position as u64), u16::MAX)
 }

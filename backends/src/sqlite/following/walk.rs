@@ -1,4 +1,4 @@
-//! Reading one table or index of two files in slices, while both change between the slices.
+//! Compares one table or index of two files, a slice at a time. Both files may change between slices.
 //!
 //! A walk goes from the last entry to the first, so it ends however fast the table grows.
 
@@ -12,8 +12,8 @@ use rusqlite::{
 
 use crate::sqlite::verify::indexes::quoted;
 
-/// Reading a column takes about as long as hashing so many bytes.
-const COLUMN_BYTES: usize = 16;
+/// Reading a column takes about as long as hashing this many bytes.
+const COLUMN_COST_BYTES: usize = 16;
 
 const ROWID: &str = "_rowid_";
 
@@ -21,15 +21,15 @@ const ROWID: &str = "_rowid_";
 pub(super) struct Walk {
     /// The name of the table or index.
     pub(super) name: String,
-    /// A statement that reads only its pages. The columns of `order` come first.
+    /// A statement that reads only the pages of that table or index. The columns of `order` come first.
     select: String,
     /// The columns that it is sorted by.
     order: Vec<String>,
-    /// Their values in the entry that was read last; none at the beginning.
-    reached: Vec<Value>,
+    /// The values of those columns in the entry that was read last. Empty at the beginning.
+    last_key: Vec<Value>,
 }
 
-/// What a walk has read at once.
+/// The entries that a walk has read in one go, as a digest.
 #[derive(Default, PartialEq)]
 pub(super) struct Slice {
     digest: u64,
@@ -37,13 +37,13 @@ pub(super) struct Slice {
     /// The first column of the first and of the last entry, if that is a number.
     highest: Option<i64>,
     lowest: Option<i64>,
-    /// Where the walk goes on; nothing if it has ended.
-    reached: Vec<Value>,
+    /// The sort key after which the walk continues. Empty if it has ended.
+    last_key: Vec<Value>,
 }
 
 impl Walk {
     /// Returns a walk for each table and index of a file.
-    pub(super) fn all(file: &Connection) -> Result<Vec<Self>> {
+    pub(super) fn for_file(file: &Connection) -> Result<Vec<Self>> {
         let mut tables = file.prepare(
             "SELECT name, NOT wr FROM pragma_table_list
              WHERE schema = 'main' AND type = 'table' AND name NOT LIKE 'sqlite%' ORDER BY name",
@@ -65,38 +65,38 @@ impl Walk {
                     quoted(&table),
                     quoted(&index)
                 );
-                walks.push(Self { name: index, select, order, reached: Vec::new() });
+                walks.push(Self { name: index, select, order, last_key: Vec::new() });
             }
             if has_rowid {
                 let select = format!("SELECT {ROWID}, * FROM {} NOT INDEXED", quoted(&table));
-                walks.push(Self { name: table, select, order: vec![ROWID.to_owned()], reached: Vec::new() });
+                walks.push(Self { name: table, select, order: vec![ROWID.to_owned()], last_key: Vec::new() });
             }
         }
         Ok(walks)
     }
 
-    /// Reads the next slice of both files, and takes its size from `room`. Returns nothing if they differ.
+    /// Compares the next slice of both files, and subtracts its bytes from `room`. Returns `None` if they differ.
     pub(super) fn compare(&mut self, one: &Connection, other: &Connection, room: &mut usize) -> Result<Option<Slice>> {
-        let slice = self.read(one, *room)?;
-        if slice != self.read(other, *room)? {
+        let slice = self.read_slice(one, *room)?;
+        if slice != self.read_slice(other, *room)? {
             return Ok(None);
         }
         *room = room.saturating_sub(slice.bytes);
-        self.reached.clone_from(&slice.reached);
+        self.last_key.clone_from(&slice.last_key);
         Ok(Some(slice))
     }
 
-    fn read(&self, file: &Connection, room: usize) -> Result<Slice> {
+    fn read_slice(&self, file: &Connection, room: usize) -> Result<Slice> {
         let mut slice = Slice::default();
         for condition in self.conditions() {
             let sql = format!("{} WHERE {condition} ORDER BY {} DESC", self.select, self.order.join(" DESC, "));
             let mut statement = file.prepare(&sql)?;
-            let parameters = &self.reached[..statement.parameter_count()];
+            let parameters = &self.last_key[..statement.parameter_count()];
             let mut rows = statement.query(params_from_iter(parameters))?;
             while let Some(row) = rows.next()? {
                 slice.add(row);
                 if slice.bytes >= room {
-                    slice.reached = (0..self.order.len()).map(|column| row.get(column)).collect::<Result<_>>()?;
+                    slice.last_key = (0..self.order.len()).map(|column| row.get(column)).collect::<Result<_>>()?;
                     return Ok(slice);
                 }
             }
@@ -107,7 +107,7 @@ impl Walk {
     /// Returns conditions that select the remaining entries, in their order: `a = ? AND b < ?`, then `a < ?`. SQLite finds
     /// the beginning of each by a search, also among many entries that differ only in their rowids.
     fn conditions(&self) -> Vec<String> {
-        if self.reached.is_empty() {
+        if self.last_key.is_empty() {
             return vec!["true".to_owned()];
         }
         let lengths = (1..=self.order.len()).rev();
@@ -117,10 +117,10 @@ impl Walk {
 
 impl Slice {
     pub(super) fn has_more(&self) -> bool {
-        !self.reached.is_empty()
+        !self.last_key.is_empty()
     }
 
-    /// Returns which rows of a table it has.
+    /// Returns the range of rowids in a slice of a table.
     pub(super) fn rowids(&self) -> Option<RangeInclusive<u64>> {
         Some(self.lowest? as u64..=self.highest? as u64)
     }
@@ -130,9 +130,9 @@ impl Slice {
         for column in 0..row.as_ref().column_count() {
             let value = row.get_ref_unwrap(column);
             hasher.write_u8(value.data_type() as u8);
-            self.bytes += COLUMN_BYTES;
+            self.bytes += COLUMN_COST_BYTES;
             match value {
-                // No table has a column of fractions.
+                // No table has a floating-point column.
                 ValueRef::Null | ValueRef::Real(_) => {}
                 ValueRef::Integer(number) => hasher.write_i64(number),
                 ValueRef::Text(bytes) | ValueRef::Blob(bytes) => {
@@ -147,6 +147,6 @@ impl Slice {
     }
 }
 
-fn names(file: &Connection, sql: &str, of: &str) -> Result<Vec<String>> {
-    file.prepare(sql)?.query_map([of], |row| row.get(0))?.collect()
+fn names(file: &Connection, sql: &str, argument: &str) -> Result<Vec<String>> {
+    file.prepare(sql)?.query_map([argument], |row| row.get(0))?.collect()
 }

@@ -1,4 +1,4 @@
-//! What a follower asks, and what it gets.
+//! The format of a follower's requests, and of the bus's replies.
 //!
 //! A request is JSON. A reply is a line of JSON, rows as SQLite stores them, and a checksum over both.
 
@@ -8,16 +8,16 @@ use dacapo_core::{Position, digest::StableHasher, store::StoreError};
 use rusqlite::types::ValueRef;
 use serde::{Deserialize, Serialize};
 
-/// A reply ends soon after so many bytes. That bounds the memory of both sides, and how long the store is read at once.
+/// A reply ends soon after this many bytes. That bounds the memory of both sides, and the length of a read transaction.
 pub(super) const REPLY_BYTES_MAX: usize = 8 << 20;
 
-/// The end of a log, which tells that log from all others.
+/// The end of a log, with enough to distinguish that log from all others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Head {
-    /// The time of the first event; 0 if there is none.
+    /// Identifies the log by the time of its first event. It is 0 if there is none.
     pub(super) log: i64,
     pub(super) position: i64,
-    /// The last event's place in the chain, and its checksum, since old events have no such place.
+    /// The last event's hash in the chain, and its checksum, since old events have no hash.
     pub(super) hash: String,
 }
 
@@ -29,6 +29,7 @@ pub(super) struct Cursor {
     pub(super) note: i64,
     /// The digest of that note.
     pub(super) digest: i64,
+    /// The highest ids in the tables `names` and `correlations`.
     pub(super) names: i64,
     pub(super) correlations: i64,
 }
@@ -37,7 +38,7 @@ pub(super) struct Cursor {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Request {
-    /// Tells this follower from others.
+    /// Distinguishes this follower from others.
     pub name: String,
     /// How long ago the backup was last known to hold everything; none if it has not since the follower's start, or
     /// since it found damage.
@@ -46,9 +47,9 @@ pub struct Request {
     pub(super) kept: Option<Cursor>,
     /// Where the reply is to begin. While the follower catches up, that is ahead of the backup.
     pub(super) after: Cursor,
-    /// Where the store was at the last reply, if that was not whole: its rows may be later than `after` tells.
+    /// The store's cursor at the last reply, if that did not complete the copy: its rows may be newer than `after` shows.
     pub(super) read_at: Cursor,
-    /// How far the personal values have come. After a crash that may be further still.
+    /// The head of the file of personal values. After a crash it may be even further ahead than `after`.
     pub(super) values: Head,
     pub(super) bytes_max: usize,
 }
@@ -60,7 +61,7 @@ impl Request {
     }
 
     /// Whether the backup is sound, and holds all of a store.
-    pub(crate) fn holds(&self, store: &Summary) -> bool {
+    pub(crate) fn is_current_with(&self, store: &Summary) -> bool {
         self.lag_ms.is_some() && self.kept.as_ref() == Some(&store.store)
     }
 
@@ -87,13 +88,13 @@ pub enum Outcome {
     SetBack,
 }
 
-/// What the rows of a reply lead to.
+/// The state that a copy reaches with the rows of a reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     pub(super) head: Head,
     /// With these rows, the copy equals the store.
     pub(super) is_whole: bool,
-    /// How far the store itself has come.
+    /// The cursor of the store itself.
     pub(super) store: Cursor,
     pub(super) schema: i32,
     pub(super) has_personal: bool,
@@ -107,8 +108,8 @@ impl Outcome {
         serde_json::from_slice(line).map_err(|_| unreadable())
     }
 
-    /// Returns the whole reply.
-    pub(super) fn with(&self, rows: Rows) -> Vec<u8> {
+    /// Encodes a whole reply: this outcome, the rows and the checksum.
+    pub(super) fn encode(&self, rows: Rows) -> Vec<u8> {
         let mut line = serde_json::to_vec(self).expect("texts and numbers are always JSON");
         line.push(b'\n');
         let mut reply = rows.0;
@@ -119,7 +120,7 @@ impl Outcome {
     }
 }
 
-/// What a row means. The numbers are on the wire.
+/// What a row of a reply means. The numbers are part of the wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Name = 0,
@@ -184,7 +185,7 @@ impl Rows {
         self.0.push(kind as u8);
         for column in columns {
             match column {
-                // No table has a column of fractions.
+                // No table has a floating-point column.
                 ValueRef::Null | ValueRef::Real(_) => self.0.push(NULL),
                 ValueRef::Integer(number) => {
                     self.0.push(INTEGER);
@@ -209,7 +210,7 @@ pub(super) struct RowReader<'a>(&'a [u8]);
 
 impl<'a> RowReader<'a> {
     /// Refuses a reply that does not match its checksum.
-    pub(super) fn of(reply: &'a [u8]) -> Result<Self, StoreError> {
+    pub(super) fn new(reply: &'a [u8]) -> Result<Self, StoreError> {
         let (content, sent) = reply.split_last_chunk().ok_or_else(unreadable)?;
         if checksum(content) != *sent {
             return Err(unreadable());

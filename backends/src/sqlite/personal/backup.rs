@@ -27,15 +27,15 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// Takes a file that was copied while it was in use, without its write-ahead log.
+    /// Accepts a file that was copied while it was in use, without its write-ahead log.
     pub without_log: bool,
-    /// The personal values of this backup, or of a later one; none: [`values_beside`] the backup.
+    /// The file with the personal values of this backup, or of a later one. `None` means [`values_beside`] the backup.
     pub values: Option<PathBuf>,
-    /// Does without them: they are all forgotten.
+    /// Restores without personal values: they are all forgotten.
     pub without_values: bool,
-    /// Lists of the forgotten, besides those beside the store and beside a following backup.
+    /// More lists of forgotten persons, in addition to those beside the store and beside a following backup.
     pub lists: Vec<PathBuf>,
-    /// Goes on if no list is about this log.
+    /// Continues even if no such list belongs to this log.
     pub without_list: bool,
 }
 
@@ -44,10 +44,10 @@ pub fn values_beside(backup: &Path) -> PathBuf {
     beside(backup, ".personal")
 }
 
-/// Moves the personal values out of a finished copy that nobody has open, to their place beside the backup that the copy
-/// is about to become. A store without personal fields gets no such file.
+/// Moves the personal values out of a finished copy that nobody has open, into a file beside `backup`, the name that
+/// the copy is about to get. A store without personal fields gets no such file.
 pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<(), StoreError> {
-    let (copy, to) = (crate::sqlite::resolved(copy, options), values_beside(backup));
+    let (copy, to) = (crate::sqlite::resolve_path(copy, options), values_beside(backup));
     let from = open::connect(&copy, options, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
     // This reads the schema, with an error if it cannot.
     let end = row::end(&from)?;
@@ -57,7 +57,7 @@ pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<
     let partial = Partial::beside(&to, options, crate::location::mode(&copy))?;
     let values =
         open::connect(&partial.path, options, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
-    let moved = move || {
+    let move_out = move || {
         // A journal would be one more copy, and neither file has its name yet.
         open::set_journal_mode(&from, "off")?;
         open::set_journal_mode(&values, "off")?;
@@ -66,27 +66,27 @@ pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<
              CREATE TABLE backup (position INTEGER NOT NULL, log INTEGER NOT NULL) STRICT;
              CREATE TABLE personal_values (id INTEGER PRIMARY KEY, salted BLOB NOT NULL) STRICT;",
         )?;
-        values.execute("INSERT INTO backup VALUES (?1, ?2)", [end.0 as i64, log_of(&from)?])?;
+        values.execute("INSERT INTO backup VALUES (?1, ?2)", [end.0 as i64, log_id(&from)?])?;
         copy_values(&from, &values, i64::MAX)?;
         values.execute_batch("COMMIT")?;
         delete_securely(&from)?;
         from.execute_batch("DELETE FROM personal_values")
     };
-    moved().map_err(error::map)?;
+    move_out().map_err(error::map)?;
     for path in [&copy, &partial.path] {
         options.files().sync(path).map_err(|error| io_error(path, &error))?;
     }
-    partial.name(&to)
+    partial.rename_to(&to)
 }
 
-/// Whether they were moved out. A forgotten value keeps its row.
+/// Whether the personal values were moved out. Forgetting cannot look like that, since a forgotten value keeps its row.
 fn lacks_values(store: &Connection) -> Result<bool, StoreError> {
     let lacks = "SELECT EXISTS (SELECT 1 FROM personal_about) AND NOT EXISTS (SELECT 1 FROM personal_values)";
     Ok(has_tables(store)? && store.query_row(lacks, [], |row| row.get(0)).map_err(error::map)?)
 }
 
-/// Refuses a backup in the place of a store: everybody would pass for forgotten.
-pub(in crate::sqlite) fn has_its_values(store: &Connection, path: &Path) -> Result<(), StoreError> {
+/// Refuses to use a backup as a store if its values were moved out: every person would appear to be forgotten.
+pub(in crate::sqlite) fn check_has_values(store: &Connection, path: &Path) -> Result<(), StoreError> {
     if !lacks_values(store)? {
         return Ok(());
     }
@@ -111,7 +111,7 @@ pub(in crate::sqlite) fn move_values_in(
     if !lacks_values(copy)? {
         return Ok(());
     }
-    let path = files::resolved(&how.values.clone().unwrap_or_else(|| values_beside(backup)));
+    let path = files::resolve(&how.values.clone().unwrap_or_else(|| values_beside(backup)));
     let refusal = |why: &str| {
         StoreError::NotAStore(format!(
             "the backup's personal values are in a file of their own, and {} {why}; give that of this backup or of a \
@@ -123,64 +123,64 @@ pub(in crate::sqlite) fn move_values_in(
     let origin = values.query_row("SELECT position, log FROM backup", [], |row| row.try_into());
     let (position, log): (i64, i64) = origin.map_err(|_| refusal("is no such file"))?;
     let end = row::end(copy)?;
-    if log != log_of(copy).map_err(error::map)? {
+    if log != log_id(copy).map_err(error::map)? {
         return Err(refusal("belongs to another log"));
     }
     if position < end.0 as i64 {
         return Err(refusal("is older than the backup"));
     }
-    let moved = || {
+    let move_in = || {
         delete_securely(copy)?;
         let transaction = copy.unchecked_transaction()?;
-        copy_values(&values, &transaction, super::id(end, u16::MAX))?;
+        copy_values(&values, &transaction, super::value_id(end, u16::MAX))?;
         transaction.commit()
     };
-    moved().map_err(error::map)
+    move_in().map_err(error::map)
 }
 
-/// Repeats in the copy of a backup what the lists say has happened since, and notes if all values are gone.
-/// Returns how many persons that forgot.
-pub(in crate::sqlite) fn apply_lists(
+/// Replays in the copy of a backup what the lists of forgotten persons have recorded since, and records it if all values
+/// are gone. Returns how many persons were forgotten again.
+pub(in crate::sqlite) fn replay_lists(
     copy: &mut SqliteStore,
     backup: &Path,
     store: &Path,
     how: &RestoreOptions,
 ) -> Result<usize, StoreError> {
-    let (own, log) = list::of_log(|query| copy.query(query))?;
-    let (usual, mut listed) = (list::beside(store), Vec::new());
-    let is_missing = matches!(usual.try_exists(), Ok(false));
-    for path in [&usual].into_iter().chain(&how.lists).filter(|path| !is_missing || **path != usual) {
+    let (in_log, log) = list::of_log(|query| copy.query(query))?;
+    let (store_list, mut listed) = (list::beside(store), Vec::new());
+    let is_missing = matches!(store_list.try_exists(), Ok(false));
+    for path in [&store_list].into_iter().chain(&how.lists).filter(|path| !is_missing || **path != store_list) {
         listed.extend(list::read_file(path)?);
     }
-    // A following backup has a list of its own. That beside a plain copy of a store may be as old as the copy.
+    // A following backup has a list of its own. The list beside a plain copy of a store may be as old as the copy.
     let is_backup = values_beside(backup).exists() || beside(backup, ".following").exists();
     let is_following = is_backup && list::beside(backup).exists();
     if is_following {
         listed.extend(list::read_file(&list::beside(backup))?);
     }
     listed.retain(|entry| Some(entry.log) == log);
-    if listed.is_empty() && !own.is_empty() && !how.without_list {
+    if listed.is_empty() && !in_log.is_empty() && !how.without_list {
         return Err(StoreError::NotAStore(format!(
             "the backup has personal fields, and {} is missing or about another log, so forgotten values could come \
              back; give the list with --forgotten FILE, or do without it with --without-forgotten",
-            usual.display()
+            store_list.display()
         )));
     }
     if is_following || !how.lists.is_empty() {
         listed.sort_by_key(|entry| entry.time);
     }
     if how.without_values
-        && !own.is_empty()
+        && !in_log.is_empty()
         && let Some(log) = log
     {
         // The events are the same as before, so only a forgetting makes instances drop what they have folded or stored.
         let change = Change::Forgotten(vec![Key::of(ALL_VALUES)]);
         listed.push(list::Entry { log, time: SystemClock::new().now().wall, change });
     }
-    let forgotten = list::repeat(copy, &own, listed)?;
+    let forgotten = list::repeat(copy, &in_log, listed)?;
     if forgotten.is_some() {
         copy.clean()?;
-        // The list beside the store follows when a bus starts.
+        // Marks cleaning as due, so that the list beside the store is updated when a bus starts.
         copy.db
             .lock()
             .connection
@@ -190,18 +190,18 @@ pub(in crate::sqlite) fn apply_lists(
     Ok(forgotten.unwrap_or_default())
 }
 
-/// As in [`list::Entry::log`].
-fn log_of(store: &Connection) -> rusqlite::Result<i64> {
+/// The identity of the log, which is the time of its first event. See [`list::Entry::log`].
+fn log_id(store: &Connection) -> rusqlite::Result<i64> {
     store.query_row("SELECT time FROM events WHERE position = 1", [], |row| row.get(0))
 }
 
-fn copy_values(from: &Connection, to: &Connection, last: i64) -> rusqlite::Result<()> {
+fn copy_values(from: &Connection, to: &Connection, last_id: i64) -> rusqlite::Result<()> {
     let mut insert = to.prepare("INSERT INTO personal_values VALUES (?1, ?2)")?;
     // A following backup lists what it has overwritten, and its disk may have lost that write.
     let has_list = from.table_exists(Some("main"), "erased")?;
     let salted =
         if has_list { "iif(id IN (SELECT id FROM erased), zeroblob(length(salted)), salted)" } else { "salted" };
     let mut select = from.prepare(&format!("SELECT id, {salted} FROM personal_values WHERE id <= ?1 ORDER BY id"))?;
-    let mut rows = select.query_map([last], |row| <(i64, Vec<u8>)>::try_from(row))?;
+    let mut rows = select.query_map([last_id], |row| <(i64, Vec<u8>)>::try_from(row))?;
     rows.try_for_each(|row| insert.execute(row?).map(drop))
 }

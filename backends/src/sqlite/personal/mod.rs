@@ -29,15 +29,15 @@ CREATE TABLE personal_about (person TEXT NOT NULL, id INTEGER NOT NULL, PRIMARY 
 CREATE TABLE personal_cleaning (due INTEGER PRIMARY KEY CHECK (due = 1)) STRICT;
 ";
 
-/// A row's length is a multiple of this, so that its zeros do not tell how long a name was.
+/// A value is padded to a multiple of this length, so that its zeros do not reveal how long a name was.
 const BLOCK_BYTES: usize = 128;
 
-/// Whether the store has the tables. SQLite knows it without reading.
+/// Whether the store has the tables. SQLite answers from its cached schema, without reading.
 pub(super) fn has_tables(connection: &Connection) -> Result<bool, StoreError> {
     connection.table_exists(Some("main"), "personal_values").map_err(error::map)
 }
 
-/// Writes what belongs to an event besides its row.
+/// Writes an event's personal values, and erases those of the persons that it forgets.
 pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreError> {
     let change = Change::of(event);
     if change.is_none() && personal::parts(event).is_empty() {
@@ -45,14 +45,14 @@ pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreE
     }
     if !has_tables(connection)? {
         connection.execute_batch(TABLES).map_err(error::map)?;
-        schema::raise_to(connection, schema::PERSONAL)?;
+        schema::raise_version(connection, schema::PERSONAL)?;
     }
     write_rows(connection, event, change.as_ref()).map_err(error::map)
 }
 
-/// The event of a row that has personal fields, with their values.
-pub(super) fn shown(connection: &Connection, stored: Event) -> Result<Event, StoreError> {
-    let ids = [id(stored.position, 0), id(stored.position, u16::MAX)];
+/// Fills the personal values into a stored event that has personal fields.
+pub(super) fn with_values(connection: &Connection, stored: Event) -> Result<Event, StoreError> {
+    let ids = [value_id(stored.position, 0), value_id(stored.position, u16::MAX)];
     let rows: Vec<(i64, Vec<u8>)> = connection
         .prepare_cached("SELECT id, salted FROM personal_values WHERE id BETWEEN ?1 AND ?2")
         .and_then(|mut statement| statement.query_map(ids, |row| row.try_into())?.collect())
@@ -88,7 +88,7 @@ pub(super) fn keys_about(connection: &Connection, persons: &[Key]) -> Result<Aff
 fn write_rows(connection: &Connection, event: &Event, change: Option<&Change>) -> rusqlite::Result<()> {
     delete_securely(connection)?;
     for value in personal::values(event) {
-        let (id, mut row) = (id(event.position, value.part), value.salted.as_bytes().to_vec());
+        let (id, mut row) = (value_id(event.position, value.part), value.salted.as_bytes().to_vec());
         row.resize(row.len().next_multiple_of(BLOCK_BYTES), 0);
         connection.prepare_cached("INSERT INTO personal_values VALUES (?1, ?2)")?.execute((id, row))?;
         for person in value.about {
@@ -109,11 +109,12 @@ fn write_rows(connection: &Connection, event: &Event, change: Option<&Change>) -
     Ok(())
 }
 
-/// From now on SQLite overwrites what it frees, such as a table's first page when the table outgrows it.
+/// Makes SQLite overwrite what it frees from now on, such as a table's first page when the table outgrows it.
 pub(super) fn delete_securely(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "secure_delete", true)
 }
 
-pub(super) fn id(position: Position, part: u16) -> i64 {
+/// The row id of the value with the number `part` in the event at this position.
+pub(super) fn value_id(position: Position, part: u16) -> i64 {
     (position.0 << 16 | u64::from(part)) as i64
 }

@@ -1,4 +1,4 @@
-//! Look-ups: ids, heads, completions, the term. Each is a step into an index.
+//! Looks up ids, heads, completions and the term. Each takes one index look-up.
 
 use dacapo_core::{
     EventId, Position, ServiceName, Term,
@@ -52,7 +52,7 @@ impl Snapshot<'_> {
         Ok(position.map(|position| Position(position as u64)))
     }
 
-    /// What a completion produced, as the log has it; none if the service has not ended the event.
+    /// The events that a completion produced, read from the log. `None` if the service has no completion for the event.
     fn produced(&mut self, service: &ServiceName, position: Position) -> Result<Option<Vec<Produced>>, StoreError> {
         let Some(number) = self.cache.find(self.connection, service.as_str())? else {
             return Ok(None);
@@ -61,7 +61,7 @@ impl Snapshot<'_> {
         let end = self.end()?;
         let mut events = Vec::new();
         for position in produced {
-            // As in the store in memory: a completion may name what never came, which is for the bus to judge.
+            // Like the in-memory store, skip positions that are not in the log. The bus decides what that means.
             if position <= end {
                 let event = self.event(position)?;
                 events.push(Produced {

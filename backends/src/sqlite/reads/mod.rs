@@ -1,13 +1,13 @@
-//! Answering from the store.
+//! All reads from the store.
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `look_up` | ids, heads, completions, the term: each is a step into an index |
-//! | `completions` | what services have ended |
-//! | `read` | what the bus reads |
-//! | `query` | questions from outside |
-//! | `scan` | the walks over the log that both need |
-//! | `standing` | what stands beside the log, for those who look on |
+//! | `look_up` | ids, heads, completions, the term: each is one index look-up |
+//! | `completions` | which events services have completed or skipped |
+//! | `read` | the pages of events that the bus reads |
+//! | `query` | queries from clients and tools |
+//! | `scan` | the scans of the log that both need |
+//! | `standing` | services, lanes and totals, for tools that inspect a store |
 
 pub(super) mod completions;
 pub(super) mod look_up;

@@ -1,5 +1,4 @@
-//! Queries from outside. The condition that leaves the fewest events chooses the index; the others are checked on the
-//! way.
+//! Answers the queries of clients and tools. The most selective condition chooses the index, and the others filter the scan.
 
 use dacapo_core::{
     EventId, Key, Position,
@@ -14,34 +13,34 @@ use crate::sqlite::{Snapshot, error, rows::correlation};
 impl Snapshot<'_> {
     pub(in crate::sqlite) fn query(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
         let read_at = self.end()?;
-        // One more than fits tells whether there is a next page.
-        let positions = self.asked_for(query, page_limit(query.limit) + 1)?;
-        let events = self.fill(&mut Room::new(query.limit), &positions)?;
+        // Fetch one more than fits, to learn whether there is a next page.
+        let positions = self.matching_positions(query, page_limit(query.limit) + 1)?;
+        let events = self.fill_page(&mut Room::new(query.limit), &positions)?;
         let next = events.last().map(|event| event.position).filter(|_| events.len() < positions.len());
         Ok(QueryPage { events, next, read_at })
     }
 
-    fn asked_for(&mut self, query: &Query, limit: usize) -> Result<Vec<Position>, StoreError> {
-        let Some(lead) = self.lead(query)? else {
+    fn matching_positions(&mut self, query: &Query, limit: usize) -> Result<Vec<Position>, StoreError> {
+        let Some(base) = self.choose_scan(query)? else {
             return Ok(Vec::new());
         };
-        let Some(scan) = self.narrowed(lead, query)? else {
+        let Some(scan) = self.add_filters(base, query)? else {
             return Ok(Vec::new());
         };
         if query.types.is_empty() {
             return self.positions(&scan, limit);
         }
-        let types = self.types(&query.types)?;
-        if scan.is_led_by_log() {
-            self.positions_of(&scan, &types, limit)
+        let types = self.type_numbers(&query.types)?;
+        if scan.is_full_scan() {
+            self.scan_types(&scan, &types, limit)
         } else {
             self.positions(&scan.and(TAKEN, types.json()), limit)
         }
     }
 
-    /// The walk that passes over least; none if what it would walk over is not in the store.
-    fn lead(&mut self, query: &Query) -> Result<Option<Scan>, StoreError> {
-        let order = if query.newest_first { Order::Newest } else { Order::Oldest };
+    /// Chooses the most selective scan. Returns `None` if the store lacks the key, cause or correlation that it would scan.
+    fn choose_scan(&mut self, query: &Query) -> Result<Option<Scan>, StoreError> {
+        let order = if query.newest_first { Order::NewestFirst } else { Order::OldestFirst };
         Ok(if let Some(id) = &query.id {
             Some(Scan::id(id.as_str(), order))
         } else if let Some(key) = &query.key {
@@ -55,7 +54,7 @@ impl Snapshot<'_> {
         })
     }
 
-    /// The number of an event's correlation; none if there is no such event.
+    /// The number of an event's correlation. `None` if there is no such event.
     fn correlation_of(&self, id: &EventId) -> Result<Option<i64>, StoreError> {
         self.connection
             .prepare_cached("SELECT correlation FROM events WHERE id = ?1")
@@ -63,10 +62,10 @@ impl Snapshot<'_> {
             .map_err(error::map)
     }
 
-    /// The walk with every condition but the types; none if one of them can never hold.
-    fn narrowed(&mut self, mut scan: Scan, query: &Query) -> Result<Option<Scan>, StoreError> {
+    /// Adds all of the query's conditions except its types. Returns `None` if one of them can never hold.
+    fn add_filters(&mut self, mut scan: Scan, query: &Query) -> Result<Option<Scan>, StoreError> {
         if let Some(cursor) = query.cursor {
-            scan = self.behind(scan, cursor, query)?;
+            scan = self.start_at(scan, cursor, query)?;
         }
         if let (Some(key), Some(_)) = (&query.key, &query.id) {
             let Some(number) = self.key_number(key)? else { return Ok(None) };
@@ -92,9 +91,9 @@ impl Snapshot<'_> {
         Ok(Some(scan))
     }
 
-    /// The walk from a cursor on. One that is led by a key goes by version, so that it needs the cursor's version to
-    /// begin there instead of passing over the key's events before it.
-    fn behind(&self, scan: Scan, cursor: Position, query: &Query) -> Result<Scan, StoreError> {
+    /// Makes the scan start at the cursor. A scan of a key is ordered by version, so it needs the version at the cursor
+    /// in order to begin there, instead of passing over the key's earlier events.
+    fn start_at(&self, scan: Scan, cursor: Position, query: &Query) -> Result<Scan, StoreError> {
         let cursor = int(cursor.0);
         Ok(match (query.key.as_ref().filter(|_| query.id.is_none()), query.newest_first) {
             (Some(key), false) => scan.and("events.version > ?", self.version_at(key, cursor)?),

@@ -1,4 +1,4 @@
-//! Pages that the bus reads. Each costs what it holds and what it had to skip, however long the log is.
+//! Reads pages of events for the bus. A page's cost depends on what it holds and skips, not on the length of the log.
 
 use std::{ops::ControlFlow, sync::Arc};
 
@@ -16,14 +16,14 @@ use crate::sqlite::{
     rows::head::{Head, KeyRow},
 };
 
-/// Holds for events that the service has not ended.
-pub(in crate::sqlite) const NOT_ENDED: &str =
+/// An SQL condition that holds for events that the service has neither completed nor skipped.
+pub(in crate::sqlite) const UNHANDLED: &str =
     "NOT EXISTS (SELECT 1 FROM completions WHERE completions.position = events.position AND completions.service = ?)";
 
-/// The number of no name.
-const NOBODY: i64 = 0;
+/// A number that no name has. It stands for a service that has no row in `names`.
+const UNKNOWN_NAME: i64 = 0;
 
-/// Whether an index led to events of the right key.
+/// Checks that an index has led to events of the right key.
 fn check_key<'a>(key: &Key, events: impl IntoIterator<Item = &'a Arc<Event>>) -> Result<(), StoreError> {
     match events.into_iter().find(|event| event.key != *key) {
         Some(event) => Err(StoreError::Damaged(format!("the index of keys leads from {key} to {}", event.key))),
@@ -38,28 +38,28 @@ impl Snapshot<'_> {
         }
         match read {
             Read::Undone { service, after, types, limit } => {
-                let scan = Scan::log(Order::Oldest)
-                    .and(NOT_ENDED, self.number_of(service)?)
+                let scan = Scan::log(Order::OldestFirst)
+                    .and(UNHANDLED, self.service_number(service)?)
                     .and("events.position > ?", int(after.0));
-                let taken = self.taken(types)?;
-                let positions = self.positions_of(&scan, &taken, page_limit(*limit))?;
+                let taken = self.taken_types(types)?;
+                let positions = self.scan_types(&scan, &taken, page_limit(*limit))?;
                 let end = self.end()?;
-                self.undone(&positions, types, end, *limit)
+                self.undone_page(&positions, types, end, *limit)
             }
             Read::Lane { service, key, after, through, types, limit } => {
                 let end = self.end()?.min(*through);
                 let positions = match self.key_number(key)? {
                     None => Vec::new(),
                     Some(number) => {
-                        let scan = Scan::key(number, Order::Oldest)
+                        let scan = Scan::key(number, Order::OldestFirst)
                             .and("events.version > ?", int(after.0))
                             .and("events.position <= ?", int(through.0))
-                            .and(TAKEN, self.taken(types)?.json())
-                            .and(NOT_ENDED, self.number_of(service)?);
+                            .and(TAKEN, self.taken_types(types)?.json())
+                            .and(UNHANDLED, self.service_number(service)?);
                         self.positions(&scan, page_limit(*limit))?
                     }
                 };
-                let page = self.undone(&positions, types, end, *limit)?;
+                let page = self.undone_page(&positions, types, end, *limit)?;
                 if let Page::Undone { events, .. } = &page {
                     check_key(key, events.iter().map(|undone| &undone.event))?;
                 }
@@ -68,10 +68,10 @@ impl Snapshot<'_> {
             Read::Key { key, after, types, limit } => {
                 let mut room = Room::new(*limit);
                 let (head, positions) = match self.stored_head(key)? {
-                    Some((head, _)) => (head.version, self.behind_version(&head, *after, types, page_limit(*limit))?),
+                    Some((head, _)) => (head.version, self.after_version(&head, *after, types, page_limit(*limit))?),
                     None => (Version::ZERO, Vec::new()),
                 };
-                let events = self.fill(&mut room, &positions)?;
+                let events = self.fill_page(&mut room, &positions)?;
                 check_key(key, &events)?;
                 Ok(Page::Key { events, head, read_at: self.end()?, more: room.is_full() })
             }
@@ -79,43 +79,43 @@ impl Snapshot<'_> {
                 let end = self.end()?;
                 let mut room = Room::new(*limit);
                 let events = if types.is_empty() {
-                    // Not a walk over what is there, but over what must be: a gap is damage.
+                    // Read every position that must exist, instead of scanning, so that a gap shows as damage.
                     let positions: Vec<_> =
                         (after.0..end.0).take(page_limit(*limit)).map(|before| Position(before).next()).collect();
-                    self.fill(&mut room, &positions)?
+                    self.fill_page(&mut room, &positions)?
                 } else {
-                    let scan = Scan::log(Order::Oldest).and("events.position > ?", int(after.0));
-                    let types = self.types(types)?;
-                    let positions = self.positions_of(&scan, &types, page_limit(*limit))?;
-                    self.fill(&mut room, &positions)?
+                    let scan = Scan::log(Order::OldestFirst).and("events.position > ?", int(after.0));
+                    let types = self.type_numbers(types)?;
+                    let positions = self.scan_types(&scan, &types, page_limit(*limit))?;
+                    self.fill_page(&mut room, &positions)?
                 };
                 let last = events.last().map(|event| event.position).filter(|_| room.is_full());
                 Ok(Page::Log { through: last.unwrap_or(end), events, more: room.is_full() })
             }
             Read::Keys { after, limit } => {
                 let limit = page_limit(*limit);
-                let heads = self.keys(after.as_ref().map_or("", Key::as_str), limit)?;
+                let heads = self.key_heads(after.as_ref().map_or("", Key::as_str), limit)?;
                 Ok(Page::Keys { more: heads.len() == limit, heads, read_at: self.end()? })
             }
         }
     }
 
-    /// A key's first events of these types behind a version; no types means all. The head often saves the walk, or the
-    /// look at each event's type.
-    fn behind_version(
+    /// The positions of a key's first events of these types after a version. No types means all. The head often makes
+    /// the scan unnecessary, or at least the filter by type.
+    fn after_version(
         &mut self,
         head: &Head,
         after: Version,
         types: &[EventType],
         limit: usize,
     ) -> Result<Vec<Position>, StoreError> {
-        let (mut wanted, mut is_mixed) = (Vec::new(), false);
+        let (mut wanted, mut has_others) = (Vec::new(), false);
         for (number, _) in head.by_type.iter().filter(|(_, last)| *last > after) {
             let name = self.cache.name(self.connection, *number)?;
             if types.is_empty() || types.iter().any(|it| it.as_str() == &*name) {
                 wanted.push((*number, Position::ZERO));
             } else {
-                is_mixed = true;
+                has_others = true;
             }
         }
         if wanted.is_empty() {
@@ -124,12 +124,12 @@ impl Snapshot<'_> {
         if after.next() == head.version {
             return Ok(vec![head.position]);
         }
-        let scan = Scan::key(head.number, Order::Oldest).and("events.version > ?", int(after.0));
-        self.positions(&if is_mixed { scan.and(TAKEN, Types(wanted).json()) } else { scan }, limit)
+        let scan = Scan::key(head.number, Order::OldestFirst).and("events.version > ?", int(after.0));
+        self.positions(&if has_others { scan.and(TAKEN, Types(wanted).json()) } else { scan }, limit)
     }
 
-    /// The events at these positions, as far as there is room.
-    pub(in crate::sqlite) fn fill(
+    /// Reads the events at these positions until the page is full.
+    pub(in crate::sqlite) fn fill_page(
         &mut self,
         room: &mut Room,
         positions: &[Position],
@@ -145,7 +145,8 @@ impl Snapshot<'_> {
         Ok(events)
     }
 
-    fn undone(
+    /// Builds a page of a service's unhandled events, each with the previous version on its key that the service takes.
+    fn undone_page(
         &mut self,
         positions: &[Position],
         types: &[Taken],
@@ -153,13 +154,13 @@ impl Snapshot<'_> {
         limit: usize,
     ) -> Result<Page, StoreError> {
         let mut room = Room::new(limit);
-        let numbers = self.taken(types)?;
+        let numbers = self.taken_types(types)?;
         let mut events = Vec::new();
-        for event in self.fill(&mut room, positions)? {
-            let follows_taken = self.cache.follow(&event).is_some_and(|before| Taken::find(types, &before).is_some());
+        for event in self.fill_page(&mut room, positions)? {
+            let follows_taken = self.cache.record(&event).is_some_and(|before| Taken::find(types, &before).is_some());
             let previous = match event.version.0.saturating_sub(1) {
                 before if before == 0 || follows_taken => Version(before),
-                _ => self.previous(event.position, &numbers)?,
+                _ => self.previous_version(event.position, &numbers)?,
             };
             events.push(UnhandledEvent { event, previous });
         }
@@ -168,7 +169,7 @@ impl Snapshot<'_> {
     }
 
     /// The last version of these types before the event at a position, on its key.
-    fn previous(&self, position: Position, types: &Types) -> Result<Version, StoreError> {
+    fn previous_version(&self, position: Position, types: &Types) -> Result<Version, StoreError> {
         let version: Option<i64> = self
             .connection
             .prepare_cached(
@@ -183,7 +184,7 @@ impl Snapshot<'_> {
         Ok(version.map(|version| Version(version as u64)).unwrap_or_default())
     }
 
-    fn keys(&self, after: &str, limit: usize) -> Result<Vec<(Key, Version)>, StoreError> {
+    fn key_heads(&self, after: &str, limit: usize) -> Result<Vec<(Key, Version)>, StoreError> {
         let mut statement = self
             .connection
             .prepare_cached(
@@ -213,8 +214,8 @@ impl Snapshot<'_> {
             .map_err(error::map)
     }
 
-    fn number_of(&mut self, service: &ServiceName) -> Result<Value, StoreError> {
+    fn service_number(&mut self, service: &ServiceName) -> Result<Value, StoreError> {
         let number = self.cache.find(self.connection, service.as_str())?;
-        Ok(Value::Integer(number.unwrap_or(NOBODY)))
+        Ok(Value::Integer(number.unwrap_or(UNKNOWN_NAME)))
     }
 }

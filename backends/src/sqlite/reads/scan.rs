@@ -1,4 +1,4 @@
-//! Walks over the log that yield positions. Each names its index, so that its cost does not depend on SQLite's planner.
+//! Scans of the log that return positions. Each names its index, so that its cost does not depend on SQLite's planner.
 
 use dacapo_core::{
     EventType, Position,
@@ -9,18 +9,18 @@ use rusqlite::{params_from_iter, types::Value};
 
 use crate::sqlite::{Snapshot, error};
 
-/// Holds for events of the given types behind their `since`; its value is made by [`Types::json`].
+/// An SQL condition that holds for events of the given types after their `since`. Its parameter is [`Types::json`].
 pub(in crate::sqlite) const TAKEN: &str = "events.position > (? ->> CAST(events.type AS TEXT))";
 
-/// What leads a walk over the whole log: the table itself.
-const LOG: &str = "NOT INDEXED";
+/// The index clause of a scan of the whole log, which reads the table itself.
+const NO_INDEX: &str = "NOT INDEXED";
 
-/// A number of ours as SQLite has it; what exceeds its range means "as far as possible".
+/// Converts a number to SQLite's integer type, saturating at its maximum.
 pub(in crate::sqlite) fn int(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// Types by their numbers, each with the position behind which it counts. Types that no event ever had are left out.
+/// The numbers of event types, each with the position after which it counts. Types that no event ever had are left out.
 pub(in crate::sqlite) struct Types(pub(super) Vec<(i64, Position)>);
 
 impl Types {
@@ -31,17 +31,17 @@ impl Types {
     }
 }
 
-/// In which order a walk goes.
+/// Which events a scan returns first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sqlite) enum Order {
-    Oldest,
-    Newest,
+    OldestFirst,
+    NewestFirst,
 }
 
-/// A walk: which index leads, and what must hold.
+/// A `SELECT` of positions that is being built: its index, its order and its conditions.
 #[derive(Debug, Clone)]
 pub(in crate::sqlite) struct Scan {
-    lead: &'static str,
+    index: &'static str,
     sorted_by: &'static str,
     order: Order,
     conditions: Vec<&'static str>,
@@ -49,36 +49,36 @@ pub(in crate::sqlite) struct Scan {
 }
 
 impl Scan {
-    fn led_by(lead: &'static str, sorted_by: &'static str, order: Order) -> Self {
-        Self { lead, sorted_by, order, conditions: vec!["true"], values: Vec::new() }
+    fn new(index: &'static str, sorted_by: &'static str, order: Order) -> Self {
+        Self { index, sorted_by, order, conditions: vec!["true"], values: Vec::new() }
     }
 
-    /// Over the whole log.
+    /// Scans the whole log.
     pub(in crate::sqlite) fn log(order: Order) -> Self {
-        Self::led_by(LOG, "position", order)
+        Self::new(NO_INDEX, "position", order)
     }
 
-    /// Whether nothing narrower than the log leads, so that types may.
-    pub(in crate::sqlite) fn is_led_by_log(&self) -> bool {
-        self.lead == LOG
+    /// Whether the scan uses no index, so that the index of types may be used instead.
+    pub(in crate::sqlite) fn is_full_scan(&self) -> bool {
+        self.index == NO_INDEX
     }
 
-    /// Over one key, by version.
+    /// Scans one key, by version.
     pub(in crate::sqlite) fn key(key: i64, order: Order) -> Self {
-        Self::led_by("INDEXED BY events_key", "version", order).and("events.key = ?", key)
+        Self::new("INDEXED BY events_key", "version", order).and("events.key = ?", key)
     }
 
-    /// Over one correlation.
+    /// Scans one correlation.
     pub(in crate::sqlite) fn correlation(correlation: i64, order: Order) -> Self {
-        Self::led_by("INDEXED BY events_correlation", "position", order).and("events.correlation = ?", correlation)
+        Self::new("INDEXED BY events_correlation", "position", order).and("events.correlation = ?", correlation)
     }
 
-    /// Over the one event of this id.
+    /// Finds the one event with this id.
     pub(in crate::sqlite) fn id(id: &str, order: Order) -> Self {
-        Self::led_by("INDEXED BY events_id", "position", order).and("events.id = ?", id.to_owned())
+        Self::new("INDEXED BY events_id", "position", order).and("events.id = ?", id.to_owned())
     }
 
-    /// Only where this holds too; it has one `?`.
+    /// Adds a condition. It must have exactly one `?`, which is bound to `value`.
     #[must_use]
     pub(in crate::sqlite) fn and(mut self, condition: &'static str, value: impl Into<Value>) -> Self {
         self.conditions.push(condition);
@@ -87,10 +87,10 @@ impl Scan {
     }
 
     fn sql(&self) -> String {
-        let Self { lead, sorted_by, order, conditions, .. } = self;
-        let direction = if *order == Order::Newest { "DESC" } else { "ASC" };
+        let Self { index, sorted_by, order, conditions, .. } = self;
+        let direction = if *order == Order::NewestFirst { "DESC" } else { "ASC" };
         let conditions = conditions.join(" AND ");
-        ["SELECT position FROM events", lead, "WHERE", &conditions, "ORDER BY", sorted_by, direction, "LIMIT ?"]
+        ["SELECT position FROM events", index, "WHERE", &conditions, "ORDER BY", sorted_by, direction, "LIMIT ?"]
             .join(" ")
     }
 
@@ -100,15 +100,15 @@ impl Scan {
 }
 
 impl Snapshot<'_> {
-    /// The numbers of types that count from the beginning.
-    pub(in crate::sqlite) fn types(&mut self, types: &[EventType]) -> Result<Types, StoreError> {
-        self.numbers(types.iter().map(|event_type| (event_type, Position::ZERO)))
+    /// The numbers of these types, each counting from the beginning of the log.
+    pub(in crate::sqlite) fn type_numbers(&mut self, types: &[EventType]) -> Result<Types, StoreError> {
+        self.resolve(types.iter().map(|event_type| (event_type, Position::ZERO)))
     }
 
     /// The numbers of types that a service takes.
-    pub(in crate::sqlite) fn taken(&mut self, types: &[Taken]) -> Result<Types, StoreError> {
+    pub(in crate::sqlite) fn taken_types(&mut self, types: &[Taken]) -> Result<Types, StoreError> {
         let types = system_types::spelt_out(types);
-        let Types(mut numbers) = self.numbers(types.iter().map(|taken| (&taken.event_type, taken.since)))?;
+        let Types(mut numbers) = self.resolve(types.iter().map(|taken| (&taken.event_type, taken.since)))?;
         if let Some(every) = types.iter().find(|taken| taken.event_type.as_str() == EVERY_TYPE) {
             let mut others = self.types_in_log()?;
             others.retain(|other| numbers.iter().all(|(listed, _)| listed != other));
@@ -132,7 +132,7 @@ impl Snapshot<'_> {
             .map_err(error::map)
     }
 
-    fn numbers<'a>(&mut self, types: impl Iterator<Item = (&'a EventType, Position)>) -> Result<Types, StoreError> {
+    fn resolve<'a>(&mut self, types: impl Iterator<Item = (&'a EventType, Position)>) -> Result<Types, StoreError> {
         let mut numbers = Vec::new();
         for (event_type, since) in types {
             if let Some(number) = self.cache.find(self.connection, event_type.as_str())? {
@@ -142,7 +142,7 @@ impl Snapshot<'_> {
         Ok(Types(numbers))
     }
 
-    /// The first positions of a walk.
+    /// Runs a scan, and returns its first `limit` positions.
     pub(in crate::sqlite) fn positions(&self, scan: &Scan, limit: usize) -> Result<Vec<Position>, StoreError> {
         self.connection
             .prepare_cached(&scan.sql())
@@ -153,9 +153,9 @@ impl Snapshot<'_> {
             .map_err(error::map)
     }
 
-    /// The first positions of a walk over the whole log, of these types only: one walk for each type, none further
-    /// than the others have come, merged.
-    pub(in crate::sqlite) fn positions_of(
+    /// Runs a scan of the whole log for these types only. It scans the index once for each type and merges the results.
+    /// Once `limit` positions are found, later scans stop at the furthest of them.
+    pub(in crate::sqlite) fn scan_types(
         &self,
         scan: &Scan,
         types: &Types,
@@ -164,12 +164,12 @@ impl Snapshot<'_> {
         let mut merged: Vec<Position> = Vec::new();
         for (number, since) in &types.0 {
             let furthest = merged.last().copied().filter(|_| merged.len() == limit);
-            // Of two lower bounds, only one would end SQLite's walk.
+            // Combine the two lower bounds, since SQLite would use only one of them to end its scan.
             let (after, before) = match scan.order {
-                Order::Oldest => (*since, furthest),
-                Order::Newest => (furthest.map_or(*since, |furthest| furthest.max(*since)), None),
+                Order::OldestFirst => (*since, furthest),
+                Order::NewestFirst => (furthest.map_or(*since, |furthest| furthest.max(*since)), None),
             };
-            let mut scan = Scan { lead: "INDEXED BY events_type", ..scan.clone() }
+            let mut scan = Scan { index: "INDEXED BY events_type", ..scan.clone() }
                 .and("events.type = ?", *number)
                 .and("events.position > ?", int(after.0));
             if let Some(before) = before {
@@ -177,8 +177,8 @@ impl Snapshot<'_> {
             }
             merged.extend(self.positions(&scan, limit)?);
             match scan.order {
-                Order::Oldest => merged.sort_unstable(),
-                Order::Newest => merged.sort_unstable_by(|a, b| b.cmp(a)),
+                Order::OldestFirst => merged.sort_unstable(),
+                Order::NewestFirst => merged.sort_unstable_by(|a, b| b.cmp(a)),
             }
             merged.dedup();
             merged.truncate(limit);
@@ -190,16 +190,16 @@ impl Snapshot<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sqlite::{SqliteStore, reads::read::NOT_ENDED};
+    use crate::sqlite::{SqliteStore, reads::read::UNHANDLED};
 
     /// Each kind of walk, with the conditions that bound it.
     fn walks(order: Order) -> Vec<Scan> {
-        let by_type = Scan { lead: "INDEXED BY events_type", ..Scan::log(order) }.and("events.type = ?", 1);
+        let by_type = Scan { index: "INDEXED BY events_type", ..Scan::log(order) }.and("events.type = ?", 1);
         vec![
             Scan::log(order).and("events.position > ?", 5),
-            by_type.clone().and("events.position > ?", 5).and(NOT_ENDED, 1),
+            by_type.clone().and("events.position > ?", 5).and(UNHANDLED, 1),
             by_type.and("events.position < ?", 5),
-            Scan::key(1, order).and("events.version > ?", 5).and(TAKEN, Types(Vec::new()).json()).and(NOT_ENDED, 1),
+            Scan::key(1, order).and("events.version > ?", 5).and(TAKEN, Types(Vec::new()).json()).and(UNHANDLED, 1),
             Scan::key(1, order).and("events.version <= ?", 5),
             Scan::correlation(1, order).and("events.position > ?", 5),
             Scan::id("e", order),
@@ -210,7 +210,7 @@ mod tests {
     fn every_walk_follows_an_index_in_its_order_and_sorts_nothing() {
         let store = SqliteStore::open_in_memory().unwrap();
         let db = store.db.lock();
-        for order in [Order::Oldest, Order::Newest] {
+        for order in [Order::OldestFirst, Order::NewestFirst] {
             for walk in walks(order) {
                 let sql = format!("EXPLAIN QUERY PLAN {}", walk.sql());
                 let mut statement = db.connection.prepare(&sql).unwrap();
@@ -227,7 +227,7 @@ mod tests {
     fn no_walk_is_planned_anew_for_other_values() {
         let store = SqliteStore::open_in_memory().unwrap();
         let db = store.db.lock();
-        for walk in walks(Order::Oldest) {
+        for walk in walks(Order::OldestFirst) {
             let mut statement = db.connection.prepare(&walk.sql()).unwrap();
             for limit in 1..4 {
                 let other: Vec<_> = walk

@@ -1,6 +1,6 @@
-//! The state beside the log, for tools that look at a store: services, lanes behind, totals.
+//! Reads a store's state apart from its events, for tools that inspect it: services, lanes that are behind, and totals.
 //!
-//! Nothing here writes, and nothing walks the log: each answer takes a few steps in an index.
+//! Nothing here writes, and nothing scans the log: each answer takes a few index look-ups.
 
 use dacapo_core::{
     EventType, Position, Term,
@@ -9,7 +9,7 @@ use dacapo_core::{
 
 use crate::sqlite::{Snapshot, SqliteReader, error, recover};
 
-/// What stands beside the log.
+/// A summary of a store: its totals, services and lanes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Standing {
     /// The newest term.
@@ -24,32 +24,32 @@ pub struct Standing {
     pub types: Vec<EventType>,
     /// The services, by name.
     pub services: Vec<ServiceRecord>,
-    /// The list of lanes behind, by service and key.
+    /// The lanes that are behind, sorted by service and key.
     pub lanes: Vec<LaneRecord>,
 }
 
 impl SqliteReader {
-    /// What stands beside the log, of one moment.
+    /// Reads the summary of the store from one snapshot.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
-        self.db.lock().snapshot(standing)
+        self.db.lock().snapshot(read_standing)
     }
 }
 
-fn standing(snapshot: &mut Snapshot<'_>) -> Result<Standing, StoreError> {
+fn read_standing(snapshot: &mut Snapshot<'_>) -> Result<Standing, StoreError> {
     Ok(Standing {
         term: snapshot.current_term()?,
         end: snapshot.end()?,
-        keys: snapshot.numbered("SELECT coalesce(max(id), 0) FROM keys")?,
-        correlations: snapshot.numbered("SELECT begun + (SELECT coalesce(max(id), 0) FROM correlations) FROM meta")?,
+        keys: snapshot.count("SELECT coalesce(max(id), 0) FROM keys")?,
+        correlations: snapshot.count("SELECT begun + (SELECT coalesce(max(id), 0) FROM correlations) FROM meta")?,
         types: snapshot.all_types()?,
-        services: recover::services(snapshot.connection)?,
-        lanes: recover::lanes(snapshot.connection)?,
+        services: recover::read_services(snapshot.connection)?,
+        lanes: recover::read_lanes(snapshot.connection)?,
     })
 }
 
 impl Snapshot<'_> {
-    /// Keys, and the correlations that have rows, are numbered 1, 2, 3, …, and none ever goes.
-    fn numbered(&self, sql: &str) -> Result<u64, StoreError> {
+    /// Reads a count from the highest id. Keys, and correlations that have rows, are numbered 1, 2, 3, … and never deleted.
+    fn count(&self, sql: &str) -> Result<u64, StoreError> {
         self.connection
             .prepare_cached(sql)
             .and_then(|mut statement| statement.query_row([], |row| row.get::<_, i64>(0)))
@@ -57,7 +57,7 @@ impl Snapshot<'_> {
             .map_err(error::map)
     }
 
-    /// From one type to the next in their index, passing over all events between.
+    /// Lists all event types by jumping from one to the next in their index, skipping the events between.
     fn all_types(&mut self) -> Result<Vec<EventType>, StoreError> {
         let mut types = Vec::new();
         let mut last = i64::MIN;

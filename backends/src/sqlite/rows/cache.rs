@@ -1,4 +1,4 @@
-//! What a connection has read and need not read again, since it never changes: numbered names, and the latest events.
+//! A connection's cache of rows that never change: numbered names, and recently read events.
 
 use std::sync::Arc;
 
@@ -8,31 +8,30 @@ use rusqlite::{Connection, OptionalExtension};
 use super::seal;
 use crate::{page::size_of_event, sqlite::error};
 
-/// Events remembered per connection. Instances and services ask for the same ones shortly after one another.
+/// The most events that a connection caches. Instances and services ask for the same ones shortly after one another.
 const EVENTS_MAX: u64 = 1_024;
 
-/// A larger event is not remembered.
+/// A larger event is not cached.
 const EVENT_BYTES_MAX: usize = 2 << 10;
 
-/// Names remembered per connection; beyond it they are read again.
+/// The most names that a connection caches. Beyond that the cache is cleared.
 const NAMES_MAX: usize = 4_096;
 
-/// Keys whose last event in a backlog is remembered: 3 MB.
+/// The most keys in `last`, which then takes 3 MB.
 const KEYS_MAX: usize = 28_000;
 
-/// What one connection remembers.
 #[derive(Debug, Default)]
 pub(in crate::sqlite) struct RowCache {
     by_id: Unordered<i64, Arc<str>>,
     by_name: Unordered<Arc<str>, i64>,
-    /// By the remainder of their position.
+    /// The cached events, by their position modulo `EVENTS_MAX`.
     events: Unordered<u64, Arc<Event>>,
-    /// The event of each key that was last read for a service.
+    /// For each key, the version and type of the event that was last read for a service.
     last: Unordered<Key, (Version, EventType)>,
 }
 
 impl RowCache {
-    /// Forgets all: after a transaction that was rolled back, for another file, and before a file is checked.
+    /// Clears the cache. That is needed after a rollback, after switching to another file, and before a file is checked.
     pub(in crate::sqlite) fn clear(&mut self) {
         self.by_id.clear();
         self.by_name.clear();
@@ -44,20 +43,20 @@ impl RowCache {
         self.last.clear();
     }
 
-    /// The event at a position, if it is remembered.
+    /// The event at a position, if it is cached.
     pub(super) fn event(&self, position: Position) -> Option<&Arc<Event>> {
         self.events.get(&(position.0 % EVENTS_MAX)).filter(|event| event.position == position)
     }
 
-    /// Remembers an event without personal values; those may be forgotten at any time.
-    pub(super) fn keep(&mut self, event: &Arc<Event>) {
+    /// Caches an event. It must have no personal values, since those may be forgotten at any time.
+    pub(super) fn put_event(&mut self, event: &Arc<Event>) {
         if size_of_event(event) <= EVENT_BYTES_MAX {
             self.events.insert(event.position.0 % EVENTS_MAX, Arc::clone(event));
         }
     }
 
-    /// Remembers an event of a backlog. Returns the type of the one before it on its key, if that was the last one.
-    pub(in crate::sqlite) fn follow(&mut self, event: &Event) -> Option<EventType> {
+    /// Records an event that is read for a service. Returns the type of its predecessor on the key, if that was recorded last.
+    pub(in crate::sqlite) fn record(&mut self, event: &Event) -> Option<EventType> {
         if self.last.len() >= KEYS_MAX {
             self.last.clear();
         }
@@ -77,13 +76,13 @@ impl RowCache {
         match row {
             Some((name, stored)) => {
                 seal::name(id, &name).check(stored, || format!("the name number {id}"))?;
-                Ok(self.remember(id, name.into()))
+                Ok(self.put_name(id, name.into()))
             }
             None => Err(StoreError::Damaged(format!("the name number {id} is missing"))),
         }
     }
 
-    /// The number of a name; none if nothing in the store bears it.
+    /// The number of a name. `None` if the store has no such name.
     pub(in crate::sqlite) fn find(&mut self, connection: &Connection, name: &str) -> Result<Option<i64>, StoreError> {
         if let Some(id) = self.by_name.get(name) {
             return Ok(Some(*id));
@@ -94,11 +93,11 @@ impl RowCache {
             .map_err(error::map)?;
         let Some((id, stored)) = row else { return Ok(None) };
         seal::name(id, name).check(stored, || format!("the name number {id}"))?;
-        self.remember(id, name.into());
+        self.put_name(id, name.into());
         Ok(Some(id))
     }
 
-    /// The number of a name, a new one if it has none. Only within a transaction that writes.
+    /// The number of a name, which is assigned if it has none. Call it only within a write transaction.
     pub(in crate::sqlite) fn intern(&mut self, connection: &Connection, name: &str) -> Result<i64, StoreError> {
         if let Some(id) = self.find(connection, name)? {
             return Ok(id);
@@ -109,13 +108,13 @@ impl RowCache {
             .map_err(error::map)?;
         connection
             .prepare_cached("INSERT INTO names (id, name, checksum) VALUES (?1, ?2, ?3)")
-            .and_then(|mut statement| statement.execute((id, name, seal::name(id, name).close())))
+            .and_then(|mut statement| statement.execute((id, name, seal::name(id, name).value())))
             .map_err(error::map)?;
-        self.remember(id, name.into());
+        self.put_name(id, name.into());
         Ok(id)
     }
 
-    fn remember(&mut self, id: i64, name: Arc<str>) -> Arc<str> {
+    fn put_name(&mut self, id: i64, name: Arc<str>) -> Arc<str> {
         if self.by_id.len() >= NAMES_MAX {
             self.clear();
         }

@@ -1,9 +1,9 @@
-//! Heads: a key's row, and the events since.
+//! Finds a key's head (its latest event) from the key's row and the few events since.
 //!
-//! A row in `keys` is a key's head as of a few events ago. It is written with the key's first event, and then once in
-//! [`LAG`] events: written with every event, it would cost each one a page, since a commit's keys are scattered over
-//! the table. Events since then are found through the index of keys. The row also guards that index: if the index leads
-//! to less than the row knows, the store is damaged.
+//! A row in `keys` is a key's head as of a few events ago. It is written with the key's first event, and then once every
+//! [`LAG`] events. Writing it with every event would cost each one a page, since a commit's keys are scattered over the
+//! table. Later events are found through the index of keys. The row also guards that index: if the index shows less than
+//! the row does, the store is damaged.
 //!
 //! The writing connection caches the heads of the keys that it wrote last. No other process writes between two of its
 //! commits, since each checks the term.
@@ -18,33 +18,33 @@ use rusqlite::{Connection, Row};
 use super::seal;
 use crate::sqlite::{Snapshot, error};
 
-/// Events of a key after which its row is written again. More make appends cheaper and look-ups dearer.
+/// A key's row is rewritten after this many events. A higher value makes appends cheaper and look-ups slower.
 pub(in crate::sqlite) const LAG: u64 = 8;
 
-/// Heads that the connection that writes remembers, a few hundred bytes each.
-const REMEMBERED_MAX: usize = 16_384;
+/// The most heads that the writing connection caches. Each takes a few hundred bytes.
+const CACHED_HEADS_MAX: usize = 16_384;
 
 /// A key's head, with names as numbers.
 #[derive(Debug, Clone)]
 pub(in crate::sqlite) struct Head {
-    /// The key's.
+    /// The key's number: its id in the table `keys`.
     pub(in crate::sqlite) number: i64,
-    /// The version that the key's row tells; none if it has no row yet.
-    row: Option<Version>,
+    /// The version in the key's row. `None` if it has no row yet.
+    stored: Option<Version>,
     pub(in crate::sqlite) version: Version,
-    /// Of the last event.
+    /// The position of the key's last event.
     pub(in crate::sqlite) position: Position,
-    /// The last version of each type.
+    /// The last version of each type, by the type's number.
     pub(in crate::sqlite) by_type: Vec<(i64, Version)>,
 }
 
 impl Head {
-    /// Of a key whose first event is about to come.
+    /// The head of a key that has no event yet.
     fn new(number: i64) -> Self {
-        Self { number, row: None, version: Version::ZERO, position: Position::ZERO, by_type: Vec::new() }
+        Self { number, stored: None, version: Version::ZERO, position: Position::ZERO, by_type: Vec::new() }
     }
 
-    /// An event came.
+    /// Moves the head to a new event.
     pub(in crate::sqlite) fn advance(&mut self, position: Position, version: Version, event_type: i64) {
         (self.version, self.position) = (version, position);
         match self.by_type.iter_mut().find(|(known, _)| *known == event_type) {
@@ -53,15 +53,15 @@ impl Head {
         }
     }
 
-    /// Writes the key's row, if it is time.
-    fn put(&mut self, connection: &Connection, key: &Key) -> Result<(), StoreError> {
-        let is_new = match self.row {
+    /// Writes the key's row, if it has none or it is `LAG` events behind.
+    fn write_if_due(&mut self, connection: &Connection, key: &Key) -> Result<(), StoreError> {
+        let is_new = match self.stored {
             Some(row) if self.version.0 - row.0 < LAG => return Ok(()),
             row => row.is_none(),
         };
-        self.row = Some(self.version);
+        self.stored = Some(self.version);
         let (version, position, by_type) = (self.version.0 as i64, self.position.0 as i64, encode(&self.by_type));
-        let checksum = seal::key(self.number, key.as_str(), version, position, &by_type).close();
+        let checksum = seal::key(self.number, key.as_str(), version, position, &by_type).value();
         if is_new {
             connection
                 .prepare_cached(
@@ -80,74 +80,74 @@ impl Head {
     }
 }
 
-/// The heads that the connection that writes remembers. Whatever it forgets is read again.
+/// The writing connection's cache of heads. A head that is not in it is read again.
 #[derive(Debug, Default)]
 pub(in crate::sqlite) struct Heads {
-    known: Unordered<Key, Head>,
-    /// The number that the next new key takes; none if that is to be read. Keys are never removed.
-    next: Option<i64>,
+    cached: Unordered<Key, Head>,
+    /// The number for the next new key. `None` if it must be read first. Keys are never removed.
+    next_number: Option<i64>,
 }
 
 impl Heads {
-    /// Forgets all: after a transaction that was rolled back, and when another process may have written.
+    /// Clears the cache. That is needed after a rollback, and when another process may have written.
     pub(in crate::sqlite) fn clear(&mut self) {
         *self = Self::default();
     }
 
     /// A key's head, to append to.
-    pub(in crate::sqlite) fn of(&mut self, snapshot: &mut Snapshot<'_>, key: &Key) -> Result<&mut Head, StoreError> {
-        if !self.known.contains_key(key) {
+    pub(in crate::sqlite) fn head(&mut self, snapshot: &mut Snapshot<'_>, key: &Key) -> Result<&mut Head, StoreError> {
+        if !self.cached.contains_key(key) {
             let head = match snapshot.stored_head(key)? {
                 Some((head, _)) => head,
                 None => Head::new(self.take_number(snapshot.connection)?),
             };
-            self.known.insert(key.clone(), head);
+            self.cached.insert(key.clone(), head);
         }
-        Ok(self.known.get_mut(key).expect("it was there, or has just been put there"))
+        Ok(self.cached.get_mut(key).expect("it was there, or has just been put there"))
     }
 
     fn take_number(&mut self, connection: &Connection) -> Result<i64, StoreError> {
-        let number = match self.next {
+        let number = match self.next_number {
             Some(number) => number,
             None => connection
                 .prepare_cached("SELECT coalesce(max(id), 0) + 1 FROM keys")
                 .and_then(|mut statement| statement.query_row([], |row| row.get(0)))
                 .map_err(error::map)?,
         };
-        self.next = Some(number + 1);
+        self.next_number = Some(number + 1);
         Ok(number)
     }
 
-    /// Writes the rows that are due of the keys that a commit appended to.
-    pub(in crate::sqlite) fn put(&mut self, connection: &Connection, commit: &Commit) -> Result<(), StoreError> {
+    /// Writes the rows of the keys that a commit has appended to, where that is due.
+    pub(in crate::sqlite) fn write_rows(&mut self, connection: &Connection, commit: &Commit) -> Result<(), StoreError> {
         for event in &commit.events {
             // Once for each key: after the last of its events.
-            if let Some(head) = self.known.get_mut(&event.key)
+            if let Some(head) = self.cached.get_mut(&event.key)
                 && head.position == event.position
             {
-                head.put(connection, &event.key)?;
+                head.write_if_due(connection, &event.key)?;
             }
         }
-        if self.known.len() > REMEMBERED_MAX {
-            self.known.clear();
+        if self.cached.len() > CACHED_HEADS_MAX {
+            self.cached.clear();
         }
         Ok(())
     }
 }
 
 impl Snapshot<'_> {
-    /// A key's head, and the id of the event there; none if the key has no event.
+    /// A key's head, and the id of its last event. `None` if the key has no event.
     pub(in crate::sqlite) fn stored_head(&mut self, key: &Key) -> Result<Option<(Head, EventId)>, StoreError> {
         let sql = "SELECT keys.id, keys.version, head, by_type, keys.checksum, keys.key, events.id, events.version, events.key
                    FROM keys LEFT JOIN events ON events.position = head WHERE keys.key = ?1";
         let mut statement = self.connection.prepare_cached(sql).map_err(error::map)?;
         let mut rows = statement.query([key.as_str()]).map_err(error::map)?;
         let Some(row) = rows.next().map_err(error::map)? else { return Ok(None) };
-        let (row, pointed) = KeyRow::read(row).and_then(|own| Ok((own, pointed(row)?))).map_err(error::map)?;
+        let (row, target) = KeyRow::read(row).and_then(|own| Ok((own, target_of(row)?))).map_err(error::map)?;
         row.check()?;
         let KeyRow { number, version, position, by_type, .. } = row;
         let damaged = |why: &str| StoreError::Damaged(format!("the head of key {key} {why}"));
-        let mut id = match pointed {
+        let mut id = match target {
             (Some(id), Some(at), Some(of)) if at == version && of == number => {
                 EventId::new(id).map_err(|error| damaged(&format!("cannot be decoded ({error})")))?
             }
@@ -155,8 +155,8 @@ impl Snapshot<'_> {
         };
         let by_type = decode(by_type).ok_or_else(|| damaged("cannot be decoded"))?;
         let (version, position) = (Version(version as u64), Position(position as u64));
-        let mut head = Head { number, row: Some(version), version, position, by_type };
-        for position in self.since(number, version)? {
+        let mut head = Head { number, stored: Some(version), version, position, by_type };
+        for position in self.positions_after(number, version)? {
             let event = self.event(position)?;
             if event.key != *key || event.version != head.version.next() {
                 return Err(damaged("is not where the index of keys leads to"));
@@ -170,8 +170,8 @@ impl Snapshot<'_> {
         Ok(Some((head, id)))
     }
 
-    /// A key's events behind a version, as the index of keys has them.
-    fn since(&self, number: i64, version: Version) -> Result<Vec<Position>, StoreError> {
+    /// The positions of a key's events after a version, from the index of keys.
+    fn positions_after(&self, number: i64, version: Version) -> Result<Vec<Position>, StoreError> {
         self.connection
             .prepare_cached(
                 "SELECT position FROM events INDEXED BY events_key WHERE key = ?1 AND version > ?2 ORDER BY version",
@@ -194,8 +194,8 @@ pub(in crate::sqlite) struct KeyRow<'a> {
     pub(in crate::sqlite) key: &'a str,
 }
 
-/// Id, version and key of the event that a row points to.
-fn pointed<'a>(row: &'a Row<'_>) -> rusqlite::Result<(Option<&'a str>, Option<i64>, Option<i64>)> {
+/// The id, version and key number of the event that a key's row points to.
+fn target_of<'a>(row: &'a Row<'_>) -> rusqlite::Result<(Option<&'a str>, Option<i64>, Option<i64>)> {
     Ok((row.get_ref(6)?.as_str_or_null()?, row.get(7)?, row.get(8)?))
 }
 

@@ -1,4 +1,4 @@
-//! Which ids are certainly new.
+//! A Bloom filter that shows which event ids are certainly new.
 //!
 //! Every publish asks whether its id is in the log, and hardly any is. A Bloom filter over all ids answers that without
 //! an index look-up and without a trip to another thread. An id that the filter does not know is in no event; any other
@@ -24,25 +24,23 @@ use dacapo_core::{
 
 use crate::sqlite::{Snapshot, error};
 
-/// 512 bits that an id sets and asks: one line of a processor's cache.
+/// The 512 bits within which an id sets and tests its bits: one CPU cache line.
 type Block = [AtomicU64; 8];
 
-/// The bytes of a block.
-const BLOCK: usize = size_of::<Block>();
+const BLOCK_BYTES: usize = size_of::<Block>();
 
-/// Bits that an id sets in its block.
-const BITS: u32 = 5;
+const BITS_PER_ID: u32 = 5;
 
-/// With more, the filter would take two new ids of three for known: reading them is not worth it.
+/// With more ids per block, two of three new ids would be false positives, so loading them is not worth it.
 const IDS_PER_BLOCK_MAX: u64 = 256;
 
-/// Ids that a recovery reads itself, some ten milliseconds' worth; more are read beside everything else.
-const AT_ONCE: u64 = 10_000;
+/// A recovery loads up to this many ids itself, in about ten milliseconds. More are loaded in the background.
+const INLINE_IDS_MAX: u64 = 10_000;
 
-/// Ids read at a time: a long read would keep the write-ahead log from beginning anew.
-const PAGE: i64 = 10_000;
+/// How many ids are loaded at a time. A long read would keep the write-ahead log from being reset.
+const PAGE_IDS: i64 = 10_000;
 
-/// The ids in a file's log, and some that are not.
+/// The filter over the ids in a file's log. It has false positives, but no false negatives.
 #[derive(Debug)]
 pub(in crate::sqlite) struct Ids {
     blocks: Box<[Block]>,
@@ -51,31 +49,31 @@ pub(in crate::sqlite) struct Ids {
     coverage: Mutex<Coverage>,
 }
 
-/// How far the filter can be believed.
+/// Whether the filter is complete.
 #[derive(Debug, Default)]
 struct Coverage {
-    /// Every id up to the end is in it.
+    /// Every id up to the end of the log is in the filter.
     all: bool,
-    /// How often reading has begun anew.
-    beginnings: u64,
+    /// How often loading has had to start again.
+    generation: u64,
 }
 
 impl Ids {
-    /// A filter of about so many KiB. With 8 MiB, of 10 million ids one new one in twenty is looked up all the same.
+    /// Creates a filter of about `kib` KiB. With 8 MiB and 10 million ids, one new id in twenty is a false positive.
     pub(in crate::sqlite) fn new(kib: u32) -> Self {
-        let blocks = (kib as usize * 1_024 / BLOCK).max(1);
+        let blocks = (kib as usize * 1_024 / BLOCK_BYTES).max(1);
         let blocks = std::iter::repeat_with(Block::default).take(blocks).collect();
         Self { blocks, end: AtomicU64::new(0), coverage: Mutex::new(Coverage::default()) }
     }
 
-    /// Before the events of a commit enter the log.
+    /// Adds the ids of a commit. Call it before the events enter the log.
     pub(in crate::sqlite) fn add_all(&self, commit: &Commit) {
         for event in &commit.events {
             self.add(&event.id);
         }
     }
 
-    /// The commit is in the log.
+    /// Records that a commit is in the log.
     pub(in crate::sqlite) fn committed(&self, commit: &Commit) {
         if let Some(last) = commit.events.last() {
             self.end.store(last.position.0, Ordering::Release);
@@ -83,7 +81,7 @@ impl Ids {
     }
 
     fn add(&self, id: &EventId) {
-        let (block, bits) = self.place(id);
+        let (block, bits) = self.locate(id);
         for (word, bits) in block.iter().zip(bits) {
             if bits != 0 {
                 word.fetch_or(bits, Ordering::AcqRel);
@@ -92,49 +90,49 @@ impl Ids {
     }
 
     fn may_know(&self, id: &EventId) -> bool {
-        let (block, bits) = self.place(id);
+        let (block, bits) = self.locate(id);
         block.iter().zip(bits).all(|(word, bits)| word.load(Ordering::Acquire) & bits == bits)
     }
 
-    fn place(&self, id: &EventId) -> (&Block, [u64; 8]) {
+    fn locate(&self, id: &EventId) -> (&Block, [u64; 8]) {
         let mut hasher = StableHasher::new(0);
         hasher.write(id.as_str().as_bytes());
         let hash = hasher.finish();
-        // The low bits choose the block, others nine bits each within it.
+        // The low bits of the hash choose the block. Each group of nine high bits chooses one bit within it.
         let block = &self.blocks[hash as usize % self.blocks.len()];
         let mut bits = [0; 8];
-        for at in (0..BITS).map(|bit| hash >> (64 - 9 * (bit + 1)) & 511) {
+        for at in (0..BITS_PER_ID).map(|bit| hash >> (64 - 9 * (bit + 1)) & 511) {
             bits[at as usize / 64] |= 1 << (at % 64);
         }
         (block, bits)
     }
 
-    /// A recovery found the log to end here. What others wrote meanwhile is read, now if it is little.
+    /// Handles a recovery that found the log to end at `end`. Ids that others wrote meanwhile are loaded here if they are few.
     pub(in crate::sqlite) fn recovered(&self, snapshot: &Snapshot<'_>, end: Position) -> Result<(), StoreError> {
         let mut coverage = self.coverage.lock().unwrap_or_else(PoisonError::into_inner);
         let before = Position(if coverage.all { self.end.load(Ordering::Acquire) } else { 0 });
         coverage.all &= before == end;
-        if !coverage.all && end.0.saturating_sub(before.0) <= AT_ONCE {
-            // A commit whose outcome nobody knew is in it already, whether or not it is in the log.
-            for id in snapshot.ids_behind(before.min(end))? {
+        if !coverage.all && end.0.saturating_sub(before.0) <= INLINE_IDS_MAX {
+            // The ids of a commit with an unknown outcome are in the filter already, whether or not they are in the log.
+            for id in snapshot.ids_after(before.min(end))? {
                 self.add(&id);
             }
             coverage.all = true;
         }
         if !coverage.all {
-            coverage.beginnings += 1;
+            coverage.generation += 1;
         }
         self.end.store(end.0, Ordering::Release);
         Ok(())
     }
 
-    /// Reads the ids that are not known yet, if there are any and the filter has room for them.
+    /// Starts loading the ids, if the filter is incomplete and has room for them.
     pub(in crate::sqlite) fn reading(&self) -> Option<IdReading<'_>> {
         let coverage = self.coverage.lock().unwrap_or_else(PoisonError::into_inner);
         let fits = self.end.load(Ordering::Acquire) <= self.blocks.len() as u64 * IDS_PER_BLOCK_MAX;
-        (!coverage.all && coverage.beginnings > 0 && fits).then(|| IdReading {
+        (!coverage.all && coverage.generation > 0 && fits).then(|| IdReading {
             ids: self,
-            beginning: coverage.beginnings,
+            generation: coverage.generation,
             last: String::new(),
         })
     }
@@ -146,7 +144,7 @@ impl QuickLookUp for Ids {
         if !heads.is_empty() || !completions.is_empty() {
             return None;
         }
-        // First: what is committed from here on was decided by whoever asks.
+        // Read the end first: whatever is committed after this point was decided by the caller itself.
         let end = self.end.load(Ordering::Acquire);
         if !self.coverage.lock().unwrap_or_else(PoisonError::into_inner).all || ids.iter().any(|id| self.may_know(id)) {
             return None;
@@ -155,54 +153,53 @@ impl QuickLookUp for Ids {
     }
 }
 
-/// The ids of a file, on their way into the filter.
+/// The loading of a file's ids into the filter, a page at a time.
 #[derive(Debug)]
 pub(in crate::sqlite) struct IdReading<'a> {
     ids: &'a Ids,
-    beginning: u64,
+    generation: u64,
     /// The last id that was read.
     last: String,
 }
 
 impl IdReading<'_> {
-    /// Reads some of them; says whether there are more. Those that are committed meanwhile are added by who commits
-    /// them.
+    /// Loads one page of ids, and returns whether there may be more. Ids that are committed meanwhile are added by the writer.
     pub(in crate::sqlite) fn go_on(&mut self, snapshot: &Snapshot<'_>) -> Result<bool, StoreError> {
-        let page = snapshot.ids_by_name(&self.last)?;
+        let page = snapshot.ids_page(&self.last)?;
         for id in &page {
-            self.ids.add(&decoded(id)?);
+            self.ids.add(&decode_id(id)?);
         }
         if let Some(last) = page.into_iter().next_back() {
             self.last = last;
             return Ok(true);
         }
         let mut coverage = self.ids.coverage.lock().unwrap_or_else(PoisonError::into_inner);
-        // Else somebody else has written, after a part of it was read.
-        coverage.all |= coverage.beginnings == self.beginning;
+        // If the generation has changed, another process has written after a part of the ids was read.
+        coverage.all |= coverage.generation == self.generation;
         Ok(false)
     }
 }
 
 impl Snapshot<'_> {
-    fn ids_behind(&self, position: Position) -> Result<Vec<EventId>, StoreError> {
+    fn ids_after(&self, position: Position) -> Result<Vec<EventId>, StoreError> {
         let ids: Vec<String> = self
             .connection
             .prepare_cached("SELECT id FROM events WHERE position > ?1")
             .and_then(|mut statement| statement.query_map([position.0 as i64], |row| row.get(0))?.collect())
             .map_err(error::map)?;
-        ids.iter().map(|id| decoded(id)).collect()
+        ids.iter().map(|id| decode_id(id)).collect()
     }
 
-    /// From the index alone.
-    fn ids_by_name(&self, after: &str) -> Result<Vec<String>, StoreError> {
+    /// Reads the next page of ids in their sorted order, from the index alone.
+    fn ids_page(&self, after: &str) -> Result<Vec<String>, StoreError> {
         self.connection
             .prepare_cached("SELECT id FROM events INDEXED BY events_id WHERE id > ?1 ORDER BY id LIMIT ?2")
-            .and_then(|mut statement| statement.query_map((after, PAGE), |row| row.get(0))?.collect())
+            .and_then(|mut statement| statement.query_map((after, PAGE_IDS), |row| row.get(0))?.collect())
             .map_err(error::map)
     }
 }
 
-fn decoded(id: &str) -> Result<EventId, StoreError> {
+fn decode_id(id: &str) -> Result<EventId, StoreError> {
     EventId::new(id).map_err(|error| StoreError::Damaged(format!("the id {id} cannot be decoded ({error})")))
 }
 
@@ -276,7 +273,7 @@ mod tests {
     fn of_a_long_log_nothing_is_certain_until_its_ids_are_read_once() {
         let scratch = dacapo_testkit::Scratch::new("long");
         let path = scratch.join("bank.db");
-        let long = AT_ONCE + 5;
+        let long = INLINE_IDS_MAX + 5;
         let (mut store, term, _) = open(&path);
         append(&mut store, term, 1, long);
         drop(store);

@@ -1,10 +1,10 @@
-//! What a row holds, and what is known of rows without reading them.
+//! The contents of rows, and the caches and filters that save reading them.
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `row` | events, from rows |
+//! | `row` | decoding events from rows |
 //! | `cache` | names and events that need not be read again |
-//! | `head` | a key's row, and what came since |
+//! | `head` | a key's head, from its row and the events since |
 //! | `correlation` | the numbers of correlations |
 //! | `ids` | which ids are certainly new |
 //! | `seal` | checksums of the rows that are not events |

@@ -1,4 +1,4 @@
-//! Events and heads, from rows. A row that cannot be decoded is damaged.
+//! Decodes events and heads from rows. A row that cannot be decoded is damaged.
 
 use std::{cmp::Ordering, fmt::Display, ops::ControlFlow, sync::Arc};
 
@@ -24,8 +24,8 @@ const EVENTS: &str = "
     WHERE position BETWEEN ?1 AND ?2
     ORDER BY position";
 
-/// Positions so far apart are read in one walk.
-const NEAR: u64 = 4;
+/// Positions that are at most this far apart are read by one range scan.
+const GAP_MAX: u64 = 4;
 
 fn damaged(position: Position, why: &dyn Display) -> StoreError {
     StoreError::Damaged(format!("the event at position {position} {why}"))
@@ -37,7 +37,7 @@ impl Snapshot<'_> {
         end(self.connection)
     }
 
-    /// The event at a position where one must be.
+    /// The event at a position. It is damage if there is none.
     pub(in crate::sqlite) fn event(&mut self, position: Position) -> Result<Arc<Event>, StoreError> {
         let mut found = None;
         self.events(&[position], |event| {
@@ -47,29 +47,28 @@ impl Snapshot<'_> {
         found.ok_or_else(|| damaged(position, &"is missing"))
     }
 
-    /// The events at these positions, where some must be. Each is handed over, until the taker has enough.
+    /// Passes the events at these positions to `take`, until it breaks. A missing event is damage.
     ///
-    /// What ascends and stands close together is read in one walk: to begin one costs as much as to pass over a few
-    /// rows.
+    /// Ascending positions that are close together are read in one scan: starting one costs as much as skipping a few rows.
     pub(in crate::sqlite) fn events(
         &mut self,
         positions: &[Position],
         mut take: impl FnMut(Arc<Event>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         let connection = self.connection;
-        for mut near in
-            positions.chunk_by(|one, next| next.0.checked_sub(one.0).is_some_and(|gap| (1..=NEAR).contains(&gap)))
+        for mut run in
+            positions.chunk_by(|one, next| next.0.checked_sub(one.0).is_some_and(|gap| (1..=GAP_MAX).contains(&gap)))
         {
-            while let Some(event) = near.first().and_then(|position| self.cache.event(*position)) {
+            while let Some(event) = run.first().and_then(|position| self.cache.event(*position)) {
                 if take(Arc::clone(event)).is_break() {
                     return Ok(());
                 }
-                near = &near[1..];
+                run = &run[1..];
             }
-            let (Some(first), Some(last)) = (near.first(), near.last()) else { continue };
+            let (Some(first), Some(last)) = (run.first(), run.last()) else { continue };
             let mut statement = connection.prepare_cached(EVENTS).map_err(error::map)?;
             let mut rows = statement.query([first.0 as i64, last.0 as i64]).map_err(error::map)?;
-            for position in near {
+            for position in run {
                 let row = loop {
                     let row = rows.next().map_err(error::map)?.ok_or_else(|| damaged(*position, &"is missing"))?;
                     let at: i64 = row.get(0).map_err(error::map)?;
@@ -81,7 +80,7 @@ impl Snapshot<'_> {
                 };
                 let row = EventRow::read(row)
                     .map_err(|error| damaged(*position, &format_args!("has another shape ({error})")))?;
-                if take(self.decoded(*position, row)?).is_break() {
+                if take(self.decode(*position, row)?).is_break() {
                     return Ok(());
                 }
             }
@@ -89,7 +88,7 @@ impl Snapshot<'_> {
         Ok(())
     }
 
-    fn decoded(&mut self, position: Position, row: EventRow<'_>) -> Result<Arc<Event>, StoreError> {
+    fn decode(&mut self, position: Position, row: EventRow<'_>) -> Result<Arc<Event>, StoreError> {
         let event_type = self.cache.name(self.connection, row.event_type)?;
         let source = self.cache.name(self.connection, row.source)?;
         let checksum = row.checksum;
@@ -100,10 +99,10 @@ impl Snapshot<'_> {
             return Err(damaged(position, &"does not match its checksum"));
         }
         if dacapo_core::personal::has_parts(&event) {
-            return personal::shown(self.connection, event).map(Arc::new);
+            return personal::with_values(self.connection, event).map(Arc::new);
         }
         let event = Arc::new(event);
-        self.cache.keep(&event);
+        self.cache.put_event(&event);
         Ok(event)
     }
 
@@ -124,7 +123,7 @@ impl Snapshot<'_> {
     }
 }
 
-/// Where the log ends: one step to the last leaf, however long it is.
+/// The last position of the log. It takes one descent to the table's last leaf, however long the log is.
 pub(in crate::sqlite) fn end(connection: &Connection) -> Result<Position, StoreError> {
     connection
         .prepare_cached("SELECT position FROM events ORDER BY position DESC LIMIT 1")
@@ -133,7 +132,7 @@ pub(in crate::sqlite) fn end(connection: &Connection) -> Result<Position, StoreE
         .map_err(error::map)
 }
 
-/// A row of `events` with its key, before its numbers are names.
+/// A row of `events` with its key. Its type and source are still numbers.
 struct EventRow<'a> {
     id: &'a str,
     event_type: i64,
@@ -145,7 +144,7 @@ struct EventRow<'a> {
     time: i64,
     data: String,
     checksum: i64,
-    /// As JSON; none if there are none.
+    /// The attributes as JSON, if there are any.
     attributes: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Checksums of rows that are not events, since SQLite does not check its pages.
+//! A *seal* is the checksum of a row that is not an event. It is needed because SQLite does not check its pages.
 //!
 //! A row gets its checksum when it is written, and is checked whenever it is read, so that a flipped bit is refused and
 //! never served. Events have a checksum of their own, which covers the names, keys and correlations that they refer to.
@@ -9,12 +9,12 @@ use std::hash::Hasher as _;
 
 use dacapo_core::{digest::StableHasher, store::StoreError};
 
-/// Gathers the fields of a row.
+/// Hashes the fields of a row.
 pub(in crate::sqlite) struct Seal(StableHasher);
 
 impl Seal {
-    /// Begins with the table's name, so that no row passes for one of another table.
-    pub(in crate::sqlite) fn of(table: &str) -> Self {
+    /// Begins with the table's name, so that a row cannot be mistaken for one of another table.
+    pub(in crate::sqlite) fn new(table: &str) -> Self {
         Self(StableHasher::new(0)).text(table)
     }
 
@@ -29,15 +29,15 @@ impl Seal {
         self
     }
 
-    /// The seal as it is stored.
-    pub(in crate::sqlite) fn close(self) -> i64 {
+    /// The checksum as it is stored.
+    pub(in crate::sqlite) fn value(self) -> i64 {
         self.0.finish() as i64
     }
 
-    /// Whether the row is as it was written. A row from before there were seals has none.
+    /// Fails if the stored checksum differs. A row that is older than the seals has none, and passes.
     pub(in crate::sqlite) fn check(self, stored: Option<i64>, what: impl FnOnce() -> String) -> Result<(), StoreError> {
         match stored {
-            Some(stored) if stored != self.close() => {
+            Some(stored) if stored != self.value() => {
                 Err(StoreError::Damaged(format!("{} does not match its checksum", what())))
             }
             _ => Ok(()),
@@ -46,24 +46,24 @@ impl Seal {
 }
 
 pub(in crate::sqlite) fn term(term: i64) -> Seal {
-    Seal::of("meta").number(term)
+    Seal::new("meta").number(term)
 }
 
 pub(in crate::sqlite) fn name(id: i64, name: &str) -> Seal {
-    Seal::of("names").number(id).text(name)
+    Seal::new("names").number(id).text(name)
 }
 
 pub(in crate::sqlite) fn key(id: i64, key: &str, version: i64, head: i64, by_type: &str) -> Seal {
-    Seal::of("keys").number(id).text(key).number(version).number(head).text(by_type)
+    Seal::new("keys").number(id).text(key).number(version).number(head).text(by_type)
 }
 
 pub(in crate::sqlite) fn service(name: &str, types: &str) -> Seal {
-    Seal::of("services").text(name).text(types)
+    Seal::new("services").text(name).text(types)
 }
 
-/// Of its own, since it moves with most commits and the types hardly ever.
+/// A service's frontier has its own seal, since it moves with most commits, while the types hardly ever change.
 pub(in crate::sqlite) fn frontier(name: &str, frontier: i64) -> Seal {
-    Seal::of("frontiers").text(name).number(frontier)
+    Seal::new("frontiers").text(name).number(frontier)
 }
 
 pub(in crate::sqlite) fn lane(
@@ -73,12 +73,12 @@ pub(in crate::sqlite) fn lane(
     failures: u32,
     parked: Option<&str>,
 ) -> Seal {
-    let seal = Seal::of("lanes").text(service).text(key).number(next_version).number(i64::from(failures));
+    let seal = Seal::new("lanes").text(service).text(key).number(next_version).number(i64::from(failures));
     seal.number(i64::from(parked.is_some())).text(parked.unwrap_or_default())
 }
 
 /// A row of `completions`, as it is stored.
-pub(in crate::sqlite) struct CompletionSeal<'a> {
+pub(in crate::sqlite) struct CompletionRow<'a> {
     pub(in crate::sqlite) position: i64,
     pub(in crate::sqlite) service: i64,
     pub(in crate::sqlite) skipped: bool,
@@ -89,11 +89,11 @@ pub(in crate::sqlite) struct CompletionSeal<'a> {
     pub(in crate::sqlite) produced: &'a str,
 }
 
-impl CompletionSeal<'_> {
+impl CompletionRow<'_> {
     pub(in crate::sqlite) fn seal(&self) -> Seal {
         let instance = self.instance.map_or(-1, |instance| instance);
         let numbers = [self.position, self.service, i64::from(self.skipped), instance, self.epoch, self.time];
-        let seal = numbers.into_iter().fold(Seal::of("completions"), Seal::number);
+        let seal = numbers.into_iter().fold(Seal::new("completions"), Seal::number);
         seal.number(i64::from(self.attempt)).text(self.produced)
     }
 }
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn seals_never_change_since_they_stand_in_files() {
-        let completion = CompletionSeal {
+        let completion = CompletionRow {
             position: 120,
             service: 3,
             skipped: false,
@@ -114,8 +114,7 @@ mod tests {
             time: 1_700_000_000_000_000,
             produced: "121 122",
         };
-        let skipped =
-            CompletionSeal { skipped: true, instance: None, epoch: 0, attempt: 0, produced: "", ..completion };
+        let skipped = CompletionRow { skipped: true, instance: None, epoch: 0, attempt: 0, produced: "", ..completion };
         let types = r#"[{"event_type":"Opened","since":0}]"#;
         for (seal, stored) in [
             (term(7), 3_711_013_366_049_341_834),
@@ -128,7 +127,7 @@ mod tests {
             (completion.seal(), -4_574_011_512_388_535_641),
             (skipped.seal(), 8_825_991_591_984_306_176),
         ] {
-            assert_eq!(seal.close(), stored);
+            assert_eq!(seal.value(), stored);
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Checking pages and indexes in a time that grows no faster than the file.
+//! Checks pages and indexes, in a time that is linear in the size of the file.
 //!
 //! SQLite's `integrity_check` looks every row up in every index. Once an index is larger than the cache, each look-up is
-//! a read. Here table and index are each walked once: an index is sound if its entries ascend, and their hashes have
-//! the same sum as those of the rows. Of a table for which that does not prove it, SQLite is the judge.
+//! a read. Here table and index are each scanned once: an index is sound if its entries ascend, and their hashes have
+//! the same sum as those of the rows. A table that cannot be proven sound in that way is left to `integrity_check`.
 
 use std::hash::Hasher as _;
 
@@ -11,23 +11,23 @@ use rusqlite::{Connection, Row, types::ValueRef};
 
 use crate::sqlite::error;
 
-/// Finds what `integrity_check` finds. Only within a transaction.
+/// Finds the same damage as `integrity_check`. Call it only within a transaction.
 pub(in crate::sqlite) fn check(connection: &Connection) -> Result<(), StoreError> {
-    judge(connection, "quick_check(1)")?;
+    run_pragma(connection, "quick_check(1)")?;
     let tables: Vec<String> = connection
         .prepare("SELECT DISTINCT own.name FROM sqlite_schema AS own, pragma_index_list(own.name) WHERE type = 'table'")
         .and_then(|mut statement| statement.query_map([], |row| row.get(0))?.collect())
         .map_err(error::map)?;
     for table in tables {
-        if !is_proven(connection, &table).map_err(error::map)? {
-            judge(connection, &format!("integrity_check({})", quoted(&table)))?;
+        if !is_proven_sound(connection, &table).map_err(error::map)? {
+            run_pragma(connection, &format!("integrity_check({})", quoted(&table)))?;
         }
     }
     Ok(())
 }
 
 /// Runs one of SQLite's own checks.
-pub(super) fn judge(connection: &Connection, pragma: &str) -> Result<(), StoreError> {
+pub(super) fn run_pragma(connection: &Connection, pragma: &str) -> Result<(), StoreError> {
     let found: String = connection.query_row(&format!("PRAGMA {pragma}"), [], |row| row.get(0)).map_err(error::map)?;
     if found == "ok" { Ok(()) } else { Err(StoreError::Damaged(found)) }
 }
@@ -39,12 +39,12 @@ pub(in crate::sqlite) fn quoted(name: &str) -> String {
 /// An index over whole columns of all rows, in the order of their bytes.
 struct Index {
     name: String,
-    /// Quoted.
+    /// The names of the columns, quoted for SQL.
     columns: Vec<String>,
     is_unique: bool,
 }
 
-fn is_proven(connection: &Connection, table: &str) -> rusqlite::Result<bool> {
+fn is_proven_sound(connection: &Connection, table: &str) -> rusqlite::Result<bool> {
     let Some(indexes) = indexes_of(connection, table)? else { return Ok(false) };
     let has_rowid: bool =
         connection.query_row("SELECT NOT wr FROM pragma_table_list(?1)", [table], |row| row.get(0))?;
@@ -52,18 +52,18 @@ fn is_proven(connection: &Connection, table: &str) -> rusqlite::Result<bool> {
     if !has_rowid {
         // Such a table is its own first index.
         let [own] = indexes.as_slice() else { return Ok(false) };
-        return Ok(own.walk(connection, &table, "0")?.is_some());
+        return Ok(own.checksum(connection, &table, "0")?.is_some());
     }
     let Some(sums) = sums_of_rows(connection, &table, &indexes)? else { return Ok(false) };
     for (index, sum) in indexes.iter().zip(sums) {
-        if index.walk(connection, &table, "_rowid_")? != Some(sum) {
+        if index.checksum(connection, &table, "_rowid_")? != Some(sum) {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// None if one of them is of another kind; users may have added their own.
+/// The indexes of a table. `None` if one is of a kind that `Index` cannot describe; users may have added their own.
 fn indexes_of(connection: &Connection, table: &str) -> rusqlite::Result<Option<Vec<Index>>> {
     let mut statement = connection.prepare(
         "SELECT list.name, list.\"unique\", part.name, list.partial OR part.desc OR part.coll != 'BINARY'
@@ -73,8 +73,8 @@ fn indexes_of(connection: &Connection, table: &str) -> rusqlite::Result<Option<V
     let mut rows = statement.query([table])?;
     let mut indexes: Vec<Index> = Vec::new();
     while let Some(row) = rows.next()? {
-        let (name, is_unique, column, is_odd): (String, bool, Option<String>, bool) = row.try_into()?;
-        let Some(column) = column.filter(|_| !is_odd).as_deref().map(quoted) else { return Ok(None) };
+        let (name, is_unique, column, is_special): (String, bool, Option<String>, bool) = row.try_into()?;
+        let Some(column) = column.filter(|_| !is_special).as_deref().map(quoted) else { return Ok(None) };
         match indexes.last_mut() {
             Some(index) if index.name == name => index.columns.push(column),
             _ => indexes.push(Index { name, columns: vec![column], is_unique }),
@@ -83,7 +83,7 @@ fn indexes_of(connection: &Connection, table: &str) -> rusqlite::Result<Option<V
     Ok(Some(indexes))
 }
 
-/// For each index, the sum of the entries that it should have.
+/// For each index, the sum of the hashes of the entries that it should have.
 fn sums_of_rows(connection: &Connection, table: &str, indexes: &[Index]) -> rusqlite::Result<Option<Vec<u64>>> {
     let columns = indexes.iter().map(|index| index.columns.join(", ")).collect::<Vec<_>>().join(", ");
     let mut statement = connection.prepare(&format!("SELECT _rowid_, {columns} FROM {table} NOT INDEXED"))?;
@@ -104,23 +104,23 @@ fn sums_of_rows(connection: &Connection, table: &str, indexes: &[Index]) -> rusq
 }
 
 impl Index {
-    /// The sum of its entries; none unless they ascend.
-    fn walk(&self, connection: &Connection, table: &str, rowid: &str) -> rusqlite::Result<Option<u64>> {
+    /// The sum of the hashes of the index's entries. `None` unless they ascend.
+    fn checksum(&self, connection: &Connection, table: &str, rowid: &str) -> rusqlite::Result<Option<u64>> {
         let (columns, name) = (self.columns.join(", "), quoted(&self.name));
         let mut statement = connection.prepare(&format!("SELECT {rowid}, {columns} FROM {table} INDEXED BY {name}"))?;
         let mut rows = statement.query([])?;
-        let (mut sum, mut former, mut entry) = (0_u64, Entry::default(), Entry::default());
+        let (mut sum, mut previous, mut entry) = (0_u64, Entry::default(), Entry::default());
         while let Some(row) = rows.next()? {
             let ValueRef::Integer(rowid) = row.get_ref(0)? else { return Ok(None) };
             entry.rowid = rowid;
             if !entry.read_key(row, 1..self.columns.len() + 1)?
-                || entry <= former
-                || (self.is_unique && entry.key == former.key)
+                || entry <= previous
+                || (self.is_unique && entry.key == previous.key)
             {
                 return Ok(None);
             }
             sum = sum.wrapping_add(entry.digest());
-            std::mem::swap(&mut former, &mut entry);
+            std::mem::swap(&mut previous, &mut entry);
         }
         Ok(Some(sum))
     }
@@ -134,7 +134,8 @@ struct Entry {
 }
 
 impl Entry {
-    /// Says no to a value that is neither a whole number nor a text without a zero byte: a store indexes no other.
+    /// Encodes the columns as a sortable key. Returns false for any value but an integer or a text without a zero byte,
+    /// since a store indexes no others.
     fn read_key(&mut self, row: &Row<'_>, columns: std::ops::Range<usize>) -> rusqlite::Result<bool> {
         self.key.clear();
         for column in columns {
@@ -188,7 +189,7 @@ mod tests {
     fn the_tables_of_a_sound_store_are_proven_without_a_look_up() {
         let connection = filled(Connection::open_in_memory().unwrap());
         for table in ["events", "keys", "correlations", "names", "completions", "services", "lanes"] {
-            assert_eq!(is_proven(&connection, table), Ok(true), "{table}");
+            assert_eq!(is_proven_sound(&connection, table), Ok(true), "{table}");
         }
     }
 
@@ -205,7 +206,7 @@ mod tests {
         ] {
             let connection = filled(Connection::open_in_memory().unwrap());
             connection.execute_batch(addition).unwrap();
-            assert_eq!((is_proven(&connection, table), check(&connection)), (Ok(false), Ok(())), "{addition}");
+            assert_eq!((is_proven_sound(&connection, table), check(&connection)), (Ok(false), Ok(())), "{addition}");
         }
     }
 
@@ -229,13 +230,13 @@ mod tests {
             }
             std::fs::write(&path, bytes).unwrap();
             let connection = Connection::open(&path).unwrap();
-            let found = judge(&connection, "integrity_check(1)");
+            let found = run_pragma(&connection, "integrity_check(1)");
             match check(&connection) {
                 // SQLite does not mind a column whose name is no text any more.
                 Err(StoreError::Damaged(why)) if why.contains("utf-8") => {}
                 ours => assert_eq!(ours.is_ok(), found.is_ok(), "seed {seed}: {ours:?}, {found:?}"),
             }
-            only_in_indexes += u32::from(found.is_err() && judge(&connection, "quick_check(1)").is_ok());
+            only_in_indexes += u32::from(found.is_err() && run_pragma(&connection, "quick_check(1)").is_ok());
         }
         std::fs::remove_file(path).unwrap();
         assert!(only_in_indexes > 200, "{only_in_indexes}");

@@ -12,20 +12,19 @@ use super::{
     rows::{head::LAG, seal},
 };
 
-/// Events that are read in one walk.
-const WALK: u64 = 4_096;
+const BATCH_EVENTS: u64 = 4_096;
 
 impl Db {
-    /// Checks everything; what is found first is told.
+    /// Checks everything, and returns the first damage that it finds.
     pub(super) fn verify(&mut self) -> Result<(), StoreError> {
-        // In KiB, negative.
+        // A negative `cache_size` is in KiB.
         let cache: i64 =
             self.connection.pragma_query_value(None, "cache_size", |row| row.get(0)).map_err(error::map)?;
         let fits_cache = self.size_kib()? <= cache.unsigned_abs();
         self.cache.clear();
         self.snapshot(|snapshot| {
             if fits_cache {
-                indexes::judge(snapshot.connection, "integrity_check(1)")?;
+                indexes::run_pragma(snapshot.connection, "integrity_check(1)")?;
             } else {
                 indexes::check(snapshot.connection)?;
             }
@@ -35,8 +34,8 @@ impl Db {
             snapshot.verify_correlations()?;
             snapshot.verify_names()?;
             snapshot.verify_completions()?;
-            recover::services(snapshot.connection)?;
-            recover::lanes(snapshot.connection).map(drop)
+            recover::read_services(snapshot.connection)?;
+            recover::read_lanes(snapshot.connection).map(drop)
         })
     }
 
@@ -45,8 +44,8 @@ impl Db {
         self.connection.pragma_query_value(None, "page_count", |row| row.get(0)).map_err(error::map)
     }
 
-    /// The number of pages, to compare with what the file tells. None if it cannot be read now; 0 if SQLite refuses
-    /// it, as it does where the first page tells of more pages than there are.
+    /// The number of pages, to compare with the file's header. `None` if it cannot be read now. It is 0 if SQLite reports
+    /// damage, as it does if the header claims more pages than there are.
     pub(super) fn pages_seen(&self) -> Option<u32> {
         match self.pages() {
             Err(StoreError::Damaged(_)) => Some(0),
@@ -64,9 +63,9 @@ impl Db {
 impl Snapshot<'_> {
     fn verify_events(&mut self) -> Result<(), StoreError> {
         let end = self.end()?.0;
-        let mut timers = super::timers::Rebuilt::default();
-        for first in (1..=end).step_by(WALK as usize) {
-            let positions: Vec<_> = (first..=end.min(first + WALK - 1)).map(Position).collect();
+        let mut timers = super::timers::RebuiltIndex::default();
+        for first in (1..=end).step_by(BATCH_EVENTS as usize) {
+            let positions: Vec<_> = (first..=end.min(first + BATCH_EVENTS - 1)).map(Position).collect();
             self.events(&positions, |event| {
                 timers.apply(&event);
                 ControlFlow::Continue(())
@@ -75,7 +74,7 @@ impl Snapshot<'_> {
         timers.compare(self.connection)
     }
 
-    /// Every key's row says what the log said a few events ago, and its head is where the log has it.
+    /// Checks that each key's row is less than `LAG` events behind the log, and leads to the key's real head.
     fn verify_keys(&mut self) -> Result<(), StoreError> {
         let mut statement = self
             .connection
@@ -86,11 +85,11 @@ impl Snapshot<'_> {
             .map_err(error::map)?;
         let mut rows = statement.query([]).map_err(error::map)?;
         while let Some(row) = rows.next().map_err(error::map)? {
-            let (key, noted, count): (String, i64, i64) =
+            let (key, stored, count): (String, i64, i64) =
                 (row.get(0).map_err(error::map)?, row.get(1).map_err(error::map)?, row.get(2).map_err(error::map)?);
             let (last, end): (Option<i64>, Option<i64>) =
                 (row.get(3).map_err(error::map)?, row.get(4).map_err(error::map)?);
-            if last != Some(count) || noted > count || count - noted >= LAG as i64 {
+            if last != Some(count) || stored > count || count - stored >= LAG as i64 {
                 return Err(StoreError::Damaged(format!("the head of key {key} is not where the log has it")));
             }
             let key =
@@ -103,9 +102,9 @@ impl Snapshot<'_> {
         Ok(())
     }
 
-    /// As many bear the id of the event that began them as were counted.
+    /// Checks the stored count of correlations that have the id of their first event.
     fn verify_correlations(&mut self) -> Result<(), StoreError> {
-        let (counted, there): (i64, i64) = self
+        let (counted, actual): (i64, i64) = self
             .connection
             .query_row(
                 "SELECT begun, (SELECT count(*) FROM events WHERE correlation = -position) FROM meta",
@@ -113,11 +112,11 @@ impl Snapshot<'_> {
                 |row| row.try_into(),
             )
             .map_err(error::map)?;
-        if counted == there {
+        if counted == actual {
             return Ok(());
         }
         Err(StoreError::Damaged(format!(
-            "{there} correlations bear the id of their first event, and {counted} were counted"
+            "{actual} correlations bear the id of their first event, and {counted} were counted"
         )))
     }
 

@@ -16,17 +16,17 @@ use rusqlite::{Connection, hooks::Wal};
 use super::mark::Mark;
 use crate::sqlite::error;
 
-/// How long the write-ahead log has become, and when that is too long.
+/// Tracks the length of the write-ahead log, and runs a checkpoint when it is too long.
 #[derive(Debug)]
-pub(in crate::sqlite) struct LogLength {
+pub(in crate::sqlite) struct Checkpointer {
     pages: Arc<AtomicU32>,
     checkpoint_pages: u32,
-    /// None where commits are not synced, since it is then unknown how much of the log is on the disk.
+    /// `None` if commits are not synced, since it is then unknown how much of the log is on the disk.
     mark: Option<Mark>,
 }
 
-impl LogLength {
-    /// Has this connection tell how long the log is, and leave checkpoints to its holder.
+impl Checkpointer {
+    /// Makes the connection report the log's length, and turns off its automatic checkpoints.
     pub(in crate::sqlite) fn watch(
         connection: &mut Connection,
         checkpoint_pages: u32,
@@ -44,8 +44,8 @@ impl LogLength {
         Ok(Self { pages, checkpoint_pages, mark })
     }
 
-    /// All of the log is in the file, and the next commit begins it anew.
-    pub(in crate::sqlite) fn emptied(&self) -> Result<(), StoreError> {
+    /// Records that the whole log is merged into the file, and that the next commit starts it again.
+    pub(in crate::sqlite) fn clear_mark(&self) -> Result<(), StoreError> {
         self.mark.as_ref().map_or(Ok(()), Mark::clear)
     }
 
@@ -60,12 +60,12 @@ impl LogLength {
         self.pages.load(Ordering::Relaxed)
     }
 
-    /// Brings as much of the log into the file as readers allow, if it is time. All of the log must be on the disk.
+    /// If the log is long enough, merges as much of it as readers allow. All of the log must be on the disk.
     pub(in crate::sqlite) fn checkpoint_if_due(&self, connection: &Connection) -> Result<(), StoreError> {
         if self.pages() < self.checkpoint_pages { Ok(()) } else { self.checkpoint(connection) }
     }
 
-    /// Brings all of the log into the file and empties it; says no if readers are in the way.
+    /// Merges the whole log into the file and empties it. Returns false if readers block that.
     pub(in crate::sqlite) fn empty(&self, connection: &Connection) -> Result<bool, StoreError> {
         self.checkpoint(connection)?;
         truncate(connection)
@@ -74,19 +74,19 @@ impl LogLength {
     fn checkpoint(&self, connection: &Connection) -> Result<(), StoreError> {
         let pages = self.pages();
         let begun = self.mark.as_ref().map(|mark| mark.begin(u64::from(pages))).transpose()?;
-        let (there, taken): (i64, i64) = connection
+        let (in_log, merged): (i64, i64) = connection
             .query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |row| Ok((row.get(1)?, row.get(2)?)))
             .map_err(error::map)?;
-        // Readers that are in the way are no failure: the log goes on growing, and the next commit tries again.
+        // Blocking readers are not a failure: the log keeps growing, and the next commit tries again.
         match begun {
-            Some(begun) if there == taken => begun.end(),
+            Some(begun) if in_log == merged => begun.end(),
             _ => Ok(()),
         }
     }
 }
 
-/// Brings the whole log into the file, syncs both, and empties the log.
-pub(in crate::sqlite) fn all(connection: &Connection) -> Result<(), StoreError> {
+/// Merges the whole log into the file, syncs both, and empties the log.
+pub(in crate::sqlite) fn merge_all(connection: &Connection) -> Result<(), StoreError> {
     if truncate(connection)? {
         return Ok(());
     }

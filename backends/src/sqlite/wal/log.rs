@@ -8,7 +8,7 @@ use crate::sqlite::page_one::PageOne;
 pub(in crate::sqlite) const HEADER: usize = 32;
 /// Bytes before a frame's page.
 pub(in crate::sqlite) const FRAME_HEADER: usize = 24;
-/// Of the first four bytes; the last bit tells how checksums take their numbers.
+/// The first four bytes of a log. Their lowest bit gives the byte order for checksums.
 const MAGIC: u32 = 0x377f_0682;
 
 /// Two numbers that SQLite draws whenever it begins the log anew; each frame repeats them.
@@ -16,8 +16,8 @@ const MAGIC: u32 = 0x377f_0682;
 pub(in crate::sqlite) struct Salt(pub(in crate::sqlite) [u8; 8]);
 
 impl Salt {
-    /// Of the log that a frame was written to.
-    pub(in crate::sqlite) fn of_frame(head: &[u8]) -> Option<Self> {
+    /// Reads the salt in a frame's header, which shows the log that the frame was written to.
+    pub(in crate::sqlite) fn from_frame(head: &[u8]) -> Option<Self> {
         Some(Self(head.get(8..16)?.try_into().ok()?))
     }
 }
@@ -26,33 +26,34 @@ impl Salt {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sqlite) struct WalContent {
     pub(in crate::sqlite) salt: Salt,
-    /// Frames up to the last whole commit: SQLite reads no further.
+    /// The number of frames up to the last complete commit. SQLite reads no further.
     pub(in crate::sqlite) frames: u64,
-    /// The first and the last state of the file's first page among them; none if it was not changed.
+    /// The first and the last version of the file's first page in those frames. `None` if it was not changed.
     pub(in crate::sqlite) page_one: Option<(PageOne, PageOne)>,
 }
 
 impl WalContent {
-    /// None if the log has no header that holds: SQLite takes such a log for empty.
+    /// Returns `None` if the log has no valid header. SQLite treats such a log as empty.
     pub(in crate::sqlite) fn read(content: &[u8]) -> Option<Self> {
         let header = Header::read(content)?;
         let mut sum = header.sum;
         let (mut frames, mut page_one, mut committed) = (0, None, None);
         for (number, frame) in (1..).zip(content.get(HEADER..)?.chunks_exact(FRAME_HEADER + header.page_size)) {
             let (head, page) = frame.split_at_checked(FRAME_HEADER)?;
-            if Salt::of_frame(head) != Some(header.salt) {
+            if Salt::from_frame(head) != Some(header.salt) {
                 break;
             }
-            sum = header.add(header.add(sum, head.get(..8)?), page);
-            if (Some(sum.0), Some(sum.1)) != (number_at(head, 16), number_at(head, 20)) {
+            sum = header.checksum(header.checksum(sum, head.get(..8)?), page);
+            if (Some(sum.0), Some(sum.1)) != (u32_at(head, 16), u32_at(head, 20)) {
                 break;
             }
-            if number_at(head, 0) == Some(1)
+            // A frame's header has the page number at offset 0. At offset 4 it is non-zero only if the frame ends a commit.
+            if u32_at(head, 0) == Some(1)
                 && let Some(last) = PageOne::read(page)
             {
                 page_one = Some((page_one.map_or(last, |(first, _)| first), last));
             }
-            if number_at(head, 4) != Some(0) {
+            if u32_at(head, 4) != Some(0) {
                 (frames, committed) = (number, page_one);
             }
         }
@@ -60,10 +61,10 @@ impl WalContent {
     }
 }
 
-/// How a log begins.
+/// The header of a log.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::sqlite) struct Header {
-    /// Checksums take numbers with the first byte as the highest.
+    /// The byte order in which checksums read their numbers.
     big_endian: bool,
     page_size: usize,
     pub(in crate::sqlite) salt: Salt,
@@ -71,17 +72,17 @@ pub(in crate::sqlite) struct Header {
 }
 
 impl Header {
-    /// None if it does not hold.
+    /// Returns `None` if the header is not valid.
     pub(in crate::sqlite) fn read(content: &[u8]) -> Option<Self> {
-        let magic = number_at(content, 0)?;
+        let magic = u32_at(content, 0)?;
         let header = Self {
             big_endian: magic & 1 == 1,
-            page_size: usize::try_from(number_at(content, 8)?).ok()?,
+            page_size: usize::try_from(u32_at(content, 8)?).ok()?,
             salt: Salt(content.get(16..24)?.try_into().ok()?),
-            sum: (number_at(content, 24)?, number_at(content, 28)?),
+            sum: (u32_at(content, 24)?, u32_at(content, 28)?),
         };
-        let holds = magic & !1 == MAGIC && header.add((0, 0), content.get(..24)?) == header.sum;
-        (holds && header.page_size.is_power_of_two()).then_some(header)
+        let is_valid = magic & !1 == MAGIC && header.checksum((0, 0), content.get(..24)?) == header.sum;
+        (is_valid && header.page_size.is_power_of_two()).then_some(header)
     }
 
     /// Bytes of a frame, its page included.
@@ -89,13 +90,13 @@ impl Header {
         FRAME_HEADER + self.page_size
     }
 
-    /// Where a frame begins; the first one is 1.
-    pub(in crate::sqlite) fn start_of(&self, frame: u64) -> u64 {
+    /// The offset of a frame. Frames are numbered from 1.
+    pub(in crate::sqlite) fn offset_of(&self, frame: u64) -> u64 {
         HEADER as u64 + frame.saturating_sub(1) * (FRAME_HEADER + self.page_size) as u64
     }
 
-    /// Goes on with the checksum over more bytes, a multiple of eight.
-    fn add(&self, (mut first, mut second): (u32, u32), bytes: &[u8]) -> (u32, u32) {
+    /// Extends a running checksum over more bytes, whose length must be a multiple of eight.
+    fn checksum(&self, (mut first, mut second): (u32, u32), bytes: &[u8]) -> (u32, u32) {
         let (pairs, _) = bytes.as_chunks::<8>();
         for &[a, b, c, d, e, f, g, h] in pairs {
             let number = |bytes| if self.big_endian { u32::from_be_bytes(bytes) } else { u32::from_le_bytes(bytes) };
@@ -106,15 +107,15 @@ impl Header {
     }
 }
 
-/// Whether two frames say the same: the same page with the same content, and the same of the file's size. Their
-/// checksums differ, since each goes on from the one before.
-pub(in crate::sqlite) fn repeats(frame: &[u8], other: &[u8]) -> bool {
+/// Whether two frames have the same page number, page content and file size. Their checksums are not compared, since
+/// each continues from the frame before.
+pub(in crate::sqlite) fn is_repeat(frame: &[u8], other: &[u8]) -> bool {
     frame.len() > FRAME_HEADER
         && frame.get(..8) == other.get(..8)
         && frame.get(FRAME_HEADER..) == other.get(FRAME_HEADER..)
 }
 
-fn number_at(content: &[u8], at: usize) -> Option<u32> {
+fn u32_at(content: &[u8], at: usize) -> Option<u32> {
     content.get(at..at + 4).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes)
 }
 
@@ -150,9 +151,9 @@ mod tests {
         let header = Header::read(&log[..HEADER]).unwrap();
         assert_eq!(WalContent::read(&log).unwrap().salt, header.salt);
         for frame in 1..=frames {
-            assert_eq!(Salt::of_frame(&log[header.start_of(frame) as usize..]), Some(header.salt), "frame {frame}");
+            assert_eq!(Salt::from_frame(&log[header.offset_of(frame) as usize..]), Some(header.salt), "frame {frame}");
         }
-        assert_eq!(header.start_of(frames + 1), log.len() as u64);
+        assert_eq!(header.offset_of(frames + 1), log.len() as u64);
     }
 
     #[test]

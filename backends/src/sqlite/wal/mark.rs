@@ -1,10 +1,10 @@
-//! The mark: how much of the write-ahead log a checkpoint has begun to merge into the file.
+//! The *mark* is a small file that records how much of the write-ahead log a checkpoint has begun to merge into the store.
 //!
 //! SQLite reads a log up to the first wrong checksum, so that a commit torn by a power cut does not count. A flipped
 //! bit in the middle ends the log as well. An opening would then lay the log's old pages over newer ones of the file: a
 //! mixture that never existed, with completed rows missing. So a checkpoint first records, durably, how many frames of
-//! which log it takes, and an opening refuses that log if it is shorter. Behind the mark, a flipped bit looks like a
-//! torn commit; what is lost there is whole commits from the end.
+//! which log it merges, and an opening refuses that log if it is shorter. Beyond the mark, a flipped bit looks like a
+//! torn commit, and only whole commits at the end are lost.
 //!
 //! A mark that is itself torn or damaged is ignored: then the log is read as SQLite reads it.
 
@@ -24,7 +24,7 @@ use crate::sqlite::files::Files;
 /// What a mark begins with.
 const MAGIC: &[u8; 8] = b"dacapo-m";
 
-/// Magic, salt, frames, whether they are all in the file, checksum.
+/// Eight bytes each for the magic, the salt, the number of frames, whether all are merged, and the checksum.
 const LENGTH: usize = 40;
 
 /// The mark of a store.
@@ -35,19 +35,19 @@ pub(in crate::sqlite) struct Mark {
     path: PathBuf,
 }
 
-/// What a mark says.
+/// The content of a mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct TakenFrames {
-    /// Which log.
+struct MergedFrames {
+    /// Identifies the log.
     salt: Salt,
-    /// So many of its frames may be in the file.
+    /// Up to this many of the log's frames may be in the file.
     frames: u64,
-    /// All of them are, and SQLite may begin the log anew.
-    all: bool,
+    /// All of them are in the file, and SQLite may reset the log.
+    is_done: bool,
 }
 
 impl Mark {
-    pub(in crate::sqlite) fn of(store: &Path, files: Arc<dyn Files>) -> Self {
+    pub(in crate::sqlite) fn new(store: &Path, files: Arc<dyn Files>) -> Self {
         Self { files, log: beside(store, "-wal"), path: beside(store, "-mark") }
     }
 
@@ -55,20 +55,20 @@ impl Mark {
         &self.path
     }
 
-    /// Before a checkpoint, of a log with so many frames. The last one may fill up a sector behind a commit, and SQLite
-    /// has not synced that.
+    /// Writes the mark before a checkpoint of a log with this many frames. It syncs the log first: the last frame may be
+    /// padding that fills a sector after a commit, and SQLite has not synced that.
     pub(in crate::sqlite) fn begin(&self, frames: u64) -> Result<OpenCheckpoint<'_>, StoreError> {
         self.files.sync(&self.log).map_err(|error| io_error(&self.log, &error))?;
-        let taken = self.log_with(frames)?;
-        match taken {
-            Some(taken) => self.write(&taken.encode())?,
+        let merged = self.measure_log(frames)?;
+        match merged {
+            Some(merged) => self.write(&merged.encode())?,
             None => self.clear()?,
         }
-        Ok(OpenCheckpoint { mark: self, taken })
+        Ok(OpenCheckpoint { mark: self, merged })
     }
 
-    /// Nothing is expected of the log any more. A mark that says nothing is written again, for that may be in the
-    /// system's cache alone, after a sync that failed.
+    /// Clears the mark, so that nothing is expected of the log. A mark that is already clear is written again, since after
+    /// a failed sync that state may be only in the operating system's cache.
     pub(in crate::sqlite) fn clear(&self) -> Result<(), StoreError> {
         match self.files.read(&self.path) {
             Ok(None) => Ok(()),
@@ -76,57 +76,57 @@ impl Mark {
         }
     }
 
-    /// Refuses a log that has less in it than was taken from it.
+    /// Refuses a log that has fewer valid frames than the mark records.
     pub(in crate::sqlite) fn check(&self, content: &[u8]) -> Result<(), StoreError> {
-        let Some(taken) = self.taken()? else { return Ok(()) };
+        let Some(merged) = self.read_mark()? else { return Ok(()) };
         let frames = match WalContent::read(content) {
-            Some(log) if log.salt == taken.salt => log.frames,
-            // It was begun anew, for all of the former one is in the file.
+            Some(log) if log.salt == merged.salt => log.frames,
+            // The log was reset, so all of the previous one is in the file.
             Some(_) => return Ok(()),
-            // Closed in order, or torn when it was begun anew.
-            None if content.is_empty() || taken.all => return Ok(()),
+            // The store was closed cleanly, or the log was torn while it was reset.
+            None if content.is_empty() || merged.is_done => return Ok(()),
             None => 0,
         };
-        if frames >= taken.frames {
+        if frames >= merged.frames {
             return Ok(());
         }
         Err(StoreError::Damaged(format!(
             "{} is readable up to its frame {frames}, and {} were on the disk, some of which are in the file already; \
              see to the disk, and restore the newest backup",
             self.log.display(),
-            taken.frames
+            merged.frames
         )))
     }
 
-    /// The log as it is now, if it has so many frames. It has not where another process has begun it anew since they
-    /// were counted, and then nothing can be said of it.
+    /// Builds the mark for the current log. Returns `None` if the log does not have this many frames, because another
+    /// process has reset it since they were counted.
     ///
-    /// A frame that only repeats the one before fills up a sector behind a commit, and nothing is lost with it. It is
-    /// not counted: where readers kept the log from being begun anew, what is appended next shares a sector with its
-    /// end, and a power cut may tear that.
-    fn log_with(&self, frames: u64) -> Result<Option<TakenFrames>, StoreError> {
-        let Some(header) = Header::read(&self.log_at(0, log::HEADER)?) else { return Ok(None) };
-        let frame = |number| self.log_at(header.start_of(number), header.frame_size());
+    /// A frame that repeats the one before is padding that fills a sector after a commit, and holds nothing new. It is not
+    /// counted: if readers kept the log from being reset, the next append shares a sector with the log's end, and a power cut
+    /// may tear that sector.
+    fn measure_log(&self, frames: u64) -> Result<Option<MergedFrames>, StoreError> {
+        let Some(header) = Header::read(&self.read_log(0, log::HEADER)?) else { return Ok(None) };
+        let frame = |number| self.read_log(header.offset_of(number), header.frame_size());
         let last = frame(frames)?;
-        if Salt::of_frame(&last) != Some(header.salt) {
+        if Salt::from_frame(&last) != Some(header.salt) {
             return Ok(None);
         }
         let mut counted = frames;
-        while counted > 1 && log::repeats(&last, &frame(counted - 1)?) {
+        while counted > 1 && log::is_repeat(&last, &frame(counted - 1)?) {
             counted -= 1;
         }
-        Ok(Some(TakenFrames { salt: header.salt, frames: counted, all: false }))
+        Ok(Some(MergedFrames { salt: header.salt, frames: counted, is_done: false }))
     }
 
-    fn log_at(&self, at: u64, length: usize) -> Result<Vec<u8>, StoreError> {
+    fn read_log(&self, at: u64, length: usize) -> Result<Vec<u8>, StoreError> {
         let part = self.files.read_at(&self.log, at, length).map_err(|error| io_error(&self.log, &error))?;
         Ok(part.unwrap_or_default())
     }
 
-    /// None where there is no mark, or it does not hold.
-    fn taken(&self) -> Result<Option<TakenFrames>, StoreError> {
+    /// Reads the mark. Returns `None` if there is none, or it is not valid.
+    fn read_mark(&self) -> Result<Option<MergedFrames>, StoreError> {
         let mark = self.files.read(&self.path).map_err(|error| io_error(&self.path, &error))?;
-        Ok(mark.as_deref().and_then(TakenFrames::decode))
+        Ok(mark.as_deref().and_then(MergedFrames::decode))
     }
 
     fn write(&self, content: &[u8; LENGTH]) -> Result<(), StoreError> {
@@ -134,30 +134,30 @@ impl Mark {
     }
 }
 
-/// A checkpoint is under way.
+/// A checkpoint in progress.
 #[derive(Debug)]
 #[must_use = "once all of the log is in the file, that is to be said"]
 pub(in crate::sqlite) struct OpenCheckpoint<'a> {
     mark: &'a Mark,
-    /// None if nothing could be said.
-    taken: Option<TakenFrames>,
+    /// `None` if the log could not be measured.
+    merged: Option<MergedFrames>,
 }
 
 impl OpenCheckpoint<'_> {
-    /// All of the frames are in the file. Of which log they are was read before: by now it may have been begun anew.
+    /// Records that all frames are in the file. It uses the salt that was read before, since the log may have been reset.
     pub(in crate::sqlite) fn end(self) -> Result<(), StoreError> {
-        let Some(taken) = self.taken else { return Ok(()) };
-        self.mark.write(&TakenFrames { all: true, ..taken }.encode())
+        let Some(merged) = self.merged else { return Ok(()) };
+        self.mark.write(&MergedFrames { is_done: true, ..merged }.encode())
     }
 }
 
-impl TakenFrames {
+impl MergedFrames {
     fn encode(self) -> [u8; LENGTH] {
         let mut content = [0; LENGTH];
         content[..8].copy_from_slice(MAGIC);
         content[8..16].copy_from_slice(&self.salt.0);
         content[16..24].copy_from_slice(&self.frames.to_le_bytes());
-        content[24..32].copy_from_slice(&u64::from(self.all).to_le_bytes());
+        content[24..32].copy_from_slice(&u64::from(self.is_done).to_le_bytes());
         let sum = checksum(&content[..32]);
         content[32..].copy_from_slice(&sum.to_le_bytes());
         content
@@ -166,11 +166,11 @@ impl TakenFrames {
     fn decode(content: &[u8]) -> Option<Self> {
         let (fields, _) = content.as_chunks::<8>();
         let [magic, salt, frames, all, sum, ..] = *fields else { return None };
-        let is_whole = magic == *MAGIC && u64::from_le_bytes(sum) == checksum(content.get(..32)?);
-        is_whole.then(|| Self {
+        let is_valid = magic == *MAGIC && u64::from_le_bytes(sum) == checksum(content.get(..32)?);
+        is_valid.then(|| Self {
             salt: Salt(salt),
             frames: u64::from_le_bytes(frames),
-            all: u64::from_le_bytes(all) != 0,
+            is_done: u64::from_le_bytes(all) != 0,
         })
     }
 }
@@ -193,28 +193,28 @@ mod tests {
         connection.execute_batch("PRAGMA journal_mode = wal; PRAGMA synchronous = full; CREATE TABLE a (b)").unwrap();
         let content = fs::read(beside(&store, "-wal")).unwrap();
         let (header, frames) = (Header::read(&content).unwrap(), WalContent::read(&content).unwrap().frames);
-        let frame = |number| &content[header.start_of(number) as usize..][..header.frame_size()];
-        let commit = (1..=frames).find(|number| log::repeats(frame(frames), frame(*number))).unwrap();
+        let frame = |number| &content[header.offset_of(number) as usize..][..header.frame_size()];
+        let commit = (1..=frames).find(|number| log::is_repeat(frame(frames), frame(*number))).unwrap();
         assert!(commit < frames, "the log ends with padding");
 
-        let mark = Mark::of(&store, Arc::new(SystemFiles));
+        let mark = Mark::new(&store, Arc::new(SystemFiles));
         drop(mark.begin(frames).unwrap());
-        let torn_in = |number| mark.check(&content[..header.start_of(number) as usize + 100]);
+        let torn_in = |number| mark.check(&content[..header.offset_of(number) as usize + 100]);
         assert_eq!(torn_in(commit + 1), Ok(()));
         assert!(matches!(torn_in(commit), Err(StoreError::Damaged(_))));
     }
 
     #[test]
     fn marks_never_change_since_they_stand_in_files() {
-        let taken = TakenFrames { salt: Salt([1, 2, 3, 4, 5, 6, 7, 8]), frames: 300, all: true };
+        let taken = MergedFrames { salt: Salt([1, 2, 3, 4, 5, 6, 7, 8]), frames: 300, is_done: true };
         let mut bytes = b"dacapo-m".to_vec();
         bytes.extend_from_slice(&[1, 2, 3, 4, 5, 6, 7, 8]);
         bytes.extend_from_slice(&300_u64.to_le_bytes());
         bytes.extend_from_slice(&1_u64.to_le_bytes());
         bytes.extend_from_slice(&12_866_618_436_086_157_688_u64.to_le_bytes());
         assert_eq!(taken.encode()[..], bytes);
-        assert_eq!(TakenFrames::decode(&bytes), Some(taken));
+        assert_eq!(MergedFrames::decode(&bytes), Some(taken));
         bytes[20] ^= 1;
-        assert_eq!(TakenFrames::decode(&bytes), None);
+        assert_eq!(MergedFrames::decode(&bytes), None);
     }
 }

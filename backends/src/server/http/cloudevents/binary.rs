@@ -21,7 +21,7 @@ pub(super) fn of_binary(headers: &HeaderMap, body: &[u8]) -> Result<CloudEvent, 
     let content_type = headers.get(header::CONTENT_TYPE).map(|value| text_of(value.as_bytes()));
     let content_type = content_type.filter(|content_type| !content_type.is_empty());
     let (data, form) = payload::of_body(content_type.as_deref(), body)?;
-    // Only the header says what the body is.
+    // Only the `Content-Type` header says what the body is.
     texts.remove("datacontenttype");
     texts.extend(content_type.map(|content_type| ("datacontenttype".to_owned(), content_type)));
     Ok(CloudEvent { texts, data, form })
@@ -43,8 +43,7 @@ pub(in crate::server::http) fn to_binary(event: &Event) -> (HeaderMap, Vec<u8>) 
     (headers, payload::body(event, outgoing.form, content_type))
 }
 
-/// Headers should be ASCII. Programs that do not encode others write UTF-8, or what HTTP once meant by such bytes:
-/// Latin-1.
+/// Decodes a header's value, which should be ASCII. Some programs send raw UTF-8, or Latin-1 as HTTP once specified.
 fn text_of(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
@@ -52,23 +51,21 @@ fn text_of(bytes: &[u8]) -> String {
     }
 }
 
-/// What a header's value cannot hold as it is: space, double quote, percent and whatever is no visible ASCII.
+/// The characters that a header's value must escape: space, double quote, percent, and all but visible ASCII.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
 
 fn encoded(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// The text that a header's value stands for: a quoted one is taken out of its quotes first, and a percent sign without
-/// two digits stands for itself.
+/// Unquotes and percent-decodes a header's value. A percent sign without two hex digits stands for itself.
 fn decoded(value: &str) -> Result<String, CloudEventError> {
     let unquoted = unquoted(value);
     let decoded = percent_decode_str(unquoted.as_deref().unwrap_or(value)).decode_utf8();
     decoded.map(Into::into).map_err(|_| CloudEventError::NoCloudEvent(format!("{value:?} is not UTF-8")))
 }
 
-/// What a quoted string of HTTP says, where a backslash takes the next character as it is; none if it is no such
-/// string.
+/// Parses an HTTP quoted string, in which a backslash escapes the next character. `None` if `value` is not one.
 fn unquoted(value: &str) -> Option<String> {
     let inner = value.strip_prefix('"')?.strip_suffix('"')?;
     let (mut text, mut letters) = (String::with_capacity(inner.len()), inner.chars());

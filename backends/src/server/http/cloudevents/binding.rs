@@ -18,7 +18,7 @@ pub fn binary(event: &Event) -> (BTreeMap<String, String>, Option<Vec<u8>>) {
     (outgoing.attributes, body)
 }
 
-/// The member that bears a body in structured mode, with its JSON.
+/// The name and JSON value of the member that carries a body in structured mode.
 pub fn data_member(content_type: Option<&str>, body: Option<&[u8]>) -> Option<(&'static str, Data)> {
     let (data, form) = payload::of_any(content_type, body);
     payload::member(&data, form, content_type)
@@ -36,7 +36,7 @@ pub fn extension(event: &Event, name: &str) -> Option<String> {
     plain.or_else(|| Extras::of(&event.attributes).0.get(name).map(str::to_owned))
 }
 
-/// Whether a log can have the CloudEvent of this source and id under the id `logged`.
+/// Whether `logged` is an id that the CloudEvent with this source and id may have in a log.
 pub fn is_logged_as(source: &str, id: &str, logged: &str) -> bool {
     id == logged || super::ids::derived(source, id).is_ok_and(|derived| derived.as_str() == logged)
 }

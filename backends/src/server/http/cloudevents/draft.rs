@@ -1,5 +1,5 @@
-//! A CloudEvent as an event to be published, except for what only the log can tell: whether its id is free, and where
-//! its cause is.
+//! Converts a CloudEvent to a *draft*: an event that is ready to be published, except for what depends on the log,
+//! namely whether its id is free, and where its cause is.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use crate::server::http::wall_time;
 /// The attribute that names a cause which is not in this log.
 pub(super) const OUTSIDE: &str = "outsidecause";
 
-/// A CloudEvent as it came: its attributes as texts, its data as the log keeps it.
+/// A received CloudEvent: its attributes as text, and its data as the log stores it.
 #[derive(Debug)]
 pub(super) struct CloudEvent {
     pub(super) texts: BTreeMap<String, String>,
@@ -29,28 +29,28 @@ pub(super) struct CloudEvent {
     pub(super) form: Form,
 }
 
-/// See the module.
+/// A CloudEvent that is ready to be published once its id and cause are resolved.
 #[derive(Debug, Clone)]
 pub(in crate::server::http) struct Draft {
-    /// Its `id` and `source`, which name it together.
+    /// Its `id` and `source`, which identify it together.
     pub(super) id: String,
     pub(super) source: String,
     /// Its `causationid`.
     pub(super) cause: Option<String>,
-    /// All but id, causation and attributes.
+    /// All fields of the event but id, causation and attributes.
     event: NewEvent,
     extensions: BTreeMap<String, String>,
     extras: Extras,
 }
 
-/// What the log says about a draft.
+/// A draft's id and cause, as resolved against the log.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
-    /// What it is called there.
+pub(super) struct Resolution {
+    /// Its id in the log.
     pub(super) id: EventId,
-    /// Its cause, if that is there.
+    /// Its cause, if that is in the log.
     pub(super) causation: Option<EventId>,
-    /// If it is there already, how its source is written.
+    /// If the event is in the log already, the spelling of its source there.
     pub(super) source: Option<Source>,
 }
 
@@ -63,15 +63,15 @@ impl CloudEvent {
             }
             None => return Err(CloudEventError::NoCloudEvent("specversion is missing; send 1.0".to_owned())),
         }
-        let (id, source, event_type) = (self.demand("id")?, self.demand("source")?, self.demand("type")?);
-        // None of these may be empty, so that an empty one is how some programs write that there is none.
+        let (id, source, event_type) = (self.require("id")?, self.require("source")?, self.require("type")?);
+        // These may not be empty, but some programs write an empty value for "absent".
         for name in ["datacontenttype", "dataschema", "time"] {
             if self.texts.get(name).is_some_and(String::is_empty) {
                 self.texts.remove(name);
             }
         }
         let mut extras = Extras { form: self.form, ..Extras::default() };
-        self.leave_to_the_bus(&mut extras);
+        self.strip_bus_attributes(&mut extras);
         let (partition, subject) = (self.take("partitionkey"), self.take("subject"));
         let key = ids::name_of(partition.as_ref().or(subject.as_ref()).unwrap_or(&source));
         if let Some(partition) = partition.filter(|partition| *partition != key) {
@@ -103,7 +103,7 @@ impl CloudEvent {
             short
         };
         let event = NewEvent {
-            // Its place in the log decides.
+            // Provisional. `Draft::event` sets the final id.
             id: ids::derived(&source, &id).map_err(misnamed)?,
             event_type: name(event_type)?,
             source: Some(name(abridged("source", &source))?),
@@ -115,14 +115,14 @@ impl CloudEvent {
             attributes: Attributes::default(),
         };
         let draft = Draft { id, source, cause, event, extensions: self.texts, extras };
-        // Whatever its place is, it can be written down.
+        // Fail early if the event cannot be built. That does not depend on how it is resolved.
         draft.alone()?;
         Ok(draft)
     }
 
-    /// Takes out what buses say of an event. What a bus of ours has set it says with a `keyversion` beside it, and it
-    /// names what the event had brought under such a name: that stays, as does what came from elsewhere.
-    fn leave_to_the_bus(&mut self, extras: &mut Extras) {
+    /// Removes the attributes that a Dacapo bus adds. An event that has passed through one has a `keyversion`, and a list
+    /// of the attributes that the event itself had under those names. Those are kept, as are those of other senders.
+    fn strip_bus_attributes(&mut self, extras: &mut Extras) {
         let is_passed_on = self.take("keyversion").is_some();
         let brought = self.take(own::KEPT).unwrap_or_default();
         for name in own::ALWAYS {
@@ -142,23 +142,23 @@ impl CloudEvent {
         }
     }
 
-    /// An attribute that is there and not empty.
+    /// Removes an attribute, and returns it unless it is empty.
     fn take(&mut self, name: &str) -> Option<String> {
         self.texts.remove(name).filter(|text| !text.is_empty())
     }
 
-    fn demand(&mut self, name: &str) -> Result<String, CloudEventError> {
+    fn require(&mut self, name: &str) -> Result<String, CloudEventError> {
         self.take(name).ok_or_else(|| CloudEventError::NoCloudEvent(format!("{name} is missing or empty")))
     }
 }
 
 impl Draft {
-    /// Whether the log's event is this one: it is shown under the same id and source.
+    /// Whether the log's event is this one: it has the same id and source as a CloudEvent.
     pub(super) fn is(&self, event: &Event) -> bool {
         is_named(event, &self.source, &self.id)
     }
 
-    /// Its own id, if that can be one in the log.
+    /// Its own id, if that is a valid event id.
     pub(super) fn own_id(&self) -> Option<EventId> {
         EventId::new(self.id.as_str()).ok()
     }
@@ -172,7 +172,7 @@ impl Draft {
         self.event.correlation.as_ref()
     }
 
-    /// Puts it into the trace of its request, if it names none.
+    /// Adds the request's trace attributes, unless the event names a trace of its own.
     pub(in crate::server::http) fn in_trace(&mut self, trace: &Attributes) {
         if self.extensions.contains_key(TRACEPARENT) {
             return;
@@ -184,9 +184,9 @@ impl Draft {
         }
     }
 
-    /// The event for its place in the log.
-    pub(super) fn event(&self, place: Place) -> Result<NewEvent, CloudEventError> {
-        let Place { id, causation, source } = place;
+    /// Builds the event with its resolved id and cause.
+    pub(super) fn event(&self, resolved: Resolution) -> Result<NewEvent, CloudEventError> {
+        let Resolution { id, causation, source } = resolved;
         let (mut extensions, mut extras) = (self.extensions.clone(), self.extras.clone());
         if id.as_str() != self.id {
             extras.keep("id", &self.id);
@@ -205,22 +205,22 @@ impl Draft {
         Ok(NewEvent { id, causation, source, attributes, ..self.event.clone() })
     }
 
-    /// The event as an empty log would have it, but that its cause is there.
+    /// Builds the event without consulting a log, assuming that its id is free and its cause exists.
     pub(in crate::server::http) fn alone(&self) -> Result<NewEvent, CloudEventError> {
         let causation = self.cause.as_ref().and_then(|cause| EventId::new(cause.as_str()).ok());
-        self.event(Place { id: self.own_id().unwrap_or_else(|| self.derived_id()), causation, source: None })
+        self.event(Resolution { id: self.own_id().unwrap_or_else(|| self.derived_id()), causation, source: None })
     }
 }
 
-/// Whether the log's event is shown under this source and id. Before sources went out as they came, they were shown
-/// percent-encoded, and a client that read one then may send it again.
+/// Whether the log's event has this source and id as a CloudEvent. Older releases showed sources percent-encoded,
+/// and a client that read one from them may send it again in that form.
 pub(super) fn is_named(event: &Event, source: &str, id: &str) -> bool {
     let (extras, _) = Extras::of(&event.attributes);
     let own = extras.get("source").unwrap_or(event.source.as_str());
     extras.get("id").unwrap_or(event.id.as_str()) == id && (own == source || outgoing::uri_reference(own) == source)
 }
 
-/// Any time of RFC 3339. The log's own begin in 1970; the calendar repeats itself after 400 years.
+/// Whether the text is an RFC 3339 time. The log's times begin in 1970, so other years are shifted by 400-year cycles.
 pub(super) fn is_time(text: &str) -> bool {
     let later = || {
         let (year, rest) = text.split_at_checked(4)?;

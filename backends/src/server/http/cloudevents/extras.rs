@@ -1,7 +1,7 @@
-//! What a CloudEvent has and an event of the log has no field for.
+//! Stores the parts of a CloudEvent for which an event of the log has no field.
 //!
-//! It is a JSON object in the attribute `cloudevent`: names with their values, `null` for those without, and under
-//! `data` the [`Form`] of its data. Most events need none, and then there is no such attribute.
+//! They form a JSON object in the attribute `cloudevent`: names with their values, `null` for absent ones, and under
+//! `data` the [`Form`] of its data. Most events need no extras, and then there is no such attribute.
 //!
 //! Released versions of Dacapo take at most 16 attributes, with names of 20 letters and values of 1,024 bytes; an
 //! instance or a store of such a version could not read an event with others. So extensions beyond that go into the
@@ -14,47 +14,47 @@ use dacapo_core::attributes::{AttributeError, Attributes, TRACEPARENT};
 
 use super::payload::Form;
 
-/// The attribute, and the beginning of those that hold the other pieces: `cloudevent2`, `cloudevent3`, …
+/// The attribute's name, and the prefix of those that hold further pieces: `cloudevent2`, `cloudevent3`, …
 const NAME: &str = "cloudevent";
-/// Under which name the form of the data stands.
+/// The member that holds the form of the data.
 const DATA: &str = "data";
 
-/// What released versions take.
+/// The limits on attributes in released versions.
 const RELEASED_MAX: usize = 16;
 const RELEASED_NAME_BYTES_MAX: usize = 20;
 pub(super) const RELEASED_VALUE_BYTES_MAX: usize = 1_024;
-/// What they do not count.
+/// The attributes that do not count towards `RELEASED_MAX`.
 const UNCOUNTED: [&str; 3] = ["datacontenttype", "time", TRACEPARENT];
 
-/// See the module.
+/// The parts of one CloudEvent that need storing in the attribute `cloudevent`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Extras {
-    /// By name; none for what came without.
+    /// The values by name. `None` records that the CloudEvent lacked an attribute.
     pub(super) members: BTreeMap<String, Option<String>>,
     pub(super) form: Form,
 }
 
 impl Extras {
-    /// Keeps what came under a name.
+    /// Stores the value of an attribute.
     pub(super) fn keep(&mut self, name: &str, text: impl Into<String>) {
         self.members.insert(name.to_owned(), Some(text.into()));
     }
 
-    /// Keeps that nothing came under a name.
+    /// Records that an attribute was absent.
     pub(super) fn keep_absence(&mut self, name: &str) {
         self.members.insert(name.to_owned(), None);
     }
 
-    /// What came under a name, if it was kept.
+    /// The stored value of an attribute.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.members.get(name)?.as_deref()
     }
 
-    /// An event's attributes: these, and what is kept.
+    /// Builds an event's attributes from `extensions` and these extras, within the released limits if possible.
     pub(super) fn with(mut self, extensions: BTreeMap<String, String>) -> Result<Attributes, AttributeError> {
         let (mut counted, mut plain, mut beyond) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for (name, value) in extensions {
-            if is_own(&name) || value.chars().any(char::is_control) || is_taken(&name) {
+            if is_piece_name(&name) || value.chars().any(char::is_control) || is_taken(&name) {
                 self.members.insert(name, Some(value));
             } else if name.len() > RELEASED_NAME_BYTES_MAX || value.len() > RELEASED_VALUE_BYTES_MAX {
                 beyond.insert(name, value);
@@ -65,13 +65,13 @@ impl Extras {
             }
         }
         let (mut packed, mut left) = (self.clone(), counted.clone());
-        packed.take(beyond.clone());
+        packed.absorb(beyond.clone());
         while left.len() > RELEASED_MAX {
-            packed.take(left.pop_last());
+            packed.absorb(left.pop_last());
         }
         let mut pieces = packed.pieces();
         while left.len() + pieces.len() > RELEASED_MAX && !left.is_empty() {
-            packed.take(left.pop_last());
+            packed.absorb(left.pop_last());
             pieces = packed.pieces();
         }
         if pieces.len() > RELEASED_MAX {
@@ -84,11 +84,11 @@ impl Extras {
         Attributes::of(plain)
     }
 
-    fn take(&mut self, extensions: impl IntoIterator<Item = (String, String)>) {
+    fn absorb(&mut self, extensions: impl IntoIterator<Item = (String, String)>) {
         self.members.extend(extensions.into_iter().map(|(name, value)| (name, Some(value))));
     }
 
-    /// The attributes that hold it.
+    /// Encodes the extras as JSON, split into attributes.
     fn pieces(&self) -> BTreeMap<String, String> {
         let mut members: BTreeMap<&str, Option<&str>> =
             self.members.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
@@ -102,7 +102,7 @@ impl Extras {
         // Attributes have no control characters, and JSON escapes only some of them.
         let text = json.chars().fold(String::with_capacity(json.len()), |mut text, character| {
             if character.is_control() {
-                // Writing to a text cannot fail.
+                // Writing to a `String` cannot fail.
                 let _ = write!(text, "\\u{:04x}", u32::from(character));
             } else {
                 text.push(character);
@@ -111,24 +111,24 @@ impl Extras {
         });
         let (mut pieces, mut rest) = (BTreeMap::new(), text.as_str());
         while !rest.is_empty() {
-            let (piece, after) = rest.split_at(super::beginning(rest, RELEASED_VALUE_BYTES_MAX).len());
-            pieces.insert(name_of(pieces.len()), piece.to_owned());
+            let (piece, after) = rest.split_at(super::truncate(rest, RELEASED_VALUE_BYTES_MAX).len());
+            pieces.insert(piece_name(pieces.len()), piece.to_owned());
             rest = after;
         }
         pieces
     }
 
-    /// What an event's attributes keep, and the others.
+    /// Splits an event's attributes into its extras and the others.
     pub(super) fn of(attributes: &Attributes) -> (Self, BTreeMap<&str, &str>) {
         let all: BTreeMap<&str, &str> = attributes.iter().collect();
-        let pieces: Vec<&str> = (0..).map_while(|index| all.get(name_of(index).as_str()).copied()).collect();
+        let pieces: Vec<&str> = (0..).map_while(|index| all.get(piece_name(index).as_str()).copied()).collect();
         let Some(extras) = read(&pieces.concat()) else { return (Self::default(), all) };
-        let is_piece = |name: &str| (0..pieces.len()).any(|index| name == name_of(index));
+        let is_piece = |name: &str| (0..pieces.len()).any(|index| name == piece_name(index));
         (extras, all.into_iter().filter(|(name, _)| !is_piece(name)).collect())
     }
 }
 
-/// Events that were not published as CloudEvents may have an attribute of that name too; it is then one like any other.
+/// Parses extras. Events that were not published as CloudEvents may have an unrelated `cloudevent`, which gives `None`.
 fn read(text: &str) -> Option<Extras> {
     let mut members: BTreeMap<String, Option<String>> = serde_json::from_str(text).ok()?;
     let form = match members.remove(DATA) {
@@ -141,11 +141,11 @@ fn read(text: &str) -> Option<Extras> {
     members.keys().all(|name| letters(name) && !is_fixed(name)).then_some(Extras { members, form })
 }
 
-fn name_of(piece: usize) -> String {
+fn piece_name(piece: usize) -> String {
     if piece == 0 { NAME.to_owned() } else { format!("{NAME}{}", piece + 1) }
 }
 
-fn is_own(name: &str) -> bool {
+fn is_piece_name(name: &str) -> bool {
     let number = name.strip_prefix(NAME);
     number.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
 }

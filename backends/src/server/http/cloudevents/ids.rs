@@ -1,4 +1,4 @@
-//! Ids of CloudEvents in the log, where names are shorter and ids are unique by themselves.
+//! Maps the ids of CloudEvents to ids in the log, which are shorter and must be unique without their source.
 //!
 //! A CloudEvent is identified by `source` and `id` together. In the log it has its `id`, unless an event of another
 //! source has it already: then it gets one that is derived from both. These functions must never change: with another
@@ -35,10 +35,10 @@ fn abridged(text: &str, parts: &[&str]) -> String {
         digest.update(part);
     }
     let room = NAME_BYTES_MAX - 1 - 2 * DIGEST_BYTES;
-    let mut name = super::beginning(text, room).to_owned();
+    let mut name = super::truncate(text, room).to_owned();
     name.push('~');
     for byte in &digest.finalize()[..DIGEST_BYTES] {
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(name, "{byte:02x}");
     }
     name

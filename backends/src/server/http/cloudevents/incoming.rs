@@ -13,16 +13,16 @@ use super::{
     payload::{self, Form},
 };
 
-/// Why a CloudEvent cannot be taken.
+/// Why a CloudEvent cannot be accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(in crate::server::http) enum CloudEventError {
-    /// It is no CloudEvent.
+    /// It is not a valid CloudEvent.
     #[error("this is not a CloudEvent: {0}")]
     NoCloudEvent(String),
-    /// It is one, but not for this bus.
+    /// It is valid, but has an attribute that this bus cannot accept.
     #[error("this CloudEvent cannot be published: {0}")]
     Attribute(String),
-    /// It comes in a format that is not spoken here.
+    /// It comes in an unsupported format.
     #[error("this format of CloudEvents cannot be read: {0}")]
     Data(String),
 }
@@ -39,19 +39,19 @@ impl CloudEventError {
     }
 }
 
-/// How a request speaks CloudEvents.
+/// The `CloudEvents` content mode of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::server::http) enum Incoming {
     /// Attributes as headers, data as the body.
     Binary,
     /// One event as JSON.
     Structured,
-    /// Several.
+    /// A JSON array of events.
     Batch,
 }
 
 impl Incoming {
-    /// The mode of a request; none if it speaks the bus's own JSON.
+    /// The mode of a request. `None` if it uses the bus's own JSON.
     pub(in crate::server::http) fn of(headers: &HeaderMap) -> Result<Option<Self>, CloudEventError> {
         let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let essence = essence(content_type);
@@ -83,7 +83,7 @@ impl Incoming {
     }
 }
 
-/// One event in structured mode.
+/// Parses one event in structured mode.
 pub(super) fn of_text(text: &str) -> Result<Draft, CloudEventError> {
     of_json(serde_json::from_str(text).map_err(|error| CloudEventError::NoCloudEvent(error.to_string()))?)
 }
@@ -96,7 +96,7 @@ fn of_json(mut members: BTreeMap<String, Box<RawValue>>) -> Result<Draft, CloudE
         match value.get().as_bytes() {
             b"null" => {}
             [b'"', ..] => drop(texts.insert(name, text_of(&value)?)),
-            // Numbers and truth values are attributes as well, and have a canonical text.
+            // Numbers and booleans are valid attributes too, and have a canonical text. Objects and arrays are not.
             [b'{' | b'[', ..] => {
                 return Err(CloudEventError::NoCloudEvent(format!("the attribute {name} is an object or an array")));
             }

@@ -2,15 +2,15 @@
 //!
 //! | CloudEvents | an event's |
 //! |---|---|
-//! | `id`, `type`, `source` | id, type, source; the id of another source's event makes way ([`ids`]) |
+//! | `id`, `type`, `source` | id, type, source; a derived id if another source's event has this one ([`ids`]) |
 //! | `partitionkey`, else `subject`, else `source` | key |
 //! | `correlationid`, `causationid`, `expectedversion` | correlation, causation, expectation |
 //! | `keyversion`, `sequence`, `recordedtime` | version, position, time: the bus's own, where the event brought none |
 //! | `data`, `data_base64` | data ([`payload`]) |
 //! | `time`, `datacontenttype`, `dataschema`, `traceparent`, any other | an attribute of that name |
 //!
-//! What came in goes out as it came. Where an event has no field for it, or the field holds something else, it is kept
-//! beside ([`extras`]).
+//! A CloudEvent is returned exactly as it was published. What an event has no field for, or what differs from its field,
+//! is stored in an attribute ([`extras`]).
 
 mod binary;
 pub mod binding;
@@ -41,18 +41,18 @@ pub(super) const STRUCTURED: &str = "application/cloudevents+json";
 /// The media type of several.
 pub(super) const BATCH: &str = "application/cloudevents-batch+json";
 
-/// The format that `Accept` asks for; none: the bus's own JSON.
+/// The `CloudEvents` format that `Accept` asks for. `None` means the bus's own JSON.
 pub(super) fn accepted(headers: &HeaderMap) -> Option<&'static str> {
-    Accept::of(headers).asked(&[BATCH, STRUCTURED])
+    Accept::of(headers).best_of(&[BATCH, STRUCTURED])
 }
 
-/// What an event is called in the log if its id was that of another source's event already.
-pub(super) fn id_beside_another(source: &str, id: &str) -> Option<EventId> {
+/// The id that an event has in the log if another source's event already had its own id.
+pub(super) fn derived_id(source: &str, id: &str) -> Option<EventId> {
     ids::derived(source, id).ok()
 }
 
-/// As much of a text as fits into so many bytes.
-fn beginning(text: &str, bytes_max: usize) -> &str {
+/// The longest prefix of `text` that fits into `bytes_max` bytes.
+fn truncate(text: &str, bytes_max: usize) -> &str {
     let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or_default()]
 }

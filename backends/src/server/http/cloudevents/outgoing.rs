@@ -1,4 +1,4 @@
-//! From events in the log to CloudEvents.
+//! Converts events of the log to CloudEvents.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,19 +12,19 @@ use super::{
 };
 use crate::server::http::wall_time;
 
-/// Names under which the bus says what it knows of an event.
+/// The attributes in which the bus adds what it knows about an event.
 pub(super) mod own {
     /// The event's id in this log.
     pub(in super::super) const ID: &str = "dacapoid";
-    /// Its place in it.
+    /// Its position in this log.
     pub(in super::super) const POSITION: &str = "dacapoposition";
     /// When it was accepted.
     pub(in super::super) const TIME: &str = "dacapotime";
-    /// These stand there always.
+    /// The bus always sets these.
     pub(in super::super) const ALWAYS: [&str; 3] = [ID, POSITION, TIME];
-    /// These say the same, unless the event brought something else under these names.
+    /// The bus sets these to the time and the position, unless the event was published with values of its own.
     pub(in super::super) const PERHAPS: [&str; 2] = ["recordedtime", "sequence"];
-    /// Which of those it did, separated by spaces. Another bus can then tell what is the event's.
+    /// Lists those of `PERHAPS` that the event was published with, separated by spaces, so that another bus can keep them.
     pub(in super::super) const KEPT: &str = "dacapokept";
 }
 
@@ -32,7 +32,7 @@ pub(super) mod own {
 pub(super) struct OutgoingEvent {
     /// All its attributes.
     pub(super) attributes: BTreeMap<String, String>,
-    /// What its data was when it came.
+    /// The form in which its data was published.
     pub(super) form: Form,
 }
 
@@ -90,15 +90,15 @@ impl OutgoingEvent {
     }
 }
 
-/// A time as RFC 3339 writes it: readers refuse an event with any other, and the batch around it. In the log it may be
-/// a number, such as the bus's own times are, or if it came as a plain attribute, no time at all.
+/// Converts a time to RFC 3339, since readers refuse an event with any other, and the batch around it. In the log it may
+/// be a number, as the bus's own times are. If it came as a plain attribute, it may not be a time at all.
 fn readable_time(time: &str) -> Option<String> {
     let is_number = time.bytes().all(|byte| byte.is_ascii_digit());
     let written = if is_number { wall_time::show(wall_time::parse(time)?) } else { time.to_owned() };
     is_time(&written).then_some(written)
 }
 
-/// An event in structured mode. JSON data is the text that it came as.
+/// Encodes an event in structured mode. JSON data keeps the exact text with which it was published.
 pub fn structured(event: &Event) -> String {
     let outgoing = OutgoingEvent::of(event);
     let data = payload::member(&event.data, outgoing.form, outgoing.content_type());

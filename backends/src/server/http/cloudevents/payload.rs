@@ -1,4 +1,4 @@
-//! The data of CloudEvents, which may be any bytes, as the data of events, which is JSON.
+//! Converts between the data of CloudEvents, which may be any bytes, and the data of events, which is JSON.
 //!
 //! | what came | data in the log |
 //! |---|---|
@@ -7,7 +7,7 @@
 //! | other bytes | a JSON string, in base64 |
 //! | nothing | `null` |
 //!
-//! [`Form`] says which it was where the log's data does not tell.
+//! [`Form`] records which case it was, where the log's data alone does not show that.
 
 use base64::{
     Engine as _, alphabet,
@@ -23,7 +23,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// What data was when it came.
+/// The form in which data was published.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Form {
     /// As it stands in the log: JSON, or text.
@@ -31,7 +31,7 @@ pub(super) enum Form {
     Plain,
     /// There was none.
     Absent,
-    /// No bytes of some type that is not JSON.
+    /// Zero bytes, of a type that is not JSON.
     Empty,
     /// Bytes, which happen to be UTF-8; the log has them as text.
     Bytes,
@@ -42,7 +42,7 @@ pub(super) enum Form {
 impl Form {
     const ALL: [Self; 5] = [Self::Plain, Self::Absent, Self::Empty, Self::Bytes, Self::Base64];
 
-    /// The word for it in a store.
+    /// The form's name in a store.
     pub(super) const fn word(self) -> &'static str {
         match self {
             Self::Plain => "plain",
@@ -63,7 +63,7 @@ pub(super) fn of_body(content_type: Option<&str>, body: &[u8]) -> Result<(Data, 
     let is_text = content_type.is_some_and(is_text);
     match content_type {
         None if body.is_empty() => Ok((Data::null(), Form::Absent)),
-        // JSON is what it is without a type, and bytes cannot be.
+        // Without a type the data is JSON, unless it is not even UTF-8.
         None if std::str::from_utf8(body).is_err() => Ok(of_bytes(body, false)),
         None => of_json(body),
         Some(content_type) if is_json(content_type) => {
@@ -78,18 +78,18 @@ pub(super) fn of_body(content_type: Option<&str>, body: &[u8]) -> Result<(Data, 
     }
 }
 
-/// Data that is never refused: what is no JSON keeps its bytes, whatever its type says.
+/// Like `of_body`, but never fails: data that is not JSON keeps its bytes, whatever its type says.
 pub(super) fn of_any(content_type: Option<&str>, body: Option<&[u8]>) -> (Data, Form) {
     let Some(body) = body else { return (Data::null(), Form::Absent) };
     if body.is_empty() {
         return (Data::null(), Form::Empty);
     }
-    // Short binary values may read as a number between blanks, which JSON would lose.
-    let is_meant = |data: &Data| {
+    // Short binary values may parse as a number between blanks, and JSON would lose those blanks.
+    let is_lossless = |data: &Data| {
         content_type.is_some() || data.as_str().len() == body.len() || data.as_str().starts_with(['{', '['])
     };
     match content_type.is_none_or(is_json).then(|| of_json(body)) {
-        Some(Ok((data, form))) if is_meant(&data) => (data, form),
+        Some(Ok((data, form))) if is_lossless(&data) => (data, form),
         Some(_) => of_bytes(body, false),
         None => of_bytes(body, content_type.is_some_and(is_text)),
     }
@@ -121,7 +121,7 @@ fn of_bytes(bytes: &[u8], is_text: bool) -> (Data, Form) {
     }
 }
 
-/// The member of an event in structured mode that bears its data, and its JSON; none if it has none.
+/// The name and JSON value of the member that carries the data in structured mode. `None` if there is no data.
 pub(super) fn member(data: &Data, form: Form, content_type: Option<&str>) -> Option<(&'static str, Data)> {
     match form {
         Form::Plain => Some(("data", data.clone())),
@@ -146,7 +146,7 @@ pub(super) fn body(event: &Event, form: Form, content_type: Option<&str>) -> Vec
     }
 }
 
-/// Text is kept as a JSON string; what is none is the text that it is.
+/// The content of a JSON string, or the JSON text of any other value.
 fn text_of(data: &Data) -> String {
     data.to().unwrap_or_else(|_| data.as_str().to_owned())
 }
@@ -157,7 +157,7 @@ pub(in crate::server::http) fn is_json(content_type: &str) -> bool {
     essence == "application/json" || essence == "text/json" || essence.ends_with("+json")
 }
 
-/// Whether data of this type is for people and their editors, so that structured mode has it as a text.
+/// Whether data of this type is human-readable, so that structured mode has it as text.
 fn is_text(content_type: &str) -> bool {
     const TEXTS: [&str; 9] =
         ["xml", "yaml", "x-yaml", "toml", "javascript", "ecmascript", "sql", "graphql", "x-www-form-urlencoded"];

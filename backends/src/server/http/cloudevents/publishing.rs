@@ -1,12 +1,12 @@
-//! Publishing CloudEvents under ids that are free in the log, with the causes that are there.
+//! Publishes CloudEvents, after finding a free id for each, and its cause in the log.
 //!
 //! Nearly always an event's own id is free, or already its own, so the event is simply sent. Only if the bus refuses
 //! its id is the log asked which event has it. The log never changes, so the same event always gets the same id,
 //! however late and in whatever batch it is sent again.
 //!
-//! The bus takes no batch of which it has a part, nor one that has an event twice. Senders of CloudEvents repeat what
-//! was not answered together with what came since, and cannot be told to group it otherwise. So what is there and what
-//! is new are put to the bus apart, and each event once.
+//! The bus refuses a batch that it partly knows, or that has an event twice. But senders of CloudEvents retry unanswered
+//! events together with new ones, and cannot be asked to group them otherwise. So known and new events are published
+//! separately, and each event only once.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,7 +19,7 @@ use dacapo_core::{
 };
 
 use super::{
-    draft::{Draft, Place, is_named},
+    draft::{Draft, Resolution, is_named},
     ids,
     outgoing::OutgoingEvent,
 };
@@ -28,15 +28,15 @@ use crate::server::{
     shared::{PublishAnswer, Shared},
 };
 
-/// An event for its place in the log.
+/// An event with its id and cause resolved.
 #[derive(Debug, PartialEq)]
 struct Candidate {
     event: NewEvent,
-    /// It is there, as far as the log was asked.
+    /// Whether a look-up has found the event in the log.
     is_known: bool,
 }
 
-/// Publishes them as one batch, which `batch` makes of the events.
+/// Publishes the drafts as one batch. `batch` builds the request from the events.
 pub(in crate::server::http) async fn publish(
     shared: &Arc<Shared>,
     permit: &Permit,
@@ -44,7 +44,7 @@ pub(in crate::server::http) async fn publish(
     batch: impl Fn(Vec<NewEvent>) -> Publish,
 ) -> Result<PublishAnswer, HttpError> {
     if drafts.len() > BATCH_EVENTS_MAX {
-        // The bus refuses so many under any ids. To look for the causes of all would keep the store busy for seconds.
+        // The bus refuses such a large batch anyway. Looking up all the causes would keep the store busy for seconds.
         let events = drafts.iter().map(Draft::alone).collect::<Result<Vec<_>, _>>()?;
         return shared.publish(permit.clone(), batch(events)).await.map_err(HttpError::from);
     }
@@ -54,7 +54,7 @@ pub(in crate::server::http) async fn publish(
         if !is_about_ids(&answer) {
             return Ok(answer);
         }
-        // Ends when the log has nothing new to say of these ids.
+        // The loop ends when another look-up changes nothing.
         let again = candidates(shared, drafts, true).await?;
         if again == events {
             return Ok(answer);
@@ -63,19 +63,19 @@ pub(in crate::server::http) async fn publish(
     }
 }
 
-/// Publishes first those that are known, which changes nothing, and then the others, all or none. What stands there
-/// twice gets the same answer twice.
+/// Publishes first the known events, which changes nothing, and then the new ones, all or none. An event that occurs
+/// twice gets the same receipt twice.
 async fn publish_candidates(
     shared: &Arc<Shared>,
     permit: &Permit,
     events: &[Candidate],
     batch: &impl Fn(Vec<NewEvent>) -> Publish,
 ) -> Result<PublishAnswer, HttpError> {
-    let mut places: BTreeMap<&EventId, usize> = BTreeMap::new();
+    let mut first_by_id: BTreeMap<&EventId, usize> = BTreeMap::new();
     let mut firsts: Vec<usize> = Vec::with_capacity(events.len());
     for (index, candidate) in events.iter().enumerate() {
-        let first = *places.entry(&candidate.event.id).or_insert(index);
-        // Two events under one id are for the bus to refuse.
+        let first = *first_by_id.entry(&candidate.event.id).or_insert(index);
+        // Different events with the same id are both sent, for the bus to refuse.
         firsts.push(if events[first] == *candidate { first } else { index });
     }
     let mut answers: BTreeMap<usize, Receipt> = BTreeMap::new();
@@ -90,7 +90,7 @@ async fn publish_candidates(
             PublishAnswer::Receipts(receipts) if part.len() < events.len() => receipts,
             all => return Ok(all),
         };
-        if let Some(failed) = receipts.receipts.iter().find(|receipt| !is_there(receipt)) {
+        if let Some(failed) = receipts.receipts.iter().find(|receipt| !is_logged(receipt)) {
             // Nothing new was accepted, so this is the answer for all of them.
             let receipts = vec![failed.clone(); events.len()];
             return Ok(PublishAnswer::Receipts(Receipts { request: 0, receipts }));
@@ -102,7 +102,7 @@ async fn publish_candidates(
 }
 
 /// Whether the event is in the log.
-fn is_there(receipt: &Receipt) -> bool {
+fn is_logged(receipt: &Receipt) -> bool {
     matches!(receipt, Receipt::Accepted { .. } | Receipt::Duplicate { .. })
 }
 
@@ -114,55 +114,55 @@ fn is_about_ids(answer: &PublishAnswer) -> bool {
     })
 }
 
-/// The events, each for its place in the log. Causes are always looked for, ids only on demand.
+/// Resolves each draft's id and cause. Causes are always looked up, ids only if `looks_for_ids`.
 async fn candidates(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> Result<Vec<Candidate>, HttpError> {
     let mut candidates: Vec<Candidate> = Vec::with_capacity(drafts.len());
-    // Whose the ids of this batch are, and the correlation of each of its events.
+    // The source that uses each id of this batch, and the correlation of each of its events.
     let mut sources: BTreeMap<EventId, &str> = BTreeMap::new();
     let mut correlations: Vec<CorrelationId> = Vec::with_capacity(drafts.len());
     for draft in drafts {
-        let look = async |id: &EventId| if looks_for_ids { find(shared, id).await } else { Ok(None) };
+        let look_up = async |id: &EventId| if looks_for_ids { find(shared, id).await } else { Ok(None) };
         let free = draft.own_id().filter(|id| sources.get(id).is_none_or(|source| *source == draft.source));
         let at_own = match &free {
-            Some(id) => look(id).await?,
+            Some(id) => look_up(id).await?,
             None => None,
         };
         let (id, logged) = match free {
             Some(id) if at_own.as_ref().is_none_or(|event| draft.is(event)) => (id, at_own),
             _ => {
                 let id = draft.derived_id();
-                let logged = look(&id).await?.filter(|event| draft.is(event));
+                let logged = look_up(&id).await?.filter(|event| draft.is(event));
                 (id, logged)
             }
         };
         let cause = match (&logged, &draft.cause) {
             (_, None) => None,
-            // As it was found then: perhaps the cause came later than the event.
+            // A known event keeps the cause that was found then, since the cause may have come later than the event.
             (Some(logged), Some(cause)) if OutgoingEvent::of(logged).attributes.get("causationid") == Some(cause) => {
                 logged.causation.clone().map(|cause| (cause, logged.correlation.clone()))
             }
             (_, Some(cause)) => {
                 let earlier = drafts.iter().zip(&candidates).zip(&correlations);
                 let earlier: Vec<_> = earlier.filter(|((other, _), _)| other.id == *cause).collect();
-                let of = |own: bool| {
+                let in_batch = |own: bool| {
                     let found = earlier.iter().find(|((other, _), _)| (other.source == draft.source) == own);
                     found.map(|((_, candidate), correlation)| (candidate.event.id.clone(), (*correlation).clone()))
                 };
-                let found = match of(true) {
+                let found = match in_batch(true) {
                     Some(own) => Some(own),
-                    None => cause_in_log(shared, &draft.source, cause).await?.or_else(|| of(false)),
+                    None => cause_in_log(shared, &draft.source, cause).await?.or_else(|| in_batch(false)),
                 };
-                // What belongs to another correlation is no cause for the bus. It is named all the same.
+                // The bus accepts no cause from another correlation. The `causationid` is still kept as an attribute.
                 found.filter(|(_, correlation)| draft.correlation().is_none_or(|own| own == correlation))
             }
         };
         let (causation, correlation) = cause.unzip();
         let source = logged.as_ref().map(|event| event.source.clone());
-        let event = draft.event(Place { id, causation, source })?;
+        let event = draft.event(Resolution { id, causation, source })?;
         let is_known = logged.is_some();
         let first = candidates.iter().find(|earlier| earlier.is_known == is_known);
         let first = first.map_or(&event.id, |first| &first.event.id);
-        // As the bus names what a batch begins.
+        // The bus names a new correlation after the first event of its batch.
         let begun = || CorrelationId::of(first.as_str());
         let known = logged.map(|event| event.correlation.clone());
         correlations.push(known.or_else(|| event.correlation.clone()).or(correlation).unwrap_or_else(begun));
@@ -172,7 +172,7 @@ async fn candidates(shared: &Shared, drafts: &[Draft], looks_for_ids: bool) -> R
     Ok(candidates)
 }
 
-/// The event that another of this source means by its `causationid`: one of the same source first.
+/// Finds the event that a `causationid` refers to, and prefers one from the same source. Returns its id and correlation.
 async fn cause_in_log(
     shared: &Shared,
     source: &str,
@@ -184,7 +184,7 @@ async fn cause_in_log(
         None => None,
     };
     let is_own = named.as_ref().is_some_and(|event| is_named(event, source, cause));
-    // Nothing bears a derived id whose own was free.
+    // An event has a derived id only if its own id was taken or invalid.
     let derived = match ids::derived(source, cause) {
         Ok(id) if !is_own && (named.is_some() || own.is_none()) => find(shared, &id).await?,
         _ => None,

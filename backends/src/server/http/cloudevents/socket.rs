@@ -42,7 +42,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The longest reason that a close frame can carry.
 const REASON_BYTES_MAX: usize = 120;
 
-/// Opens it. `follow=false` only publishes.
+/// Opens the WebSocket. With `follow=false` the client only publishes.
 pub(in crate::server::http) async fn open(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -70,10 +70,10 @@ pub(in crate::server::http) async fn open(
     Ok(upgrade
         .max_message_size(limits::FRAME_BYTES_MAX)
         .max_frame_size(limits::FRAME_BYTES_MAX)
-        .on_upgrade(move |socket| converse(socket, shared, permit, follower, other_log)))
+        .on_upgrade(move |socket| serve(socket, shared, permit, follower, other_log)))
 }
 
-async fn converse(
+async fn serve(
     mut socket: WebSocket,
     shared: Arc<Shared>,
     permit: Permit,
@@ -82,7 +82,7 @@ async fn converse(
 ) {
     let _counted = shared.count_socket();
     let end = match other_log {
-        // A message is an event and nothing else, so that there is no other way to say it.
+        // Every message must be an event, so the close frame is the only way to report this.
         Some(other) => Some((1_008, other.reason())),
         None => run(&mut socket, &shared, &permit, follower).await,
     };
@@ -120,7 +120,7 @@ async fn run(
                     return Some((1_003, "send text messages, one CloudEvent each".to_owned()));
                 }
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
-                Some(Err(error)) => return broken(error),
+                Some(Err(error)) => return protocol_error(error),
                 Some(Ok(Message::Close(_))) | None => return None,
             },
             followed = next => match followed {
@@ -146,8 +146,8 @@ async fn run(
     }
 }
 
-/// How to end a connection whose peer broke the WebSocket itself; none if it is simply gone.
-fn broken(error: axum::Error) -> Option<(u16, String)> {
+/// The close code and reason for a peer that violated the WebSocket protocol. `None` if the peer is simply gone.
+fn protocol_error(error: axum::Error) -> Option<(u16, String)> {
     match *error.into_inner().downcast::<tungstenite::Error>().ok()? {
         tungstenite::Error::Capacity(_) => {
             Some((1_009, format!("a message has at most {} bytes", limits::FRAME_BYTES_MAX)))
@@ -157,27 +157,27 @@ fn broken(error: axum::Error) -> Option<(u16, String)> {
     }
 }
 
-/// Says why, and waits until the peer has closed too, so that it is read and not reset.
+/// Sends the close frame, and waits until the peer has closed too, so that the frame is read and not reset.
 async fn close(socket: &mut WebSocket, shared: &Shared, code: u16, reason: &str) {
     let cut = reason.char_indices().map(|(at, _)| at).take_while(|at| *at <= REASON_BYTES_MAX).last().unwrap_or(0);
     let reason = if reason.len() > REASON_BYTES_MAX { &reason[..cut] } else { reason };
     let close = Message::Close(Some(CloseFrame { code, reason: reason.into() }));
-    let parted = async {
-        // Whoever has gone already need not be told.
+    let closed = async {
+        // The peer may be gone already.
         if socket.send(close).await.is_err() {
             return;
         }
         while let Some(received) = socket.recv().await {
             if received.is_err() {
-                // What cannot be read cannot be waited out; closing over unread bytes would reset the connection.
+                // The peer's close frame cannot be read any more. Wait anyway, since closing with unread bytes resets the connection.
                 sleep(shared.config.close_deadline).await;
             }
         }
     };
-    let _ = timeout(shared.config.close_deadline, parted).await;
+    let _ = timeout(shared.config.close_deadline, closed).await;
 }
 
-/// Publishes one event; an error is how the connection ends.
+/// Publishes one event. An error holds the code and reason with which to close the connection.
 async fn publish(shared: &Arc<Shared>, permit: &Permit, text: &str) -> Result<(), (u16, String)> {
     let event = incoming::of_text(text).map_err(|error| (1_007, error.to_string()))?;
     loop {

@@ -14,14 +14,14 @@ use axum::{
 
 use crate::server::{http::HttpError, shared::Shared};
 
-/// Who asks.
+/// The header that names the sender.
 const ORIGIN: HeaderName = HeaderName::from_static("webhook-request-origin");
-/// How many events a minute it would like to send.
+/// The header with the number of events per minute that the sender would like to send.
 const RATE: HeaderName = HeaderName::from_static("webhook-request-rate");
 const ALLOWED_ORIGIN: HeaderName = HeaderName::from_static("webhook-allowed-origin");
 const ALLOWED_RATE: HeaderName = HeaderName::from_static("webhook-allowed-rate");
 
-/// What `/v1/events` takes.
+/// The methods that `/v1/events` accepts.
 const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, POST, OPTIONS");
 
 /// Answers `OPTIONS /v1/events`.
@@ -32,27 +32,27 @@ pub(in crate::server::http) async fn consent(
     let Some(origin) = headers.get(&ORIGIN) else {
         return Ok((StatusCode::NO_CONTENT, [(header::ALLOW, METHODS)]).into_response());
     };
-    let asks = origin.to_str().unwrap_or_default();
-    if !shared.config.cors_origins.iter().any(|named| is_from(asks, named)) {
-        let detail = format!("{asks:?} may not deliver events to this bus");
+    let sender = origin.to_str().unwrap_or_default();
+    if !shared.config.cors_origins.iter().any(|named| is_from(sender, named)) {
+        let detail = format!("{sender:?} may not deliver events to this bus");
         let help = "name its origin in the bus's configuration (`cors`, --cors), such as https://eventgrid.azure.net";
         return Err(HttpError::new(StatusCode::FORBIDDEN, detail, help));
     }
     let mut response = (StatusCode::OK, [(header::ALLOW, METHODS), (ALLOWED_ORIGIN, origin.clone())]).into_response();
     if headers.contains_key(&RATE) {
-        // A bus that is full says so with 429, which is all that a sender need heed.
+        // No rate is imposed. A bus that is full answers 429, which is all that a sender must heed.
         response.headers_mut().insert(ALLOWED_RATE, HeaderValue::from_static("*"));
     }
     Ok(response)
 }
 
-/// Whether a sender is the one that is named. It says the name of its host alone; an origin has a scheme before it.
-fn is_from(asks: &str, named: &str) -> bool {
+/// Whether `sender` is the configured origin `named`. A sender gives only its host name, while an origin has a scheme.
+fn is_from(sender: &str, named: &str) -> bool {
     let host = |origin: &str| {
         let host = origin.split_once("://").map_or(origin, |(_, host)| host);
         dacapo_http::names::origin(&format!("https://{}", host.trim())).ok()
     };
-    host(asks).is_some() && host(asks) == host(named)
+    host(sender).is_some() && host(sender) == host(named)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! What describes the bus to programs: OpenAPI for the routes, AsyncAPI for the frames. And two pages for people: one to
-//! try the routes, and one to look after parked lanes.
+//! Serves the API descriptions (OpenAPI for the routes, AsyncAPI for the frames) and two pages for people: one to
+//! try the routes, and one to manage parked lanes.
 //!
-//! All are written by hand and compiled in. `backends/tests/suite/documents.rs` holds them against the router,
-//! against real answers and against the frames that the wire encodes.
+//! All are written by hand and compiled in. `backends/tests/suite/documents.rs` checks them against the router,
+//! against real responses and against the frames that the wire encodes.
 
 use axum::{
     http::header,
@@ -17,8 +17,8 @@ const SCRIPT: &str = include_str!("try.js");
 const PARKED_PAGE: &str = include_str!("parked.html");
 const PARKED_SCRIPT: &str = include_str!("parked.js");
 
-/// What a page may do: run its own script, wear its own style, ask this bus.
-const PAGE_MAY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; \
+/// The pages' content security policy. It allows only their own scripts and styles, and requests to this bus.
+const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; \
                         form-action 'none'; frame-ancestors 'none'";
 
 pub(super) async fn openapi() -> Response {
@@ -40,7 +40,7 @@ pub(super) async fn parked_page() -> Response {
 fn page_of(text: &'static str) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
-        (header::CONTENT_SECURITY_POLICY, PAGE_MAY),
+        (header::CONTENT_SECURITY_POLICY, CSP),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
     (headers, text).into_response()

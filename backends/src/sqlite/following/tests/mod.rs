@@ -192,7 +192,7 @@ fn what_an_older_release_has_written_without_notes_arrives_too() {
     site.list_lanes(3);
     site.catches_up();
     let execute = |site: &Site, sql: &str| site.store.db.lock().connection.execute_batch(sql).unwrap();
-    execute(&site, &format!("UPDATE meta SET term = 2, checksum = {}", seal::term(2).close()));
+    execute(&site, &format!("UPDATE meta SET term = 2, checksum = {}", seal::term(2).value()));
     site.complete(1);
     execute(&site, "DELETE FROM notes WHERE term = 2");
     site.store.recover().unwrap();
