@@ -1,7 +1,7 @@
-//! The lines of a service in Rust that have led to a read or an event, as a backtrace has them.
+//! Finds in a backtrace the source lines of a Rust service that have led to a read or an event.
 //!
-//! A backtrace has lines only in a build with debug information, and reading one takes milliseconds. So only the beginning of a
-//! run gets them, which is all of a shrunk one. Otherwise a stack has the one line that `#[track_caller]` gives.
+//! A backtrace has lines only in a build with debug information, and capturing one takes milliseconds. So only the start of
+//! a run gets backtraces, which covers all of a shrunk run. Otherwise a stack has the one line that `#[track_caller]` gives.
 
 use std::{
     backtrace::Backtrace,
@@ -15,17 +15,17 @@ use dacapo_core::{
     invocation::{self, FRAMES_MAX, Stack},
 };
 
-/// So many invocations of a run get backtraces.
+/// Only the first this many invocations of a run get backtraces.
 const INVOCATIONS_MAX: usize = 300;
 
 /// The standard library and dependencies are below folders of these names.
 const STANDARD_LIBRARY: [&str; 2] = ["rustc", "rustlib"];
 const DEPENDENCIES: [&str; 1] = [".cargo"];
 
-/// The first backtrace of the process shows whether the build has lines.
+/// Set once a backtrace has shown that the build has no line information.
 static LACKS_LINES: AtomicBool = AtomicBool::new(false);
 
-/// Returns none for a caller in this crate, such as the host of scripts, which notes the script's lines itself.
+/// Returns the stack of `caller`. `None` for a caller in this crate, such as the Lua host, which records script lines itself.
 pub(crate) fn stack_of(caller: &Location<'_>) -> Option<Stack> {
     let (called_at, own_sources) = (Path::new(caller.file()), Path::new(file!()).parent()?);
     if called_at.starts_with(own_sources) {
@@ -35,7 +35,7 @@ pub(crate) fn stack_of(caller: &Location<'_>) -> Option<Stack> {
     if LACKS_LINES.load(Ordering::Relaxed) || invocation::count() >= INVOCATIONS_MAX {
         return Some(vec![innermost]);
     }
-    let frames = frames(&Backtrace::force_capture().to_string(), &std::env::current_dir().unwrap_or_default());
+    let frames = parse_frames(&Backtrace::force_capture().to_string(), &std::env::current_dir().unwrap_or_default());
     // The standard library has its lines in any build.
     let has_lines = frames.iter().any(|frame| frame.line > 0 && !frame.is_below(&STANDARD_LIBRARY));
     LACKS_LINES.store(!has_lines, Ordering::Relaxed);
@@ -56,7 +56,7 @@ impl Frame {
         self.file.iter().any(|folder| folders.iter().any(|name| folder == *name))
     }
 
-    /// It is empty for a closure.
+    /// Returns the function's name, which is empty for a closure.
     fn function(&self) -> &str {
         let name = self.symbol.rsplit("::").next().unwrap_or_default();
         name.split(['<', '{']).next().unwrap_or_default()
@@ -64,15 +64,15 @@ impl Frame {
 }
 
 /// The standard library gives frames only as text: a line like `3: shop::collect`, and below it `at ./src/shop.rs:12:5`.
-fn frames(backtrace: &str, directory: &Path) -> Vec<Frame> {
+fn parse_frames(backtrace: &str, directory: &Path) -> Vec<Frame> {
     let mut frames: Vec<Frame> = Vec::new();
     for text in backtrace.lines().map(str::trim) {
-        let Some((place, frame)) = text.strip_prefix("at ").zip(frames.last_mut()) else {
+        let Some((location, frame)) = text.strip_prefix("at ").zip(frames.last_mut()) else {
             let symbol = text.split_once(": ").map_or(text, |(_, symbol)| symbol);
             frames.push(Frame { symbol: symbol.to_owned(), ..Frame::default() });
             continue;
         };
-        if let [_column, line, file] = place.rsplitn(3, ':').collect::<Vec<_>>()[..] {
+        if let [_column, line, file] = location.rsplitn(3, ':').collect::<Vec<_>>()[..] {
             frame.file = directory.join(file).components().collect();
             frame.line = line.parse().unwrap_or_default();
         }
@@ -80,7 +80,7 @@ fn frames(backtrace: &str, directory: &Path) -> Vec<Frame> {
     frames
 }
 
-/// The application's lines, from the innermost to the one that this crate has called. Returns none if no frame has that line.
+/// Returns the application's lines, from `innermost` up to the handler that this crate called. `None` if no frame is in its file.
 fn up_to_handler(frames: &[Frame], innermost: &Source, own_sources: &Path) -> Option<Stack> {
     let path = Path::new(&innermost.path);
     let first = frames.iter().position(|frame| frame.file.ends_with(path))?;
@@ -121,7 +121,7 @@ mod tests {
 
     fn lines(backtrace: &str) -> Option<Vec<String>> {
         let (frames, innermost) =
-            (frames(backtrace, Path::new("/project/shop")), Source::new("kit/src/lib.rs", 4, "", ""));
+            (parse_frames(backtrace, Path::new("/project/shop")), Source::new("kit/src/lib.rs", 4, "", ""));
         let stack = up_to_handler(&frames, &innermost, Path::new("/crates/dacapo-service/src"))?;
         Some(stack.iter().map(ToString::to_string).collect())
     }

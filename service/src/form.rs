@@ -1,23 +1,24 @@
-//! Old forms of events: help for [`Service::form`](crate::Service::form), and events that no form reads.
+//! A *form* is one version of an event's data. This has helpers for [`Service::form`](crate::Service::form), and the
+//! error for an event that no form of a service can read.
 
 use std::fmt;
 
 use dacapo_core::{Data, Event, Key, Position, ServiceName};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// Events of one key that can be skipped for being unreadable. More than these are a form, not an accident.
+/// At most this many unreadable events of one key can be skipped. More than that suggest a missing form, not an accident.
 pub(crate) const UNREADABLE_MAX: usize = 100;
 
-/// A reason may quote data of any size.
-const WHY_CHARS_MAX: usize = 200;
+/// Reasons are cut to this length, since they may quote data of any size.
+const REASON_CHARS_MAX: usize = 200;
 
-/// The event's data as it is, if it can be read as a `T`; else why not, such as "`why` is missing".
+/// Returns the event's data unchanged if it can be read as a `T`, or else the reason, such as "`why` is missing".
 pub fn strictly<T: DeserializeOwned>(event: &Event) -> Result<Data, String> {
-    event.data.to::<T>().map(|_| event.data.clone()).map_err(|error| in_words(&error))
+    event.data.to::<T>().map(|_| event.data.clone()).map_err(|error| describe_error(&error))
 }
 
-/// Why JSON does not fit a type, without line and column.
-pub(crate) fn in_words(error: &serde_json::Error) -> String {
+/// Says why JSON does not fit a type, without line and column.
+pub(crate) fn describe_error(error: &serde_json::Error) -> String {
     let error = error.to_string();
     let why = error.rsplit_once(" at line ").map_or(error.as_str(), |(why, _)| why);
     why.strip_prefix("missing field ").map_or_else(|| why.to_owned(), |field| format!("{field} is missing"))
@@ -27,32 +28,32 @@ pub(crate) fn in_words(error: &serde_json::Error) -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unreadable {
     pub(crate) key: Key,
-    /// None if it stands for too many to be skipped.
+    /// `None` if this entry means that there are too many unreadable events to skip.
     pub(crate) position: Option<Position>,
     sentence: String,
 }
 
 impl Unreadable {
     pub(crate) fn new(service: &ServiceName, event: &Event, why: &str) -> Self {
-        Self::advised(service, event, why, "add its older form")
+        Self::with_advice(service, event, why, "add its older form")
     }
 
     pub(crate) fn by_panic(service: &ServiceName, event: &Event, panic: &str) -> Self {
-        Self::advised(service, event, panic, "deploy a release that mends this")
+        Self::with_advice(service, event, panic, "deploy a release that mends this")
     }
 
-    pub(crate) fn saying(event: &Event, sentence: String) -> Self {
+    pub(crate) fn with_message(event: &Event, sentence: String) -> Self {
         Self { key: event.key.clone(), position: Some(event.position), sentence }
     }
 
-    fn advised(service: &ServiceName, event: &Event, why: &str, advice: &str) -> Self {
+    fn with_advice(service: &ServiceName, event: &Event, why: &str, advice: &str) -> Self {
         let Event { event_type, position, .. } = event;
-        let why: String = why.chars().take(WHY_CHARS_MAX).collect();
+        let why: String = why.chars().take(REASON_CHARS_MAX).collect();
         let sentence = format!("{event_type} at {position} cannot be read by {service}: {why}; {advice}");
-        Self::saying(event, sentence)
+        Self::with_message(event, sentence)
     }
 
-    /// Adds it to what stops one state.
+    /// Adds this to the list of events that block one state. Beyond `UNREADABLE_MAX`, one last entry says that there are too many.
     pub(crate) fn add_to(mut self, list: &mut Vec<Self>) {
         if list.len() == UNREADABLE_MAX {
             self.position = None;

@@ -1,11 +1,11 @@
-//! Texts that last as long as the process.
+//! Interns strings, so that they last as long as the process.
 
 use std::{
     collections::BTreeSet,
     sync::{Mutex, PoisonError},
 };
 
-/// A route's path outlives everything that holds it: there are as many as the scripts and timers of a process name, ever.
+/// Interns a route's path. The leak is bounded by the number of distinct paths that the process's scripts and timers name.
 pub(crate) fn intern(path: &str) -> &'static str {
     static PATHS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut paths = PATHS.lock().unwrap_or_else(PoisonError::into_inner);

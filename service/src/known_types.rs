@@ -1,8 +1,8 @@
-//! What a release knows of the types on its keys, and so what it has dropped.
+//! Which event types a release of a service knows on its keys, and therefore which types it has dropped.
 //!
 //! * A key belongs to the longest prefix that it has. A service without enums has only the empty prefix.
-//! * A type is *dropped* on a key if the service folds such keys, and knows no such type there, unless it is retired.
-//! * That may be a mistake only if a release of the service has taken the type. Others may share the key on purpose.
+//! * A type is *dropped* on a key if the service folds such keys but does not know the type there, and it is not retired.
+//! * That can be a mistake only if some release of the service has taken the type. Other services may share the key on purpose.
 //! * A strict service refuses such a key. Any other only warns.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,27 +25,27 @@ pub(crate) const DROPPED_ADVICE: &str =
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct KnownTypes {
-    prefixes: BTreeMap<&'static str, OfPrefix>,
-    /// Those that the service gets from the bus. It may know more, such as the other variants of an enum.
+    prefixes: BTreeMap<&'static str, PrefixTypes>,
+    /// The types that the service gets from the bus. It may know more, such as the other variants of an enum.
     pub(crate) taken: BTreeSet<EventType>,
     pub(crate) retired: BTreeSet<EventType>,
     pub(crate) has_enums: bool,
     pub(crate) is_strict: bool,
-    /// Each lists the aliases of an enum. Finding them takes time, and only simulations ask.
+    /// Each function lists the aliases of one enum. Finding them takes time, and only simulations need them.
     pub(crate) aliases: Vec<fn() -> Vec<EventType>>,
     /// A sentence for each personal field that could not be read once it is forgotten.
     pub(crate) unforgettable: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default)]
-struct OfPrefix {
+struct PrefixTypes {
     known: BTreeSet<EventType>,
-    /// Those that make the state of a key.
+    /// The types that are folded into the state of a key.
     folded: BTreeSet<EventType>,
 }
 
 impl KnownTypes {
-    /// Those of a service without enums.
+    /// Collects the types of a service without enums.
     pub(crate) fn of(service: &impl Service, folded: Vec<EventType>) -> Self {
         let replaced = service.instead().into_iter().map(|instead| instead.old);
         let mut known = Self { retired: service.retired().into_iter().chain(replaced).collect(), ..Self::default() };
@@ -55,19 +55,19 @@ impl KnownTypes {
         known
     }
 
-    /// Names the types that a former release folds, and this one has dropped.
+    /// Returns a message for each type that the release `former` folds and this one has dropped.
     pub fn dropped_since(&self, former: &Self, service: &ServiceName) -> Vec<String> {
         let mut dropped = BTreeSet::new();
-        for (prefix, OfPrefix { folded, .. }) in &former.prefixes {
+        for (prefix, PrefixTypes { folded, .. }) in &former.prefixes {
             let is_dropped = |event_type: &&EventType| match (former.has_enums, self.has_enums) {
                 (true, _) => self.has_dropped(event_type, prefix),
-                // The former release does not say on which keys a type stands.
+                // The former release does not say on which keys a type occurs.
                 (false, true) => self.lacks(event_type) && !self.knows(event_type),
-                (false, false) => self.folds() && !self.folds_type(event_type) && !self.is_exempt(event_type),
+                (false, false) => self.has_states() && !self.folds_type(event_type) && !self.is_exempt(event_type),
             };
             dropped.extend(folded.iter().filter(is_dropped));
         }
-        dropped.into_iter().map(|event_type| dropped_in_words(service, event_type)).collect()
+        dropped.into_iter().map(|event_type| dropped_message(service, event_type)).collect()
     }
 
     /// The types that the service gets from the bus.
@@ -75,7 +75,7 @@ impl KnownTypes {
         &self.taken
     }
 
-    /// Whether it refuses what may be a mistake.
+    /// Whether the service refuses a key with a dropped type, instead of only warning.
     pub fn is_strict(&self) -> bool {
         self.is_strict
     }
@@ -99,25 +99,25 @@ impl KnownTypes {
     }
 
     /// Whether the service has states at all.
-    pub(crate) fn folds(&self) -> bool {
+    pub(crate) fn has_states(&self) -> bool {
         self.prefixes.values().any(|of_prefix| !of_prefix.folded.is_empty())
     }
 
-    /// The prefix that a key belongs to, if that is longer than this one. An enum without prefix and entity has all keys.
+    /// Returns the prefix that `key` belongs to, if that is longer than `prefix`. An enum with no prefix and no entity has all keys.
     pub(crate) fn longer_prefix(&self, prefix: &str, key: &str) -> Option<&'static str> {
         if prefix.is_empty() && self.prefixes.get("").is_none_or(|of_all| of_all.folded.is_empty()) {
             return None;
         }
-        self.owner(key).map(|(owner, _)| owner).filter(|owner| owner.len() > prefix.len())
+        self.longest_prefix(key).map(|(owner, _)| owner).filter(|owner| owner.len() > prefix.len())
     }
 
-    /// Whether the events of an enum with this prefix stand on this key. Only a strict service leaves out longer prefixes.
+    /// Whether the events of an enum with `prefix` belong on `key`. Only a strict service excludes keys of longer prefixes.
     pub(crate) fn owns(&self, prefix: &str, key: &str) -> bool {
         key.starts_with(prefix) && !(self.is_strict && self.longer_prefix(prefix, key).is_some())
     }
 
     pub(crate) fn has_dropped(&self, event_type: &EventType, key: &str) -> bool {
-        let Some((_, owner)) = self.owner(key) else { return false };
+        let Some((_, owner)) = self.longest_prefix(key) else { return false };
         if owner.folded.is_empty() || owner.known.contains(event_type) || self.is_exempt(event_type) {
             return false;
         }
@@ -143,34 +143,34 @@ impl KnownTypes {
         is_of_dacapo || self.retired.contains(event_type) || self.knows(&EventType::of(EVERY_TYPE))
     }
 
-    /// A longer prefix sorts after those that it begins with.
-    fn owner(&self, key: &str) -> Option<(&'static str, &OfPrefix)> {
+    /// Finds the longest prefix of `key`. It is the last match, since a prefix sorts after those that it begins with.
+    fn longest_prefix(&self, key: &str) -> Option<(&'static str, &PrefixTypes)> {
         self.prefixes.iter().rfind(|(prefix, _)| key.starts_with(**prefix)).map(|(prefix, owner)| (*prefix, owner))
     }
 }
 
-pub(crate) fn dropped_in_words(service: &ServiceName, event_type: &EventType) -> String {
+pub(crate) fn dropped_message(service: &ServiceName, event_type: &EventType) -> String {
     format!(
         "{service} does not fold {event_type}, which another of its releases takes, so its states lack those events; \
          {DROPPED_ADVICE}"
     )
 }
 
-/// The types that any release of a service has taken, as the changes on its key list them.
+/// The types that any release of a service has taken, as listed by the `$TypesChanged` events on the service's key.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TakenTypes {
     pub(crate) types: BTreeSet<EventType>,
-    /// How far the key was read.
-    read: Version,
+    /// The version up to which that key has been read.
+    read_up_to: Version,
 }
 
 impl TakenTypes {
     pub(crate) const LISTED_BY: &str = "$TypesChanged";
 
-    /// Asks for the next changes.
+    /// Builds the request for the changes that have not been read yet.
     pub(crate) fn read(&self, service: &ServiceName, request: u64) -> Read {
         let types = vec![EventType::of(Self::LISTED_BY)];
-        Read { request, what: ReadWhat::Key { key: service_key(service), after: self.read, types } }
+        Read { request, what: ReadWhat::Key { key: service_key(service), after: self.read_up_to, types } }
     }
 
     pub(crate) fn add(&mut self, change: &Event) {
@@ -182,7 +182,7 @@ impl TakenTypes {
         }
         let Listed { types, given_up } = change.data.to().unwrap_or_default();
         self.types.extend(types.into_iter().chain(given_up));
-        self.read = change.version;
+        self.read_up_to = change.version;
     }
 }
 
@@ -221,7 +221,7 @@ mod tests {
             release(&[("order-", &["Placed", "Cancelled"]), ("payment-", &["Cancelled"]), ("cart-", &["Left"])]);
         let mut today = release(&[("order-", &["Placed", "Canceled"]), ("payment-", &["Cancelled"])]);
         let (shop, cancelled) = (ServiceName::of("shop"), EventType::of("Cancelled"));
-        assert_eq!(today.dropped_since(&former, &shop), [dropped_in_words(&shop, &cancelled)]);
+        assert_eq!(today.dropped_since(&former, &shop), [dropped_message(&shop, &cancelled)]);
         today.retired.insert(cancelled);
         assert_eq!(today.dropped_since(&former, &shop), [""; 0]);
     }

@@ -16,7 +16,7 @@ pub(crate) type Connector = BusConnect;
 #[cfg(not(feature = "tls"))]
 pub(crate) type Connector = crate::driver::TcpConnect;
 
-/// Why it is not even tried to connect to a bus.
+/// Why no connection to a bus is even attempted.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReachError {
@@ -49,14 +49,14 @@ pub enum ReachError {
 /// The settings that [`ServiceRunner`](crate::ServiceRunner) and [`Client`](crate::Client) share. They are checked when
 /// these start.
 #[derive(Clone, Default)]
-pub(crate) struct Reach {
+pub(crate) struct ConnectOptions {
     pub(crate) url: String,
     pub(crate) token: Option<String>,
     #[cfg(feature = "tls")]
     pub(crate) roots: TlsRoots,
 }
 
-impl Reach {
+impl ConnectOptions {
     pub(crate) fn new(url: &str) -> Self {
         Self { url: url.to_owned(), ..Self::default() }
     }
@@ -65,7 +65,7 @@ impl Reach {
         self.connector_at(&self.url.parse()?)
     }
 
-    /// For an address that may name several buses.
+    /// Builds a connector for each bus, since the URL may name several.
     pub(crate) fn buses(&self) -> Result<Buses<Connector>, ReachError> {
         BusAddress::list(&self.url)?.iter().map(|at| self.connector_at(at)).collect::<Result<_, _>>().map(Buses::new)
     }

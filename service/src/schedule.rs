@@ -1,4 +1,4 @@
-//! Timers for keys. A step asks for them by events, and the bus keeps and fires them.
+//! Timers for keys. A step requests them by emitting events, and the bus stores and fires them.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ impl Due {
         Self { time: Time::At(time), name: None }
     }
 
-    /// So long after the commit of the step.
+    /// This long after the commit of the step.
     pub fn after(delay: Duration) -> Self {
         Self { time: Time::After(delay), name: None }
     }
@@ -67,7 +67,7 @@ impl<State: Default> Context<'_, State> {
         data: &T,
         due: Due,
     ) -> Result<(), Interrupt> {
-        let (request, data) = setting(event_type, &key, Data::of(data), due).map_err(Interrupt::Failed)?;
+        let (request, data) = set_event(event_type, &key, Data::of(data), due).map_err(Interrupt::Failed)?;
         self.emit(request, key, &data);
         Ok(())
     }
@@ -76,14 +76,14 @@ impl<State: Default> Context<'_, State> {
     /// same, so its handler should look at the state.
     #[track_caller]
     pub fn cancel(&mut self, key: Key, name: &str) -> Result<(), Interrupt> {
-        let (request, data) = cancelling(&key, name).map_err(Interrupt::Failed)?;
+        let (request, data) = cancel_event(&key, name).map_err(Interrupt::Failed)?;
         self.emit(request, key, &data);
         Ok(())
     }
 }
 
-/// Type and data of the event that sets a timer.
-pub(crate) fn setting(event_type: EventType, key: &Key, data: Data, due: Due) -> Result<(EventType, Data), String> {
+/// Builds the type and data of the event that sets a timer.
+pub(crate) fn set_event(event_type: EventType, key: &Key, data: Data, due: Due) -> Result<(EventType, Data), String> {
     let name = due.name.unwrap_or_else(|| event_type.to_string());
     let set = match due.time {
         Time::At(time) => SetTimer::at(time, &name, event_type, data),
@@ -93,15 +93,15 @@ pub(crate) fn setting(event_type: EventType, key: &Key, data: Data, due: Due) ->
     Ok((EventType::of(timer::SET), Data::of(&set)))
 }
 
-/// Type and data of the event that cancels a timer.
-pub(crate) fn cancelling(key: &Key, name: &str) -> Result<(EventType, Data), String> {
+/// Builds the type and data of the event that cancels a timer.
+pub(crate) fn cancel_event(key: &Key, name: &str) -> Result<(EventType, Data), String> {
     let cancel = CancelTimer::new(name);
     check_key(key).and(cancel.check()).map_err(|why| format!("the timer cannot be cancelled: {why}"))?;
     Ok((EventType::of(timer::CANCELLED), Data::of(&cancel)))
 }
 
-/// Why the bus has refused these events. A bus without timers knows only that their types are reserved.
-pub(crate) fn explained(reason: Refusal, message: &str, events: &[NewEvent]) -> String {
+/// Explains why the bus has refused `events`. A bus that lacks timers says only that their types are reserved.
+pub(crate) fn explain_refusal(reason: Refusal, message: &str, events: &[NewEvent]) -> String {
     let first_reserved = events.iter().find(|event| event.event_type.is_reserved() || event.key.is_reserved());
     let is_about_a_timer = first_reserved.is_some_and(|event| timer::is_request(&event.event_type));
     if reason == Refusal::Reserved && is_about_a_timer {

@@ -1,4 +1,4 @@
-//! What a service is.
+//! The `Service` trait, which every service implements, and the types that its methods use.
 
 use std::{collections::BTreeMap, fmt, hash::Hash};
 
@@ -49,11 +49,11 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// The service's name.
     fn name(&self) -> ServiceName;
 
-    /// The types that it takes: those are delivered, and those are folded.
+    /// The event types that the service takes: their events are delivered to it, and folded into its states.
     fn types(&self) -> Vec<EventType>;
 
-    /// The data of an event in today's form, or why it cannot be read. All other methods see what this returns. It must
-    /// depend on the event alone, and pass types on that it does not know. See [`strictly`](crate::form::strictly).
+    /// Converts an event's data to its current form, or says why it cannot be read. All other methods see the result. It must
+    /// depend on the event alone, and pass unknown types through unchanged. See [`strictly`](crate::form::strictly).
     ///
     /// An error stops the event's key in this service: its deliveries fail, and so does whatever reads its state. That
     /// ends when a release reads the event, or an administrator skips it.
@@ -82,8 +82,7 @@ pub trait Service: Clone + Send + Sync + 'static {
         Ok(Response::error(404, "there is no such route"))
     }
 
-    /// Fields of requests that are never put on record, besides those whose names say that they hold a password, a
-    /// token, a cookie or the like.
+    /// Fields of requests that are never recorded, besides those whose names suggest a password, a token, a cookie or the like.
     fn secrets(&self) -> Vec<String> {
         Vec::new()
     }
@@ -102,7 +101,7 @@ pub trait Service: Clone + Send + Sync + 'static {
         Err(Interrupt::Failed(format!("the timer {} has nothing to call; implement `tick`", tick.timer)))
     }
 
-    /// The names of the other systems that it calls, such as `payments`. Where they are is said when it is run.
+    /// The names of the external services that it calls, such as `payments`. Their addresses are given when it is run.
     fn outsides(&self) -> Vec<ServiceName> {
         Vec::new()
     }
@@ -174,13 +173,13 @@ pub trait Service: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The types that former releases took, and whose events its states lack on purpose. Of any other such type, the
-    /// service warns in its log, and so do a rehearsal and a simulated update.
+    /// The types that former releases took, and whose events are left out of the states on purpose. Any other dropped type
+    /// causes a warning in the service's log, in a rehearsal and in a simulated update.
     fn retired(&self) -> Vec<EventType> {
         Vec::new()
     }
 
-    /// On which keys it knows and folds which types.
+    /// Which types the service knows and folds, and on which keys.
     #[doc(hidden)]
     fn known_types(&self) -> KnownTypes {
         KnownTypes::of(self, self.types())
@@ -216,15 +215,15 @@ pub trait Service: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Follows an event that is also given as it is stored, for a service that has both forms and a
-    /// [`checkpoint`](Self::checkpoint): that must be of the stored event.
+    /// Like `follow`, but also gets the event as it is stored. A service that converts forms and has a
+    /// [`checkpoint`](Self::checkpoint) needs this, since the checkpoint must be of the stored event.
     fn follow_stored(&self, event: &Event, stored: &Event) -> Option<u64> {
         let _ = stored;
         self.follow(event)
     }
 
-    /// Whether an event of this type goes into its key's state as soon as it is followed, if that state is in memory and
-    /// has all before it. For a service whose `apply` can use what `follow` has just computed.
+    /// Whether an event of this type is applied to its key's state as soon as it is followed, if that state is in memory and
+    /// has all earlier events. It is for a service whose `apply` can use what `follow` has just computed.
     fn applies_when_followed(&self, event_type: &EventType) -> bool {
         let _ = event_type;
         false
@@ -263,29 +262,29 @@ pub trait Service: Clone + Send + Sync + 'static {
         self.log_replaced();
     }
 
-    /// Whether it is enough after a forgetting to take these keys again. Their events up to the view's position then go to
-    /// [`refold`](Self::refold) and [`contribute`](Self::contribute). If this method or one of the next two returns false,
-    /// [`values_forgotten`](Self::values_forgotten) follows.
+    /// Called after a person was forgotten. Returns whether it is enough to follow `keys` again. Their events up to the view's
+    /// position then go to [`refold`](Self::refold) and [`contribute`](Self::contribute). If this method or one of the next two
+    /// returns `false`, [`values_forgotten`](Self::values_forgotten) is called.
     #[doc(hidden)]
     fn begin_refolding(&self, keys: &std::collections::BTreeSet<Key>) -> bool {
         let _ = keys;
         false
     }
 
-    /// Takes the next event of one of those keys, in today's form and as it is stored.
+    /// Takes the next event of one of the refolded keys, in its current form and as it is stored.
     #[doc(hidden)]
     fn refold(&self, event: &Event, stored: &Event) -> bool {
         let _ = (event, stored);
         true
     }
 
-    /// All their events were taken.
+    /// Called when all events of the refolded keys have been taken.
     #[doc(hidden)]
     fn end_refolding(&self) -> bool {
         true
     }
 
-    /// The completion of a handled event is committed.
+    /// Called when the completion of a handled event is committed.
     fn settled(&self, position: Position) {
         let _ = position;
     }
@@ -324,22 +323,22 @@ pub struct Inconsistent<'a> {
 /// What one source key contributes to what is gathered under another.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Contribution {
-    /// Under which key it is gathered (a user); the source key is the event's (an account).
+    /// The key under which it is gathered, such as a user's. The source key is the event's, such as an account's.
     pub gather: Key,
     /// The contribution as JSON text; it replaces the source key's former one.
     pub value: String,
 }
 
-/// Why a handler ended early. Hand it on with `?`.
+/// Why a handler ended early. Propagate it with `?`.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Interrupt {
-    /// A state is not at hand yet; the machine fetches it and runs the handler again.
+    /// A state is not in memory yet. The instance fetches it and runs the handler again.
     Missing(Key),
-    /// A key's events are not at hand yet; the machine fetches them and runs the handler again.
+    /// A key's events are not in memory yet. The instance fetches them and runs the handler again.
     Unread(Key),
-    /// The view is behind a state that was read with it; the machine waits for the view and runs the handler again.
+    /// The view is behind a state that was read with it. The instance waits for the view and runs the handler again.
     Behind,
     /// The handler failed. A delivery is nacked with this reason; a request is answered with 500.
     Failed(String),
@@ -363,10 +362,10 @@ impl Interrupt {
         let mut reason = error.to_string();
         let mut source = error.source();
         while let Some(cause) = source {
-            let cause_says = cause.to_string();
-            // Many errors say what caused them in their own sentence.
-            if !reason.contains(&cause_says) {
-                reason = format!("{reason}: {cause_says}");
+            let cause_text = cause.to_string();
+            // Many errors already include their cause in their own message.
+            if !reason.contains(&cause_text) {
+                reason = format!("{reason}: {cause_text}");
             }
             source = cause.source();
         }
@@ -386,7 +385,7 @@ macro_rules! failures {
     )*};
 }
 
-// One for each type, not one for all: services of the first release have an `impl` of their own for their own errors.
+// A blanket `impl` would conflict with those that services of the first release have for their own errors.
 failures! {
     serde_json::Error,
     NameError,
@@ -419,7 +418,7 @@ impl From<anyhow::Error> for Interrupt {
     }
 }
 
-/// What a simulator makes of a handler call; see [`InstanceConfig::handler_faults`](crate::InstanceConfig).
+/// A fault that a simulator injects into a handler call; see [`InstanceConfig::handler_faults`](crate::InstanceConfig).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HandlerFault {
     /// It fails with this reason.
@@ -446,7 +445,7 @@ pub struct Route {
     pub path: &'static str,
 }
 
-/// How the path of a `PATCH` route begins. [`Method`] is released, and cannot grow.
+/// The prefix of a `PATCH` route's path. [`Method`] is a released API, so it cannot get a variant for `PATCH`.
 const PATCH: &str = "PATCH ";
 
 impl Route {
@@ -466,7 +465,7 @@ impl Route {
     }
 }
 
-/// Who asks. Each caller has idempotency keys of their own. The name stays in the log, so use an id, and no e-mail address.
+/// Who sends a request. Each caller has their own idempotency keys. The name stays in the log: use an id, not an e-mail address.
 ///
 /// | where the route runs | the caller is |
 /// |---|---|
@@ -484,7 +483,7 @@ pub struct Request {
     pub method: Method,
     /// The route's path, as in [`Route`].
     pub route: &'static str,
-    /// What stood in the `{…}` of the path, and the query's fields. Those of an axum `nest` keep the braces of their names.
+    /// The values of the path's `{…}` segments, and the query's fields. Those of an axum `nest` keep the braces of their names.
     pub parameters: BTreeMap<String, String>,
     /// The `Idempotency-Key` header: the request may be repeated with it, and takes effect once.
     /// Required of a request that emits events; its scope is (service, route, caller).
@@ -498,8 +497,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// The route that it has reached.
-    pub(crate) fn routed(&self) -> Route {
+    /// Returns the route that the request has matched.
+    pub(crate) fn matched_route(&self) -> Route {
         Route { method: self.method, path: self.route }
     }
 

@@ -6,11 +6,11 @@ use dacapo_core::WallTime;
 
 use crate::{intern::intern, service::Request};
 
-/// How the route of a timer begins; no path does.
-pub(crate) const TIMER: &str = "timer ";
+/// The prefix of a timer's route. No HTTP path begins with it.
+pub(crate) const ROUTE_PREFIX: &str = "timer ";
 
-/// A shorter interval is over before its commit is durable.
-const EVERY_MIN: Duration = Duration::from_millis(10);
+/// The shortest interval. A shorter one would be over before its commit is durable.
+const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// Makes [`Service::tick`](crate::Service::tick) take effect once in each interval, however many instances there are.
 ///
@@ -19,9 +19,9 @@ const EVERY_MIN: Duration = Duration::from_millis(10);
 #[derive(Debug, Clone)]
 pub struct Timer {
     pub(crate) route: &'static str,
-    pub(crate) every_us: u64,
-    /// Where it is set, as `orders.rs:12`.
-    pub(crate) place: String,
+    pub(crate) interval_us: u64,
+    /// Where in the source the timer is declared, such as `orders.rs:12`.
+    pub(crate) location: String,
 }
 
 impl Timer {
@@ -32,20 +32,20 @@ impl Timer {
     #[track_caller]
     pub fn every(interval: Duration, name: &str) -> Self {
         assert!(
-            interval >= EVERY_MIN,
-            "the timer {name} has an interval of {interval:?}; give it {EVERY_MIN:?} or more"
+            interval >= INTERVAL_MIN,
+            "the timer {name} has an interval of {interval:?}; give it {INTERVAL_MIN:?} or more"
         );
-        let (caller, every_us) = (Location::caller(), u64::try_from(interval.as_micros()).unwrap_or(u64::MAX));
+        let (caller, interval_us) = (Location::caller(), u64::try_from(interval.as_micros()).unwrap_or(u64::MAX));
         Self {
-            route: intern(&format!("{TIMER}{name}")),
-            every_us,
-            place: format!("{}:{}", caller.file(), caller.line()),
+            route: intern(&format!("{ROUTE_PREFIX}{name}")),
+            interval_us,
+            location: format!("{}:{}", caller.file(), caller.line()),
         }
     }
 
     /// Its name.
     pub fn name(&self) -> &'static str {
-        &self.route[TIMER.len()..]
+        &self.route[ROUTE_PREFIX.len()..]
     }
 }
 
@@ -54,7 +54,7 @@ impl Timer {
 pub struct Tick<'a> {
     /// The timer's name.
     pub timer: &'a str,
-    /// When the interval began. It is the same in every instance and attempt, so a decision may rest on it.
+    /// When the interval began. It is the same in every instance and attempt, so a decision may depend on it.
     pub time: WallTime,
     pub(crate) request: &'a Request,
 }

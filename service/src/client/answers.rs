@@ -66,7 +66,7 @@ impl Place {
         Self("0".to_owned())
     }
 
-    pub(super) fn of(text: String) -> Self {
+    pub(super) fn new(text: String) -> Self {
         Self(text)
     }
 
@@ -98,7 +98,7 @@ impl FromStr for Place {
 
     /// Accepts any text; the bus checks it.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Ok(Self::of(text.to_owned()))
+        Ok(Self::new(text.to_owned()))
     }
 }
 

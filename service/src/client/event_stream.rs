@@ -14,17 +14,17 @@ pub(super) struct Message {
 pub(super) struct EventStream {
     /// The incomplete last line.
     line: Vec<u8>,
-    begun: Message,
+    current: Message,
     messages: VecDeque<Message>,
 }
 
 impl EventStream {
-    pub(super) fn take(&mut self, piece: &[u8]) {
-        let mut lines = piece.split(|byte| *byte == b'\n');
+    pub(super) fn feed(&mut self, chunk: &[u8]) {
+        let mut lines = chunk.split(|byte| *byte == b'\n');
         // The last part has no line feed yet.
         let mut part = lines.next();
-        while let Some(begun) = part {
-            self.line.extend_from_slice(begun);
+        while let Some(bytes) = part {
+            self.line.extend_from_slice(bytes);
             part = lines.next();
             if part.is_some() {
                 let line = std::mem::take(&mut self.line);
@@ -40,7 +40,7 @@ impl EventStream {
     fn end_line(&mut self, line: &str) {
         let line = line.trim_end_matches('\r');
         if line.is_empty() {
-            let message = std::mem::take(&mut self.begun);
+            let message = std::mem::take(&mut self.current);
             if message != Message::default() {
                 self.messages.push_back(message);
             }
@@ -49,18 +49,18 @@ impl EventStream {
         // A line that begins with a colon is a comment, and has an empty name here.
         let (name, value) = line.split_once(':').unwrap_or((line, ""));
         let value = value.strip_prefix(' ').unwrap_or(value);
-        let place = match name {
-            "id" => &mut self.begun.id,
-            "event" => &mut self.begun.event,
-            "data" => &mut self.begun.data,
+        let field = match name {
+            "id" => &mut self.current.id,
+            "event" => &mut self.current.event,
+            "data" => &mut self.current.data,
             _ => return,
         };
-        match place {
+        match field {
             Some(text) if name == "data" => {
                 text.push('\n');
                 text.push_str(value);
             }
-            _ => *place = Some(value.to_owned()),
+            _ => *field = Some(value.to_owned()),
         }
     }
 }
@@ -85,7 +85,7 @@ mod tests {
         ];
         for size in 1..text.len() {
             let mut stream = EventStream::default();
-            text.as_bytes().chunks(size).for_each(|piece| stream.take(piece));
+            text.as_bytes().chunks(size).for_each(|piece| stream.feed(piece));
             let messages: Vec<Message> = std::iter::from_fn(|| stream.next()).collect();
             assert_eq!(messages, expected, "in pieces of {size}");
         }

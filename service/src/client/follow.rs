@@ -1,6 +1,6 @@
 //! Following the log live, across lost connections and restarts of the bus.
 //!
-//! A task of its own reads the stream, so that waiting for the next event can be cancelled at any moment.
+//! A separate task reads the stream, so that waiting for the next event can be cancelled at any moment.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,15 +15,15 @@ use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use super::{
     Client, ClientError, Place,
     event_stream::{EventStream, Message},
-    http::{Ask, BackOff, MIN_POSITION, Streaming, TAKEN_OVER, said},
+    http::{Ask, BackOff, MIN_POSITION, Streaming, TAKEN_OVER, problem},
     targets,
 };
 
-/// The bus sends a comment every few seconds, so after this silence the connection is dead.
+/// The bus sends a comment every few seconds, so a connection that is silent for this long is dead.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// How many events are read ahead.
-const AHEAD_MAX: usize = 128;
+const READ_AHEAD_MAX: usize = 128;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -46,7 +46,7 @@ pub struct Follow {
     _task: JoinSet<()>,
 }
 
-/// How far the stream has come, and the event there, if it matches the query.
+/// The stream's new place, and the event there if it matches the query.
 #[derive(Debug)]
 struct Update {
     place: Place,
@@ -54,18 +54,18 @@ struct Update {
 }
 
 impl Follow {
-    /// Begins after this place, or now. Returns when the stream has begun.
+    /// Starts following after `place`, or from now on. Returns once the stream has begun.
     pub(super) async fn start(client: Client, query: Query, place: Option<Place>) -> Result<Self, ClientError> {
         let mut reader = Reader { client, query, place, open: None, back_off: BackOff::default() };
         // The first message says where the stream begins.
-        let within = reader.client.http.deadlines.altogether;
+        let within = reader.client.http.deadlines.total;
         let Ok(first) = timeout(within, reader.next()).await else {
             let why = "the stream of events did not begin in time".to_owned();
             return Err(reader.client.http.unanswered(&Ask::get(String::new()), why));
         };
         let first = first?;
         let place = first.place.clone();
-        let (sender, updates) = mpsc::channel(AHEAD_MAX);
+        let (sender, updates) = mpsc::channel(READ_AHEAD_MAX);
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut next = Ok(first);
@@ -114,7 +114,7 @@ impl Follow {
 struct Reader {
     client: Client,
     query: Query,
-    /// How far the stream was read. None before the bus has said where it begins.
+    /// How far the stream has been read. It is `None` until the bus has said where the stream begins.
     place: Option<Place>,
     open: Option<(Streaming, EventStream)>,
     back_off: BackOff,
@@ -133,7 +133,7 @@ impl Reader {
                 // The bus ends the stream for now, for instance because it cannot read its store.
                 Some(Message { event: Some(event), data, .. }) if event == "error" => data.unwrap_or_default(),
                 Some(message) => {
-                    if let Some(update) = update_of(&self.client, self.place.as_ref(), message)? {
+                    if let Some(update) = decode(&self.client, self.place.as_ref(), message)? {
                         self.place = Some(update.place.clone());
                         if update.followed.is_some() {
                             self.back_off = BackOff::default();
@@ -142,9 +142,9 @@ impl Reader {
                     }
                     continue;
                 }
-                None => match timeout(SILENCE_MAX, piece(&self.client, streaming)).await {
+                None => match timeout(SILENCE_MAX, next_chunk(&self.client, streaming)).await {
                     Ok(Ok(Some(piece))) => {
-                        messages.take(&piece);
+                        messages.feed(&piece);
                         continue;
                     }
                     Ok(Ok(None)) => "the bus closed it".to_owned(),
@@ -160,22 +160,22 @@ impl Reader {
     }
 }
 
-/// The next piece of the stream, unless another bus takes over: a frozen one is as silent as an idle one.
-async fn piece(client: &Client, streaming: &mut Streaming) -> Result<Option<bytes::Bytes>, String> {
+/// Reads the next chunk of the stream, or fails when another bus takes over: a frozen bus is as silent as an idle one.
+async fn next_chunk(client: &Client, streaming: &mut Streaming) -> Result<Option<bytes::Bytes>, String> {
     let from = Arc::clone(&streaming.from);
     tokio::select! {
         biased;
-        piece = streaming.piece() => piece,
-        () = client.http.buses.replaced(&from) => Err(TAKEN_OVER.to_owned()),
+        piece = streaming.chunk() => piece,
+        () = client.http.buses.takeover(&from) => Err(TAKEN_OVER.to_owned()),
     }
 }
 
-/// Decodes a message; none if it has no meaning for a follower.
-fn update_of(client: &Client, former: Option<&Place>, message: Message) -> Result<Option<Update>, ClientError> {
+/// Decodes a message. Returns `None` if it has no meaning for a follower.
+fn decode(client: &Client, previous: Option<&Place>, message: Message) -> Result<Option<Update>, ClientError> {
     let followed = match (message.event.as_deref(), message.data) {
         (None, Some(data)) => {
             let event: Event = serde_json::from_str(&data).map_err(|error| client.not_a_bus(&error))?;
-            client.http.saw(event.position);
+            client.http.record_seen(event.position);
             Some(Followed::Event(event))
         }
         (Some("reset"), _) => {
@@ -184,7 +184,7 @@ fn update_of(client: &Client, former: Option<&Place>, message: Message) -> Resul
         }
         _ => None,
     };
-    let place = message.id.map(Place::of).or_else(|| former.cloned());
+    let place = message.id.map(Place::new).or_else(|| previous.cloned());
     Ok(place.map(|place| Update { place, followed }))
 }
 
@@ -199,8 +199,8 @@ async fn open(
     let mut ask = Ask::get(targets::follow(query));
     ask.headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
     if let Some(place) = place {
-        ask = ask.with(LAST_EVENT_ID, place.as_str()).map_err(|why| client.not_a_bus(&why))?;
-        // A standby that is behind this place would take it for one of another log.
+        ask = ask.with_header(LAST_EVENT_ID, place.as_str()).map_err(|why| client.not_a_bus(&why))?;
+        // A standby that is behind this place would otherwise mistake it for a place in another log.
         if let Some(position) = place.position() {
             ask.headers.insert(MIN_POSITION, position.0.into());
         }
@@ -215,10 +215,10 @@ async fn open(
                     StatusCode::OK => return Err(client.not_a_bus(&"the response is not a stream of events")),
                     status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
                         let (from, body) = (Arc::clone(&streaming.from), streaming.rest().await);
-                        http.heed(&from, status, &body).await;
-                        format!("it responded with {}: {}", status.as_u16(), said(&body).0)
+                        http.fail_over(&from, status, &body).await;
+                        format!("it responded with {}: {}", status.as_u16(), problem(&body).0)
                     }
-                    status => return Err(client.answered(status, &streaming.rest().await)),
+                    status => return Err(client.status_error(status, &streaming.rest().await)),
                 }
             }
             Err(failure) if !http.may_retry(&ask, &failure) => return Err(http.error(&ask, failure)),

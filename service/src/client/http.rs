@@ -28,7 +28,7 @@ use tokio::{
 use super::{
     ClientError,
     pool::{Pool, ResponseWait},
-    status_line::{Beginning, Noting},
+    status_line::{FirstBytes, Recording},
 };
 use crate::{
     driver::{
@@ -39,26 +39,26 @@ use crate::{
     service,
 };
 
-/// Larger than a page of the largest events.
+/// The limit on a response's body. It is larger than a page of the largest events.
 const BODY_BYTES_MAX: usize = 64 << 20;
 
-/// Fields in the head of an answer of another system.
+/// The limit on header fields in a response from a server that is not a bus.
 const HEADERS_MAX: usize = 1_000;
 
 /// The first and the longest pause between two attempts.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// A standby answers only when it has the log up to this position.
+/// With this header, a standby responds only once it has the log up to the given position.
 pub(super) const MIN_POSITION: HeaderName = HeaderName::from_static("dacapo-min-position");
 
-/// How long a request that cannot be repeated waits for a leader before it is sent: longer than a takeover.
+/// How long a request that cannot be repeated waits for a leader before it is sent. It is longer than a takeover.
 const LEADER_DEADLINE: Duration = Duration::from_secs(3);
 
-/// Why an answer is no longer awaited.
+/// The reason given when a response is no longer awaited.
 pub(super) const TAKEN_OVER: &str = "another bus has taken over";
 
-/// A request.
+/// An HTTP request that can be sent several times.
 #[derive(Debug, Clone)]
 pub(crate) struct Ask {
     pub(crate) method: Method,
@@ -76,7 +76,7 @@ impl Ask {
         Self { method: Method::GET, target, headers, body, is_idempotent: true }
     }
 
-    /// With a body of JSON, if there is one.
+    /// Sets a JSON body, unless `json` is empty.
     pub(crate) fn with_body(mut self, json: String) -> Self {
         if !json.is_empty() {
             self.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -85,8 +85,8 @@ impl Ask {
         self
     }
 
-    /// With a header; the error says why the text is not valid in it.
-    pub(crate) fn with(mut self, name: HeaderName, text: &str) -> Result<Self, String> {
+    /// Adds a header. The error says why `text` is not valid in it.
+    pub(crate) fn with_header(mut self, name: HeaderName, text: &str) -> Result<Self, String> {
         let value = text.parse().map_err(|_| format!("{text:?} is not valid in the header {name}"))?;
         self.headers.insert(name, value);
         Ok(self)
@@ -102,7 +102,7 @@ pub(crate) fn method(method: service::Method) -> Method {
     }
 }
 
-/// A complete answer.
+/// A complete response.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -110,45 +110,46 @@ pub(crate) struct Reply {
     pub(crate) body: Bytes,
 }
 
-/// An answer whose body is read piece by piece.
+/// A response whose body is read chunk by chunk.
 pub(crate) struct Streaming {
     pub(crate) response: Response<Incoming>,
     connection: Connection,
+    /// The bus that has sent the response.
     pub(super) from: Arc<Choice<Connector>>,
 }
 
-/// Why an attempt got no answer.
+/// Why an attempt got no response.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) why: String,
-    /// The status, if its line came, and the rest of the head did not or cannot be read.
+    /// The status, if the status line arrived but the rest of the head did not, or cannot be read.
     pub(crate) status: Option<u16>,
     /// Whether the server may have received the request.
     pub(crate) may_have_arrived: bool,
     /// The server is there, but the two sides do not agree on TLS or HTTP.
     is_protocol_error: bool,
-    /// Only a person can help.
-    is_lasting: bool,
+    /// A retry cannot help: a person has to fix the cause.
+    is_final: bool,
 }
 
 impl Failure {
     fn new(why: String, may_have_arrived: bool) -> Self {
-        Self { why, status: None, may_have_arrived, is_protocol_error: false, is_lasting: false }
+        Self { why, status: None, may_have_arrived, is_protocol_error: false, is_final: false }
     }
 
-    fn before(error: &io::Error) -> Self {
+    fn on_connect(error: &io::Error) -> Self {
         let is_protocol_error = error.kind() == io::ErrorKind::InvalidData;
         Self { is_protocol_error, ..Self::new(error.to_string(), false) }
     }
 
     /// hyper reports a request as cancelled if the connection was closed before anything was sent on it.
-    fn during(error: &hyper::Error) -> Self {
+    fn from_hyper(error: &hyper::Error) -> Self {
         let is_protocol_error = error.is_parse() && !error.is_parse_too_large();
         let why = if is_protocol_error { format!("{error}; {NO_HTTP}") } else { error.to_string() };
         Self { is_protocol_error, ..Self::new(why, !error.is_canceled()) }
     }
 
-    fn late(within: Duration, may_have_arrived: bool) -> Self {
+    fn timed_out(within: Duration, may_have_arrived: bool) -> Self {
         let why = format!("no response within {} s", within.as_secs());
         Self::new(why, may_have_arrived)
     }
@@ -158,7 +159,8 @@ impl Failure {
 struct Connection {
     to: Arc<Connector>,
     sender: SendRequest<Full<Bytes>>,
-    beginning: Beginning,
+    first_bytes: FirstBytes,
+    /// Held until the connection's first response, so that the pool can tell whether it is held up.
     unanswered: Option<Arc<ResponseWait>>,
     _task: JoinSet<()>,
 }
@@ -166,18 +168,18 @@ struct Connection {
 /// Deadlines of a call.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Deadlines {
-    /// For one attempt, up to the head of the answer.
+    /// The deadline for one attempt, up to the head of the response.
     pub(crate) attempt: Duration,
-    /// For all attempts together.
-    pub(crate) altogether: Duration,
+    /// The deadline for all attempts together.
+    pub(crate) total: Duration,
 }
 
 /// A client of one HTTP server, or of the buses of one log.
 pub(crate) struct Http {
     pub(super) buses: Buses<Connector>,
-    /// Only the redirects of buses are followed.
+    /// Whether the servers are buses. Only the redirects of buses are followed.
     is_of_buses: bool,
-    /// The highest position that an answer has shown.
+    /// The highest position that a response has shown.
     seen: AtomicU64,
     bearer: Option<HeaderValue>,
     pub(crate) deadlines: Deadlines,
@@ -213,8 +215,8 @@ impl Http {
         }
     }
 
-    /// For a server that may be started later: a failed connection is retried from the beginning.
-    pub(crate) fn that_may_start_later(self) -> Self {
+    /// For a server that may be started later: even the first failed connection is retried.
+    pub(crate) fn retry_first_connect(self) -> Self {
         Self { reached: AtomicBool::new(true), ..self }
     }
 
@@ -227,8 +229,8 @@ impl Http {
         Position(self.seen.load(Ordering::Relaxed))
     }
 
-    /// Later reads include this position.
-    pub(super) fn saw(&self, position: Position) {
+    /// Records a position that later reads must include.
+    pub(super) fn record_seen(&self, position: Position) {
         self.seen.fetch_max(position.0, Ordering::Relaxed);
     }
 
@@ -237,28 +239,30 @@ impl Http {
         self.seen.store(0, Ordering::Relaxed);
     }
 
-    /// Turns away from a bus whose answer says that it cannot serve now.
-    pub(super) async fn heed(&self, from: &Choice<Connector>, status: StatusCode, body: &[u8]) {
+    /// Switches away from a bus whose response says that it cannot serve now.
+    pub(super) async fn fail_over(&self, from: &Choice<Connector>, status: StatusCode, body: &[u8]) {
         if !self.is_of_buses || !status.is_server_error() {
             return;
         }
-        if status == StatusCode::SERVICE_UNAVAILABLE && said(body).0 != RECOVERING {
+        if status == StatusCode::SERVICE_UNAVAILABLE && problem(body).0 != RECOVERING {
             self.buses.ask_for_leader(from).await;
         }
         self.buses.leave(from);
     }
 
-    /// Sends a request and reads the answer; retries until the deadline, as far as this is safe.
-    pub(crate) async fn ask(&self, ask: &Ask) -> Result<Reply, ClientError> {
+    /// Sends a request and reads the response. Retries until the deadline, as far as that is safe.
+    pub(crate) async fn call(&self, ask: &Ask) -> Result<Reply, ClientError> {
         let mut why = "the deadline has passed".to_owned();
         let attempts = async {
             let mut back_off = BackOff::default();
             loop {
-                let replied = self.reply(ask).await;
+                let replied = self.attempt(ask).await;
                 let is_throttled = replied.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS);
                 match replied {
                     Ok(reply) if !is_temporary(ask, &reply) => return Ok(reply),
-                    Ok(reply) => why = format!("it responded with {}: {}", reply.status.as_u16(), said(&reply.body).0),
+                    Ok(reply) => {
+                        why = format!("it responded with {}: {}", reply.status.as_u16(), problem(&reply.body).0);
+                    }
                     Err(failure) if !self.may_retry(ask, &failure) => return Err(self.error(ask, failure)),
                     Err(failure) => why = failure.why,
                 }
@@ -266,23 +270,23 @@ impl Http {
                 back_off.wait(self.buses.are_several() && !is_throttled).await;
             }
         };
-        let ended = timeout(self.deadlines.altogether, attempts).await;
+        let ended = timeout(self.deadlines.total, attempts).await;
         ended.unwrap_or_else(|_| Err(self.unanswered(ask, why)))
     }
 
     /// Whether a retry is safe and may help.
     pub(crate) fn may_retry(&self, ask: &Ask, failure: &Failure) -> bool {
-        self.reached.load(Ordering::Relaxed) && !failure.is_lasting && (ask.is_idempotent || !failure.may_have_arrived)
+        self.reached.load(Ordering::Relaxed) && !failure.is_final && (ask.is_idempotent || !failure.may_have_arrived)
     }
 
     pub(crate) fn error(&self, ask: &Ask, failure: Failure) -> ClientError {
         let help = match failure {
-            // What has never answered in HTTP has not taken the request either.
+            // A server that has never responded in HTTP has not processed the request either.
             Failure { is_protocol_error: true, .. } if !self.reached.load(Ordering::Relaxed) => "",
             Failure { may_have_arrived: true, .. } if ask.method != Method::GET => {
                 return self.unanswered(ask, failure.why);
             }
-            // These errors say what to do.
+            // These errors already say what to do.
             Failure { is_protocol_error: true, .. } => "",
             Failure { may_have_arrived: true, .. } => "; check the address, and whether the bus uses TLS",
             Failure { .. } => "; is the bus running there?",
@@ -299,26 +303,26 @@ impl Http {
         ClientError::Unanswered { server: self.server().to_owned(), why, help }
     }
 
-    /// One attempt.
-    pub(crate) async fn reply(&self, ask: &Ask) -> Result<Reply, Failure> {
+    /// Makes one attempt, and reads the whole response.
+    pub(crate) async fn attempt(&self, ask: &Ask) -> Result<Reply, Failure> {
         let Streaming { response, connection, from } = self.send(ask, self.deadlines.attempt).await?;
         let (head, body) = response.into_parts();
         let body = tokio::select! {
             biased;
             body = Limited::new(body, BODY_BYTES_MAX).collect() => body.map_err(|error| error.to_string()),
-            () = self.buses.replaced(&from) => Err(TAKEN_OVER.to_owned()),
+            () = self.buses.takeover(&from) => Err(TAKEN_OVER.to_owned()),
         };
         let body = body.map_err(|why| Failure::new(format!("the response broke off: {why}"), true))?.to_bytes();
         self.pool.offer(connection);
-        self.heed(&from, head.status, &body).await;
+        self.fail_over(&from, head.status, &body).await;
         Ok(Reply { status: head.status, headers: head.headers, body })
     }
 
-    /// One attempt, up to the head of the answer, for which it waits this long.
+    /// Makes one attempt, and waits up to `within` for the head of the response.
     pub(crate) async fn send(&self, ask: &Ask, within: Duration) -> Result<Streaming, Failure> {
         let may_repeat = ask.is_idempotent || ask.method == Method::GET;
         if !may_repeat && self.buses.are_several() {
-            // Sent to a frozen bus, its outcome would be unknown. If none leads, the attempt tells why.
+            // If it were sent to a frozen bus, its outcome would be unknown. If no bus leads, the attempt reports why.
             let _ = timeout(LEADER_DEADLINE, self.buses.find_leader()).await;
         }
         let attempt = |bus| async move {
@@ -327,18 +331,18 @@ impl Http {
                     Some(leader) if self.is_of_buses => Err(Miss::Redirect(leader)),
                     _ => Ok((response, connection)),
                 },
-                Err(failure) if may_repeat || !failure.may_have_arrived => Err(Miss::Away(failure)),
+                Err(failure) if may_repeat || !failure.may_have_arrived => Err(Miss::TryNext(failure)),
                 Err(failure) => Err(Miss::Final(failure)),
             }
         };
         let overtaken = || if may_repeat { Ok(()) } else { Err(Failure::new(TAKEN_OVER.to_owned(), true)) };
-        match Box::pin(self.buses.reach(attempt, overtaken)).await {
+        match Box::pin(self.buses.try_each(attempt, overtaken)).await {
             Ok(((response, connection), from)) => Ok(Streaming { response, connection, from: Arc::new(from) }),
             Err(NoBus::Failed(failure)) => Err(failure),
             Err(NoBus::Unsettled(why)) => Err(Failure::new(why, false)),
             Err(NoBus::Misdirected(why)) => {
                 let why = format!("{why}; {SAME_SCHEME}");
-                Err(Failure { is_protocol_error: true, is_lasting: true, ..Failure::new(why, false) })
+                Err(Failure { is_protocol_error: true, is_final: true, ..Failure::new(why, false) })
             }
         }
     }
@@ -365,19 +369,19 @@ impl Http {
         if let Some(bearer) = &self.bearer {
             request.headers_mut().insert(AUTHORIZATION, bearer.clone());
         }
-        connection.beginning.forget();
+        connection.first_bytes.clear();
         let response = match timeout(within, connection.sender.send_request(request)).await {
-            Ok(answered) => answered.map_err(|error| Failure::during(&error)),
-            Err(_) => Err(Failure::late(within, true)),
+            Ok(answered) => answered.map_err(|error| Failure::from_hyper(&error)),
+            Err(_) => Err(Failure::timed_out(within, true)),
         };
-        let response = response.map_err(|failure| Failure { status: connection.beginning.status(), ..failure })?;
+        let response = response.map_err(|failure| Failure { status: connection.first_bytes.status(), ..failure })?;
         connection.unanswered = None;
         self.reached.store(true, Ordering::Relaxed);
         Ok((response, connection))
     }
 
-    /// Keeps the connection of an answer that was read to its end.
-    pub(crate) fn finish(&self, answer: Streaming) {
+    /// Returns to the pool the connection of a response that was read to its end.
+    pub(crate) fn release(&self, answer: Streaming) {
         self.pool.offer(answer.connection);
     }
 
@@ -391,7 +395,7 @@ impl Http {
                 }
             }
         }
-        let (mut builder, beginning) = (http1::Builder::new(), Beginning::default());
+        let (mut builder, head_start) = (http1::Builder::new(), FirstBytes::default());
         if !self.is_of_buses {
             builder
                 .allow_obsolete_multiline_headers_in_responses(true)
@@ -400,28 +404,28 @@ impl Http {
                 .max_headers(HEADERS_MAX);
         }
         let open = async {
-            let stream = bus.connect().await.map_err(|error| Failure::before(&error))?;
+            let stream = bus.connect().await.map_err(|error| Failure::on_connect(&error))?;
             builder
-                .handshake(TokioIo::new(Noting(stream, beginning.clone())))
+                .handshake(TokioIo::new(Recording(stream, head_start.clone())))
                 .await
-                .map_err(|error| Failure::during(&error))
+                .map_err(|error| Failure::from_hyper(&error))
         };
-        let unanswered = Some(self.pool.note_new());
+        let unanswered = Some(self.pool.track_new());
         let opened = timeout(CONNECT_DEADLINE, open).await;
-        let (sender, connection) = opened.unwrap_or_else(|_| Err(Failure::late(CONNECT_DEADLINE, false)))?;
+        let (sender, connection) = opened.unwrap_or_else(|_| Err(Failure::timed_out(CONNECT_DEADLINE, false)))?;
         let mut task = JoinSet::new();
         task.spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "a connection ended with an error");
             }
         });
-        Ok(Connection { to: Arc::clone(bus), sender, beginning, unanswered, _task: task })
+        Ok(Connection { to: Arc::clone(bus), sender, first_bytes: head_start, unanswered, _task: task })
     }
 }
 
 impl Streaming {
-    /// The next piece of the body; none at the end.
-    pub(crate) async fn piece(&mut self) -> Result<Option<Bytes>, String> {
+    /// Returns the next chunk of the body, or `None` at its end.
+    pub(crate) async fn chunk(&mut self) -> Result<Option<Bytes>, String> {
         while let Some(frame) = self.response.body_mut().frame().await {
             if let Ok(piece) = frame.map_err(|error| error.to_string())?.into_data() {
                 return Ok(Some(piece));
@@ -437,19 +441,19 @@ impl Streaming {
     }
 }
 
-/// Whether the answer is an error that passes, and a retry is safe.
+/// Whether the response is a temporary error, and a retry is safe.
 fn is_temporary(ask: &Ask, reply: &Reply) -> bool {
     match reply.status {
         StatusCode::TOO_MANY_REQUESTS => true,
         // A recovering bus has not processed the request. With any other 503 it may have.
-        StatusCode::SERVICE_UNAVAILABLE if said(&reply.body).0 == RECOVERING => true,
+        StatusCode::SERVICE_UNAVAILABLE if problem(&reply.body).0 == RECOVERING => true,
         StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => ask.is_idempotent,
         _ => false,
     }
 }
 
-/// What an error answer says, and what to do; the whole body if it has no problem details.
-pub(crate) fn said(body: &[u8]) -> (String, String) {
+/// Returns the `detail` and `help` of an error response. Without problem details, the whole body is the detail.
+pub(crate) fn problem(body: &[u8]) -> (String, String) {
     #[derive(serde::Deserialize)]
     struct Problem {
         detail: String,
@@ -475,12 +479,12 @@ impl Default for BackOff {
 }
 
 impl BackOff {
-    /// It stays short while another bus `may_take_over`.
+    /// Sleeps for the next pause. The pause stays short while another bus `may_take_over`.
     pub(crate) fn wait(&mut self, may_take_over: bool) -> impl Future<Output = ()> + use<> {
         self.rounds = self.rounds.saturating_add(1);
         let half = if may_take_over { pause_after(self.rounds) } else { self.next } / 2;
-        let drawn = self.entropy.next_u64() % (half.as_micros() as u64 + 1);
+        let jitter = self.entropy.next_u64() % (half.as_micros() as u64 + 1);
         self.next = (self.next * 2).min(PAUSE_MAX);
-        sleep(half + Duration::from_micros(drawn))
+        sleep(half + Duration::from_micros(jitter))
     }
 }

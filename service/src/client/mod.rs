@@ -51,8 +51,8 @@ use hyper::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use self::http::{Ask, Deadlines, Http, Reply, said};
-use crate::{driver::ANY_ROLE, reach::Reach, service::Method};
+use self::http::{Ask, Deadlines, Http, Reply, problem};
+use crate::{driver::ANY_ROLE, reach::ConnectOptions, service::Method};
 
 pub use dacapo_core::{EventId, Guard, NewEvent, Source, store::Query};
 
@@ -61,11 +61,11 @@ pub use error::ClientError;
 pub use follow::{Follow, Followed};
 pub use services::{Call, ServiceClient};
 
-/// Longer than the bus itself waits before it answers 504.
-const ATTEMPT: Duration = Duration::from_secs(15);
+/// The timeout of one attempt. It is longer than the bus itself waits before it responds with 504.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// For one call with all its retries: enough to restart a bus.
-const DEADLINE: Duration = Duration::from_secs(30);
+/// The default deadline for one call with all its retries. It is long enough to restart a bus.
+const DEFAULT_DEADLINE: Duration = Duration::from_secs(30);
 
 /// A client of a bus. Clones share their connections.
 ///
@@ -83,7 +83,7 @@ pub struct Client {
 /// Settings of a [`Client`]; made by [`Client::builder`].
 #[derive(Clone)]
 pub struct ClientBuilder {
-    reach: Reach,
+    options: ConnectOptions,
     deadline: Duration,
 }
 
@@ -91,7 +91,7 @@ impl ClientBuilder {
     /// The token for the bus. The default is the environment variable `DACAPO_TOKEN`, if it is set.
     #[must_use]
     pub fn token(mut self, secret: impl Into<String>) -> Self {
-        self.reach.token = Some(secret.into());
+        self.options.token = Some(secret.into());
         self
     }
 
@@ -100,7 +100,7 @@ impl ClientBuilder {
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls_ca(mut self, path: impl Into<std::path::PathBuf>) -> Self {
-        self.reach.roots = crate::driver::TlsRoots::File(path.into());
+        self.options.roots = crate::driver::TlsRoots::File(path.into());
         self
     }
 
@@ -114,14 +114,14 @@ impl ClientBuilder {
     /// Connects to the bus.
     pub async fn connect(self) -> Result<Client, ClientError> {
         let client = self.build()?;
-        client.greet().await?;
+        client.check_is_bus().await?;
         Ok(client)
     }
 
     /// Makes a client that connects with its first call.
     pub fn build(self) -> Result<Client, ClientError> {
-        let deadlines = Deadlines { attempt: ATTEMPT, altogether: self.deadline };
-        let http = Http::of_buses(self.reach.buses()?, self.reach.secret()?.as_ref(), deadlines);
+        let deadlines = Deadlines { attempt: ATTEMPT_TIMEOUT, total: self.deadline };
+        let http = Http::of_buses(self.options.buses()?, self.options.secret()?.as_ref(), deadlines);
         Ok(Client { http: Arc::new(http) })
     }
 }
@@ -138,26 +138,26 @@ impl Client {
         Self::builder(url).connect().await
     }
 
-    /// For settings, such as a token or a certificate.
+    /// Returns a builder for settings, such as a token or a certificate.
     pub fn builder(url: &str) -> ClientBuilder {
-        ClientBuilder { reach: Reach::new(url), deadline: DEADLINE }
+        ClientBuilder { options: ConnectOptions::new(url), deadline: DEFAULT_DEADLINE }
     }
 
     /// Checks that the server is a bus, and waits while it is recovering.
-    async fn greet(&self) -> Result<(), ClientError> {
+    async fn check_is_bus(&self) -> Result<(), ClientError> {
         #[derive(Deserialize)]
         struct Ready {
             #[serde(rename = "term")]
             _term: Term,
         }
         let ask = Ask { is_idempotent: false, ..Ask::get(ANY_ROLE.to_owned()) };
-        let reply = self.http.ask(&ask).await?;
+        let reply = self.http.call(&ask).await?;
         match reply.status {
             StatusCode::OK => {
                 let ready = serde_json::from_slice(&reply.body).map_err(|error| self.not_a_bus(&error));
                 ready.map(|Ready { .. }| ())
             }
-            // For instance because its disk is full: then it can still be read.
+            // The bus is not ready, for instance because its disk is full. It can still be read.
             StatusCode::SERVICE_UNAVAILABLE => Ok(()),
             status => Err(self.not_a_bus(&format!("it responded to /readyz with {}", status.as_u16()))),
         }
@@ -165,8 +165,8 @@ impl Client {
 
     /// Waits until the bus is ready to accept events.
     pub async fn ready(&self) -> Result<(), ClientError> {
-        let reply = self.http.ask(&Ask::get(targets::path(&["readyz"]))).await?;
-        if reply.status == StatusCode::OK { Ok(()) } else { Err(self.answered(reply.status, &reply.body)) }
+        let reply = self.http.call(&Ask::get(targets::path(&["readyz"]))).await?;
+        if reply.status == StatusCode::OK { Ok(()) } else { Err(self.status_error(reply.status, &reply.body)) }
     }
 
     /// Publishes an event, which must have a source. When this returns, the event is durably in the log.
@@ -182,37 +182,37 @@ impl Client {
     pub async fn publish_all(&self, batch: impl Into<Batch>) -> Result<Vec<Published>, ClientError> {
         let body = Data::of(&batch.into()).as_str().to_owned();
         let ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "events"])) }.with_body(body);
-        self.receipts(&self.http.ask(&ask).await?)
+        self.parse_receipts(&self.http.call(&ask).await?)
     }
 
-    /// Makes one attempt to publish a body in any format of `POST /v1/events`. It is for callers that must make sure of
-    /// the log before they try again.
+    /// Makes one attempt to publish a body in any format of `POST /v1/events`. It is for callers that must check the log
+    /// before they try again.
     #[doc(hidden)]
     pub async fn try_publish(&self, content_type: &'static str, body: String) -> Result<Vec<Published>, ClientError> {
         let mut ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "events"])) }.with_body(body);
         ask.headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-        let reply = self.http.reply(&ask).await.map_err(|failure| self.http.error(&ask, failure))?;
+        let reply = self.http.attempt(&ask).await.map_err(|failure| self.http.error(&ask, failure))?;
         if reply.status == StatusCode::TOO_MANY_REQUESTS {
-            return Err(self.answered(reply.status, &reply.body));
+            return Err(self.status_error(reply.status, &reply.body));
         }
-        self.receipts(&reply)
+        self.parse_receipts(&reply)
     }
 
-    fn receipts(&self, reply: &Reply) -> Result<Vec<Published>, ClientError> {
+    fn parse_receipts(&self, reply: &Reply) -> Result<Vec<Published>, ClientError> {
         #[derive(Deserialize)]
         struct Receipts {
             receipts: Vec<Receipt>,
         }
         match serde_json::from_slice(&reply.body) {
-            Ok(Receipts { receipts }) => receipts.into_iter().map(|receipt| self.published(receipt)).collect(),
+            Ok(Receipts { receipts }) => receipts.into_iter().map(|receipt| self.check_receipt(receipt)).collect(),
             Err(error) if reply.status == StatusCode::OK => Err(self.not_a_bus(&error)),
-            Err(_) => Err(self.answered(reply.status, &reply.body)),
+            Err(_) => Err(self.status_error(reply.status, &reply.body)),
         }
     }
 
-    fn published(&self, receipt: Receipt) -> Result<Published, ClientError> {
+    fn check_receipt(&self, receipt: Receipt) -> Result<Published, ClientError> {
         if let Receipt::Accepted { position, .. } | Receipt::Duplicate { position, .. } = receipt {
-            self.http.saw(position);
+            self.http.record_seen(position);
         }
         match receipt {
             Receipt::Accepted { position, version, time } => {
@@ -223,7 +223,7 @@ impl Client {
             }
             Receipt::Inconsistent { key, head, id } => Err(ClientError::Inconsistent { key, head, id }),
             Receipt::Refused { reason, message } => Err(ClientError::Refused { reason, message }),
-            // It comes with the status 429, which is retried.
+            // This receipt should come only with the status 429, which is retried before this point.
             Receipt::Throttled => Err(self.not_a_bus(&"it throttles without the status 429")),
         }
     }
@@ -232,7 +232,7 @@ impl Client {
     ///
     /// After a cursor beyond the end of the log, the page is empty, and a warning is logged.
     pub async fn query(&self, query: &Query) -> Result<Page, ClientError> {
-        let page = self.page(targets::events(query), |page: &Page| page.position).await?;
+        let page = self.read_page(targets::events(query), |page: &Page| page.position).await?;
         if let Some(cursor) = query.cursor
             && !query.newest_first
             && page.position < cursor
@@ -247,7 +247,7 @@ impl Client {
     /// To publish something that depends on them, read to the end, and let the new event [expect](NewEvent::expecting)
     /// [`KeyPage::version`].
     pub async fn read(&self, key: &Key, after: Version) -> Result<KeyPage, ClientError> {
-        match self.page(targets::key(key, after), |page: &KeyPage| page.position).await {
+        match self.read_page(targets::key(key, after), |page: &KeyPage| page.position).await {
             Err(ClientError::Answered { status: 404, .. }) => {
                 // The key has no event. The answer does not say where the log ends.
                 let position = self.query(&Query { limit: 1, newest_first: true, ..Query::default() }).await?.position;
@@ -259,7 +259,7 @@ impl Client {
 
     /// A page of all keys in order, after this one.
     pub async fn keys(&self, after: Option<&Key>) -> Result<KeysPage, ClientError> {
-        self.page(targets::keys(after), |page: &KeysPage| page.position).await
+        self.read_page(targets::keys(after), |page: &KeysPage| page.position).await
     }
 
     /// Follows the events that match the query, in order, without gap or repetition, also when the connection is lost.
@@ -282,34 +282,34 @@ impl Client {
     pub async fn back_up(&self, rate: Option<u64>, to: &mut impl io::Write) -> Result<BackedUp, ClientError> {
         let rate = rate.map(|rate| format!("?rate={rate}")).unwrap_or_default();
         let ask = Ask::get(format!("{}{rate}", targets::path(&["v1", "backup"])));
-        self.greet().await?;
+        self.check_is_bus().await?;
         let sent = self.http.send(&ask, Duration::MAX).await;
         let mut streaming = sent.map_err(|failure| self.http.error(&ask, failure))?;
         let (status, summary) = (streaming.response.status(), streaming.response.headers().get(BACKUP_HEADER).cloned());
         if status != StatusCode::OK {
-            return Err(self.answered(status, &streaming.rest().await));
+            return Err(self.status_error(status, &streaming.rest().await));
         }
         let summary = summary.ok_or_else(|| self.not_a_bus(&"the response does not describe the backup"))?;
         let summary = serde_json::from_slice(summary.as_bytes()).map_err(|error| self.not_a_bus(&error))?;
         let broke_off = |why| ClientError::BrokeOff { server: self.http.server().to_owned(), why };
-        while let Some(piece) = streaming.piece().await.map_err(broke_off)? {
+        while let Some(piece) = streaming.chunk().await.map_err(broke_off)? {
             to.write_all(&piece).map_err(ClientError::Write)?;
         }
         Ok(summary)
     }
 
-    /// Sends the request of a following backup, once, and returns the reply.
+    /// Sends a backup follower's request for changes, without retries, and returns the reply.
     #[doc(hidden)]
     pub async fn backup_changes(&self, request: String) -> Result<Vec<u8>, ClientError> {
         let ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "backup", "changes"])) };
         let unreachable = |why| ClientError::Unreachable { server: self.http.server().to_owned(), why };
-        let deadline = self.http.deadlines.altogether;
-        let reply = match tokio::time::timeout(deadline, self.http.reply(&ask.with_body(request))).await {
+        let deadline = self.http.deadlines.total;
+        let reply = match tokio::time::timeout(deadline, self.http.attempt(&ask.with_body(request))).await {
             Ok(replied) => replied.map_err(|failure| unreachable(failure.why))?,
             Err(_) => return Err(unreachable(format!("no complete response within {} s", deadline.as_secs()))),
         };
         if reply.status != StatusCode::OK {
-            return Err(self.answered(reply.status, &reply.body));
+            return Err(self.status_error(reply.status, &reply.body));
         }
         Ok(reply.body.into())
     }
@@ -338,7 +338,7 @@ impl Client {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let is_idempotent = method == Method::Get;
         let ask = Ask { method: http::method(method), is_idempotent, ..Ask::get(targets::path(path)) };
-        self.value(&ask.with_body(body)).await
+        self.fetch_json(&ask.with_body(body)).await
     }
 
     /// A `POST` like one of [`call`](Self::call) that may take long, such as a search over the log. It has no deadline,
@@ -349,7 +349,7 @@ impl Client {
         let streaming = self.http.send(&ask, Duration::MAX).await.map_err(|failure| self.http.error(&ask, failure))?;
         match (streaming.response.status(), streaming.rest().await) {
             (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(|error| self.not_a_bus(&error)),
-            (status, body) => Err(self.answered(status, &body)),
+            (status, body) => Err(self.status_error(status, &body)),
         }
     }
 
@@ -366,7 +366,7 @@ impl Client {
         }
         let mut keys = Vec::new();
         loop {
-            let Lanes { lanes, next } = self.read_as(targets::parked(service, keys.last())).await?;
+            let Lanes { lanes, next } = self.get_json(targets::parked(service, keys.last())).await?;
             keys.extend(lanes.into_iter().map(|lane| lane.key));
             if next.is_none() {
                 return Ok(keys);
@@ -374,32 +374,32 @@ impl Client {
         }
     }
 
-    /// Reads a page, and notes where the log ended.
-    async fn page<T: DeserializeOwned>(&self, target: String, end: fn(&T) -> Position) -> Result<T, ClientError> {
+    /// Reads a page, and records where the log ended, so that later reads include at least that much.
+    async fn read_page<T: DeserializeOwned>(&self, target: String, end: fn(&T) -> Position) -> Result<T, ClientError> {
         let demanded = self.http.seen();
-        let page = self.read_as(target).await?;
-        // Only a leader answers with less than was demanded, and only if its log is another one.
+        let page = self.get_json(target).await?;
+        // Only a leader responds with less than was demanded, and only if its log was replaced.
         if end(&page) < demanded {
             self.http.forget_seen();
         }
-        self.http.saw(end(&page));
+        self.http.record_seen(end(&page));
         Ok(page)
     }
 
-    async fn read_as<T: DeserializeOwned>(&self, target: String) -> Result<T, ClientError> {
-        self.value(&Ask::get(target)).await
+    async fn get_json<T: DeserializeOwned>(&self, target: String) -> Result<T, ClientError> {
+        self.fetch_json(&Ask::get(target)).await
     }
 
-    async fn value<T: DeserializeOwned>(&self, ask: &Ask) -> Result<T, ClientError> {
-        let reply = self.http.ask(ask).await?;
+    async fn fetch_json<T: DeserializeOwned>(&self, ask: &Ask) -> Result<T, ClientError> {
+        let reply = self.http.call(ask).await?;
         if reply.status != StatusCode::OK {
-            return Err(self.answered(reply.status, &reply.body));
+            return Err(self.status_error(reply.status, &reply.body));
         }
         serde_json::from_slice(&reply.body).map_err(|error| self.not_a_bus(&error))
     }
 
-    fn answered(&self, status: StatusCode, body: &[u8]) -> ClientError {
-        let (detail, help) = said(body);
+    fn status_error(&self, status: StatusCode, body: &[u8]) -> ClientError {
+        let (detail, help) = problem(body);
         ClientError::Answered { server: self.http.server().to_owned(), status: status.as_u16(), detail, help }
     }
 
@@ -408,7 +408,7 @@ impl Client {
     }
 }
 
-/// Describes the backup in the body.
+/// The response header that describes the backup in the body.
 const BACKUP_HEADER: HeaderName = HeaderName::from_static("dacapo-backup");
 
 impl fmt::Debug for Client {

@@ -1,7 +1,7 @@
-//! Connections that wait for their next request.
+//! A pool of idle connections.
 //!
-//! An external service may serve only a few connections at a time. One that is kept then holds up the others, until their calls
-//! time out and are in doubt. So its connections are closed soon, and none is kept while a new one waits long for its first response.
+//! An external service may serve only a few connections at a time. An idle one then blocks the others, until their calls time
+//! out with an unknown outcome. So such connections are closed soon, and none is kept while a new one waits long for its first response.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
@@ -10,13 +10,13 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-/// Unused connections that are kept open.
+/// At most this many idle connections are kept open.
 const IDLE_MAX: usize = 8;
 
-/// An idle connection to an external service is closed after this time. That is also before a gateway drops it without a word.
+/// An idle connection to an external service is closed after this time, and so before a gateway silently drops it.
 const IDLE_TIME_MAX: Duration = Duration::from_millis(200);
 
-/// A new connection that has no response after this time may be waiting behind a kept one.
+/// A new connection that has no response after this time may be waiting behind an idle one.
 const HELD_UP_AFTER: Duration = Duration::from_millis(500);
 
 pub(super) struct Pool<C> {
@@ -44,8 +44,8 @@ impl<C: Send + 'static> Pool<C> {
         Self { is_of_outside: true, ..Self::new() }
     }
 
-    /// Notes that a connection is being opened.
-    pub(super) fn note_new(&self) -> Arc<ResponseWait> {
+    /// Records that a connection is being opened.
+    pub(super) fn track_new(&self) -> Arc<ResponseWait> {
         let new = Arc::new(ResponseWait { since: Instant::now() });
         let mut unanswered = locked(&self.unanswered);
         unanswered.retain(|earlier| earlier.strong_count() > 0);
@@ -53,7 +53,7 @@ impl<C: Send + 'static> Pool<C> {
         new
     }
 
-    /// Keeps a connection, or closes it.
+    /// Keeps a connection for reuse, or closes it.
     pub(super) fn offer(&self, connection: C) {
         let mut idle = locked(&self.idle);
         if idle.len() >= IDLE_MAX || (self.is_of_outside && self.is_any_held_up()) {
@@ -117,7 +117,7 @@ mod tests {
             pool.offer(());
             pool.take(|()| true).is_some()
         };
-        let unanswered = pool.note_new();
+        let unanswered = pool.track_new();
         assert!(keeps());
         sleep(HELD_UP_AFTER).await;
         assert!(!keeps());

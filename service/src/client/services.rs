@@ -10,12 +10,12 @@ use super::{
     ClientError,
     http::{Ask, Deadlines, Http},
 };
-use crate::{driver::POSITION_HEADER, reach::Reach, service::Response};
+use crate::{driver::POSITION_HEADER, reach::ConnectOptions, service::Response};
 
-/// A service answers within milliseconds, or has just crashed.
-const ATTEMPT: Duration = Duration::from_secs(3);
+/// The timeout of one attempt. A service either responds within milliseconds, or has just crashed.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// For one call with all its retries: enough to restart a service, and short enough for a person who waits.
+/// The deadline of one call with all its retries: enough to restart a service, and short enough for a person who waits.
 const DEADLINE: Duration = Duration::from_secs(8);
 
 /// A request to a service.
@@ -71,22 +71,22 @@ impl Call {
     /// retried.
     #[must_use]
     pub fn idempotency_key(self, key: impl Into<String>) -> Self {
-        self.with(IDEMPOTENCY_KEY, key.into())
+        self.with_header(IDEMPOTENCY_KEY, key.into())
     }
 
     /// The name of the caller. Each caller has idempotency keys of its own.
     #[must_use]
     pub fn caller(self, caller: impl Into<String>) -> Self {
-        self.with("caller", caller.into())
+        self.with_header("caller", caller.into())
     }
 
     /// The answer must include everything up to this position of the log, for instance that of an earlier answer.
     #[must_use]
     pub fn at_least(self, position: Position) -> Self {
-        self.with("dacapo-position", position.to_string())
+        self.with_header("dacapo-position", position.to_string())
     }
 
-    fn with(mut self, name: &'static str, value: String) -> Self {
+    fn with_header(mut self, name: &'static str, value: String) -> Self {
         self.headers.push((name, value));
         self
     }
@@ -103,8 +103,8 @@ pub struct ServiceClient {
 impl ServiceClient {
     /// For the service at this address, such as `http://127.0.0.1:8080`. It may be started later.
     pub fn new(url: &str) -> Result<Self, ClientError> {
-        let deadlines = Deadlines { attempt: ATTEMPT, altogether: DEADLINE };
-        let http = Http::new(Reach::new(url).connector()?, deadlines).that_may_start_later();
+        let deadlines = Deadlines { attempt: ATTEMPT_TIMEOUT, total: DEADLINE };
+        let http = Http::new(ConnectOptions::new(url).connector()?, deadlines).retry_first_connect();
         Ok(Self { http: Arc::new(http) })
     }
 
@@ -112,7 +112,7 @@ impl ServiceClient {
     /// retried for up to 8 seconds while the service is down or cannot reach the bus.
     pub async fn send(&self, call: &Call) -> Result<Response, ClientError> {
         let unsendable = |why| ClientError::Unsendable { server: self.http.server().to_owned(), why };
-        // Otherwise it would be retried, and told as a service that does not answer.
+        // Check the path here, or the request would be retried, and reported as a service that does not respond.
         if let Err(error) = call.target.parse::<Uri>() {
             return Err(unsendable(format!("{:?} is not a valid path: {error}", call.target)));
         }
@@ -120,9 +120,9 @@ impl ServiceClient {
         let mut ask = Ask { method: call.method.clone(), is_idempotent, ..Ask::get(call.target.clone()) }
             .with_body(call.body.clone());
         for (name, value) in &call.headers {
-            ask = ask.with(HeaderName::from_static(name), value).map_err(unsendable)?;
+            ask = ask.with_header(HeaderName::from_static(name), value).map_err(unsendable)?;
         }
-        let reply = self.http.ask(&ask).await?;
+        let reply = self.http.call(&ask).await?;
         let position = reply.headers.get(POSITION_HEADER).and_then(|text| text.to_str().ok()?.parse().ok());
         let body = String::from_utf8_lossy(&reply.body).into_owned();
         Ok(Response { status: reply.status.as_u16(), body, position: position.map(Position) })

@@ -1,4 +1,4 @@
-//! The status of an answer whose head cannot be read as a whole.
+//! Recovers the status of a response whose head cannot be read in full, by keeping a copy of its first bytes.
 
 use std::{
     io,
@@ -9,20 +9,20 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Enough for a status line behind some interim answers.
+/// Enough for a status line that follows some interim (1xx) responses.
 const BYTES_MAX: usize = 2_048;
 
-/// The first bytes of the answer that a connection is receiving.
+/// The first bytes of the response that a connection is receiving.
 #[derive(Clone, Default)]
-pub(super) struct Beginning(Arc<Mutex<Vec<u8>>>);
+pub(super) struct FirstBytes(Arc<Mutex<Vec<u8>>>);
 
-impl Beginning {
-    /// Before each request.
-    pub(super) fn forget(&self) {
+impl FirstBytes {
+    /// Discards the bytes. It is called before each request.
+    pub(super) fn clear(&self) {
         self.bytes().clear();
     }
 
-    /// The first status that is no interim one.
+    /// Returns the first status that is not an interim (1xx) one.
     pub(super) fn status(&self) -> Option<u16> {
         let text = String::from_utf8_lossy(&self.bytes()).replace('\r', "");
         let status = |head: &str| {
@@ -37,10 +37,10 @@ impl Beginning {
     }
 }
 
-/// A stream that notes how its answers begin.
-pub(super) struct Noting<S>(pub(super) S, pub(super) Beginning);
+/// A stream that copies the first bytes of each response that it reads.
+pub(super) struct Recording<S>(pub(super) S, pub(super) FirstBytes);
 
-impl<S: AsyncRead + Unpin> AsyncRead for Noting<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for Recording<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -55,7 +55,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Noting<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Noting<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Recording<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(context, bytes)
     }
@@ -82,7 +82,7 @@ mod tests {
             ("HTTP/1.1 201", None),
             ("220 mail.example\r\n\r\nHTTP/1.1 200 OK\r\n", None),
         ] {
-            assert_eq!(Beginning(Arc::new(Mutex::new(bytes.into()))).status(), status, "{bytes}");
+            assert_eq!(FirstBytes(Arc::new(Mutex::new(bytes.into()))).status(), status, "{bytes}");
         }
     }
 }

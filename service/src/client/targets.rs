@@ -1,4 +1,4 @@
-//! Paths and queries of a bus's routes.
+//! Builds the request targets (path and query) of a bus's routes.
 
 use dacapo_core::{CorrelationId, EventId, Key, ServiceName, Source, Version, store::Query, uri::encoded};
 
@@ -7,7 +7,7 @@ pub(super) fn path(segments: &[&str]) -> String {
     segments.iter().flat_map(|segment| ["/".to_owned(), encoded(segment)]).collect()
 }
 
-/// `GET /v1/events` with what is asked for.
+/// `GET /v1/events` with the parameters of `query`.
 pub(super) fn events(query: &Query) -> String {
     let mut target = Target(path(&["v1", "events"]));
     let texts = [
@@ -18,10 +18,10 @@ pub(super) fn events(query: &Query) -> String {
         ("id", query.id.as_ref().map(EventId::as_str)),
     ];
     for (name, value) in texts {
-        target.put(name, value);
+        target.add_param(name, value);
     }
     for event_type in &query.types {
-        target.put("type", Some(event_type.as_str()));
+        target.add_param("type", Some(event_type.as_str()));
     }
     let numbers = [
         ("cursor", query.cursor.map(|position| position.0)),
@@ -30,52 +30,52 @@ pub(super) fn events(query: &Query) -> String {
         ("limit", Some(query.limit as u64).filter(|limit| *limit > 0)),
     ];
     for (name, value) in numbers {
-        target.put(name, value.map(|value| value.to_string()).as_deref());
+        target.add_param(name, value.map(|value| value.to_string()).as_deref());
     }
-    target.put("order", query.newest_first.then_some("desc"));
+    target.add_param("order", query.newest_first.then_some("desc"));
     target.0
 }
 
 /// `GET /v1/events` as a stream, whose ids are places.
 pub(super) fn follow(query: &Query) -> String {
     let mut target = Target(events(query));
-    target.put("follow", Some("true"));
-    target.put("places", Some("true"));
+    target.add_param("follow", Some("true"));
+    target.add_param("places", Some("true"));
     target.0
 }
 
 /// A page of one key's events.
 pub(super) fn key(key: &Key, after: Version) -> String {
     let mut target = Target(path(&["v1", "keys", key.as_str()]));
-    target.put("after", Some(&after.to_string()));
-    target.put("limit", Some(PAGE));
+    target.add_param("after", Some(&after.to_string()));
+    target.add_param("limit", Some(PAGE_LIMIT));
     target.0
 }
 
 /// A page of the keys.
 pub(super) fn keys(after: Option<&Key>) -> String {
     let mut target = Target(path(&["v1", "keys"]));
-    target.put("after", after.map(Key::as_str));
-    target.put("limit", Some(PAGE));
+    target.add_param("after", after.map(Key::as_str));
+    target.add_param("limit", Some(PAGE_LIMIT));
     target.0
 }
 
 /// A page of a service's parked lanes.
 pub(super) fn parked(service: &ServiceName, after: Option<&Key>) -> String {
     let mut target = Target(path(&["v1", "services", service.as_str(), "lanes"]));
-    target.put("parked", Some("true"));
-    target.put("after", after.map(Key::as_str));
-    target.put("limit", Some(PAGE));
+    target.add_param("parked", Some("true"));
+    target.add_param("after", after.map(Key::as_str));
+    target.add_param("limit", Some(PAGE_LIMIT));
     target.0
 }
 
-/// As much as a bus gives at once.
-const PAGE: &str = "1000";
+/// The largest page that a bus returns.
+const PAGE_LIMIT: &str = "1000";
 
 struct Target(String);
 
 impl Target {
-    fn put(&mut self, name: &str, value: Option<&str>) {
+    fn add_param(&mut self, name: &str, value: Option<&str>) {
         let Some(value) = value else { return };
         self.0.push(if self.0.contains('?') { '&' } else { '?' });
         self.0.push_str(name);

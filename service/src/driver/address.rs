@@ -23,7 +23,7 @@ pub struct BusAddressError {
 impl BusAddress {
     /// Reads one address, or those of several buses of one log with commas between them.
     pub fn list(text: &str) -> Result<Vec<Self>, BusAddressError> {
-        // Not split, so that no part of a password is shown.
+        // Such a text is not split at commas, so that no part of a password is shown in the error.
         if text.contains('@') {
             return Ok(vec![text.parse().map_err(|error| BusAddressError { why: HAS_PASSWORD, ..error })?]);
         }
@@ -41,7 +41,7 @@ impl BusAddress {
         if list.is_empty() { Ok(vec![text.parse()?]) } else { Ok(list) }
     }
 
-    /// A redirect keeps to TLS, or to plain text.
+    /// Fails if a redirect to this address would switch between TLS and plain text.
     pub(super) fn check_redirect(&self, from_tls: bool) -> io::Result<()> {
         match (from_tls, self.is_tls) {
             (true, false) => Err(io::Error::other("without TLS, which would expose the token and the events")),
@@ -76,14 +76,14 @@ impl FromStr for BusAddress {
     }
 }
 
-/// Whether it is TLS, and `host:port`; or what is wrong with it. People copy addresses with a page of the bus behind
-/// them, and leave the port out where it is the scheme's own.
+/// Returns whether the URL uses TLS, and its `host:port`, or else what is wrong with it. People copy addresses with the
+/// path of one of the bus's pages, and leave out the port if it is the scheme's default.
 fn parse(url: &str) -> Result<(bool, String), &'static str> {
     let (scheme, rest) = match url.trim().split_once("://") {
         Some((scheme, rest)) => (scheme.to_ascii_lowercase(), rest),
         None => (String::new(), url.trim()),
     };
-    let (is_tls, own_port) = match scheme.as_str() {
+    let (is_tls, default_port) = match scheme.as_str() {
         "http" | "ws" => (false, Some(80)),
         "https" | "wss" => (true, Some(443)),
         "" => (false, None),
@@ -96,12 +96,12 @@ fn parse(url: &str) -> Result<(bool, String), &'static str> {
     if authority.contains('@') {
         return Err(HAS_PASSWORD);
     }
-    // The colons of an IPv6 address stand in brackets.
+    // The colons of an IPv6 address are inside brackets.
     let (host, port) = match authority.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => {
             (host, Some(port.parse().map_err(|_| "its port is not a number up to 65535")?))
         }
-        _ => (authority, own_port),
+        _ => (authority, default_port),
     };
     let port: u16 = port.ok_or("it names no port")?;
     match host {

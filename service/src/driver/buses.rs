@@ -1,7 +1,7 @@
 //! Which of several buses to use. Instances and clients share these rules:
 //!
 //! * Use the bus that worked last. After a redirect, use the one that it names; after a failure, the next one.
-//! * While a bus does not answer, ask all who leads: a frozen bus still accepts connections.
+//! * While a bus does not respond, ask all buses which one leads: a frozen bus still accepts connections.
 //!
 //! With one address that never redirects, nothing here starts a timer or opens a connection.
 
@@ -18,23 +18,23 @@ use tokio::time::sleep;
 
 use super::{
     BusAddress, Connect,
-    roles::{Role, roles},
+    roles::{Role, poll_roles},
 };
 
-/// Redirects in a row. One is the rule, two happen during a takeover, more are a loop.
+/// The limit on redirects in a row. One is normal, two happen during a takeover, and more suggest a loop.
 const REDIRECTS_MAX: usize = 4;
 
 /// How long a bus may be silent before the others are asked.
-const SILENCE: Duration = Duration::from_millis(100);
+const SILENCE_MAX: Duration = Duration::from_millis(100);
 
-/// Leaders that one search asks because standbys name them.
+/// One search asks at most this many unlisted leaders that standbys name.
 const NAMED_MAX: usize = 8;
 
 /// The pause after all buses have failed grows by this step, up to a small part of the time that a takeover takes.
 const PAUSE_STEP: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// What to do about [`NoBus::Misdirected`].
+/// The advice for [`NoBus::Misdirected`].
 pub(crate) const SAME_SCHEME: &str = "use the same scheme for this client and in --advertise of every bus";
 
 /// The buses of one log, and which of them is in use.
@@ -43,24 +43,24 @@ pub(crate) struct Buses<C> {
     /// The listed hosts, with commas.
     names: String,
     state: Mutex<State<C>>,
-    /// Of all who wait, one asks.
+    /// Lets only one of the waiting attempts search for the leader.
     searching: tokio::sync::Mutex<()>,
 }
 
 struct State<C> {
     current: Arc<C>,
-    /// The latest leader that was named and is not listed.
-    named: Option<Arc<C>>,
-    /// Whose turn it was after the last failure. Redirects do not move it, so that every address gets its turn.
+    /// The latest leader that a bus has named and that is not listed.
+    unlisted: Option<Arc<C>>,
+    /// The index of the bus chosen after the last failure. Redirects do not move it, so that every address gets its turn.
     turn: usize,
-    /// The last bus that said that it leads, and how many have.
-    found: Option<Arc<C>>,
+    /// The last bus that said that it leads. `finds` counts how often a leader was found.
+    leader: Option<Arc<C>>,
     finds: u64,
-    /// Its term. A failure clears it, because the terms of a restored log may be lower.
+    /// That leader's term. A failure clears it, because the terms of a restored log may be lower.
     term: Option<Term>,
 }
 
-/// The bus of one attempt.
+/// The bus chosen for one attempt, and the value of `State::finds` at that time.
 pub(crate) struct Choice<C> {
     pub(crate) bus: Arc<C>,
     finds: u64,
@@ -68,21 +68,21 @@ pub(crate) struct Choice<C> {
 
 /// How an attempt at one bus has failed.
 pub(crate) enum Miss<E> {
-    /// It names the leader.
+    /// The bus redirects to the leader.
     Redirect(BusAddress),
     /// Another bus may be tried.
-    Away(E),
+    TryNext(E),
     /// No other bus is tried now.
     Final(E),
 }
 
 /// Why no bus has answered.
 pub(crate) enum NoBus<E> {
-    /// As the last attempt says.
+    /// The last attempt has failed with this error.
     Failed(E),
-    /// The leader keeps changing, or is disputed. That may pass.
+    /// The leader keeps changing, or is disputed. That may be temporary.
     Unsettled(String),
-    /// A redirect must not be followed.
+    /// A redirect was not allowed to be followed.
     Misdirected(String),
 }
 
@@ -93,7 +93,7 @@ impl<C: Connect> Buses<C> {
         Self {
             names: listed.iter().map(|bus| bus.host()).collect::<Vec<_>>().join(","),
             listed,
-            state: Mutex::new(State { current, named: None, turn: 0, found: None, finds: 0, term: None }),
+            state: Mutex::new(State { current, unlisted: None, turn: 0, leader: None, finds: 0, term: None }),
             searching: tokio::sync::Mutex::default(),
         }
     }
@@ -103,12 +103,12 @@ impl<C: Connect> Buses<C> {
     }
 
     pub(crate) fn are_several(&self) -> bool {
-        self.listed.len() > 1 || self.state().named.is_some()
+        self.listed.len() > 1 || self.state().unlisted.is_some()
     }
 
-    /// Makes attempts until one succeeds, or each bus has had its turn. An attempt that waits while another bus takes
-    /// over is dropped, and `overtaken` says whether it may be repeated.
-    pub(crate) async fn reach<T, E, F: Future<Output = Result<T, Miss<E>>>>(
+    /// Makes attempts until one succeeds, or each bus has had its turn. An attempt is dropped if another bus takes over
+    /// while it waits. It is then repeated, unless `overtaken` returns an error.
+    pub(crate) async fn try_each<T, E, F: Future<Output = Result<T, Miss<E>>>>(
         &self,
         attempt: impl Fn(Arc<C>) -> F,
         overtaken: impl Fn() -> Result<(), E>,
@@ -119,16 +119,16 @@ impl<C: Connect> Buses<C> {
             let ended = tokio::select! {
                 biased;
                 ended = attempt(Arc::clone(&choice.bus)) => Some(ended),
-                () = self.replaced(&choice) => None,
+                () = self.takeover(&choice) => None,
             };
             match ended {
                 Some(Ok(answer)) => return Ok((answer, choice)),
-                Some(Err(Miss::Away(_))) if failures + 1 < self.known().len() => {
+                Some(Err(Miss::TryNext(_))) if failures + 1 < self.known().len() => {
                     self.leave(&choice);
                     (failures, redirects) = (failures + 1, 0);
                     continue;
                 }
-                Some(Err(Miss::Away(error) | Miss::Final(error))) => {
+                Some(Err(Miss::TryNext(error) | Miss::Final(error))) => {
                     self.leave(&choice);
                     return Err(NoBus::Failed(error));
                 }
@@ -147,7 +147,7 @@ impl<C: Connect> Buses<C> {
         }
     }
 
-    /// This bus has failed: the next one is used, unless another attempt has moved on already.
+    /// Switches from a bus that has failed to the next one, unless another attempt has already switched.
     pub(crate) fn leave(&self, choice: &Choice<C>) {
         let known = self.known();
         let mut state = self.state();
@@ -160,15 +160,15 @@ impl<C: Connect> Buses<C> {
         }
     }
 
-    /// Completes when another bus than the chosen one is found to lead. That one is used from then on.
-    pub(crate) async fn replaced(&self, choice: &Choice<C>) {
+    /// Completes when a bus other than the chosen one is found to lead. That one is used from then on.
+    pub(crate) async fn takeover(&self, choice: &Choice<C>) {
         if !self.are_several() {
             return pending().await;
         }
-        sleep(SILENCE).await;
+        sleep(SILENCE_MAX).await;
         let _searching = self.searching.lock().await;
         self.search(|state| {
-            state.finds != choice.finds && state.found.as_ref().is_some_and(|bus| bus.host() != choice.bus.host())
+            state.finds != choice.finds && state.leader.as_ref().is_some_and(|bus| bus.host() != choice.bus.host())
         })
         .await;
     }
@@ -181,7 +181,7 @@ impl<C: Connect> Buses<C> {
 
     /// If this bus is a standby, its leader is used from now on.
     pub(crate) async fn ask_for_leader(&self, choice: &Choice<C>) {
-        if let Some((_, Role::Standby(leader))) = roles(Arc::clone(&choice.bus)).next().await
+        if let Some((_, Role::Standby(leader))) = poll_roles(Arc::clone(&choice.bus)).next().await
             && let Err(why) = self.follow(choice, &leader)
         {
             tracing::debug!("{why}");
@@ -190,26 +190,26 @@ impl<C: Connect> Buses<C> {
 
     async fn search(&self, is_done: impl Fn(&State<C>) -> bool) {
         let mut asked = self.known();
-        let mut answers: SelectAll<_> = asked.iter().cloned().map(roles).collect();
+        let mut answers: SelectAll<_> = asked.iter().cloned().map(poll_roles).collect();
         while !is_done(&self.state()) {
             match answers.next().await.expect("roles are asked for without end") {
                 (bus, Role::Leader(term)) => {
                     let mut state = self.state();
                     if Some(term) > state.term {
-                        (state.found, state.finds, state.term) = (Some(Arc::clone(&bus)), state.finds + 1, Some(term));
-                        self.turn_to(&mut state, bus);
+                        (state.leader, state.finds, state.term) = (Some(Arc::clone(&bus)), state.finds + 1, Some(term));
+                        self.set_current(&mut state, bus);
                     }
                 }
-                // Only the leader's own word counts: the address may be out of date, or out of this client's reach.
+                // Only the leader's own claim counts: the address may be out of date, or unreachable for this client.
                 (bus, Role::Standby(leader)) => {
                     let Ok(leader) = bus.redirected(&leader).map(Arc::new) else { continue };
                     if asked.iter().all(|bus| bus.host() != leader.host()) {
                         if asked.len() > self.listed.len() + NAMED_MAX {
                             asked = self.known();
-                            answers = asked.iter().cloned().map(roles).collect();
+                            answers = asked.iter().cloned().map(poll_roles).collect();
                         }
                         asked.push(Arc::clone(&leader));
-                        answers.push(roles(leader));
+                        answers.push(poll_roles(leader));
                     }
                 }
                 (_, Role::Unknown) => {}
@@ -217,19 +217,20 @@ impl<C: Connect> Buses<C> {
         }
     }
 
+    /// Switches to the bus that `from` redirects to, unless another attempt has already switched.
     fn follow(&self, from: &Choice<C>, to: &BusAddress) -> Result<(), String> {
         let refused = |why| format!("{} redirects to {}, but {why}", from.bus.host(), to.authority());
         let bus = from.bus.redirected(to).map_err(refused)?;
         let mut state = self.state();
         if state.current.host() == from.bus.host() {
-            self.turn_to(&mut state, Arc::new(bus));
+            self.set_current(&mut state, Arc::new(bus));
         }
         Ok(())
     }
 
-    fn turn_to(&self, state: &mut State<C>, bus: Arc<C>) {
+    fn set_current(&self, state: &mut State<C>, bus: Arc<C>) {
         if self.listed.iter().all(|listed| listed.host() != bus.host()) {
-            state.named = Some(Arc::clone(&bus));
+            state.unlisted = Some(Arc::clone(&bus));
         }
         state.current = bus;
     }
@@ -240,7 +241,7 @@ impl<C: Connect> Buses<C> {
     }
 
     fn known(&self) -> Vec<Arc<C>> {
-        self.listed.iter().chain(&self.state().named).cloned().collect()
+        self.listed.iter().chain(&self.state().unlisted).cloned().collect()
     }
 
     fn state(&self) -> MutexGuard<'_, State<C>> {
@@ -248,12 +249,12 @@ impl<C: Connect> Buses<C> {
     }
 }
 
-/// How long to wait when several buses have failed so many times in a row.
+/// How long to wait after all buses have failed `rounds` times in a row.
 pub(crate) fn pause_after(rounds: u32) -> Duration {
     PAUSE_STEP.saturating_mul(rounds).min(PAUSE_MAX)
 }
 
-/// The bus that an answer redirects to. Other redirects, such as a proxy's to its log-in page, are plain answers.
+/// Returns the bus that a response redirects to. Other redirects, such as a proxy's to its log-in page, give `None`.
 pub(crate) fn redirect_of(status: StatusCode, headers: &HeaderMap) -> Option<BusAddress> {
     headers.get(LOCATION).filter(|_| status == StatusCode::TEMPORARY_REDIRECT)?.to_str().ok()?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Opening a connection to the bus: the stream by a [`Connect`], the WebSocket over it here.
+//! Opens a connection to the bus: a [`Connect`] provides the stream, and this module opens the WebSocket over it.
 
 use std::{future::Future, io, sync::Arc};
 
@@ -24,12 +24,12 @@ use super::{
     refusal::{Obstacle, Refusal},
 };
 
-/// What to do if an answer cannot be read as HTTP: a server with TLS answers plain text with an alert.
+/// The advice for a response that is not HTTP: a server with TLS answers plain text with an alert.
 pub(crate) const NO_HTTP: &str =
     "what listens there does not speak HTTP; if it uses TLS, try https:// instead of http://";
 
-/// Bytes read at a time. An instance has one connection with small frames; the library's own 128 KiB cost more to
-/// clear than they save.
+/// The size of the read buffer. An instance has one connection with small frames, so the library's default of 128 KiB
+/// would cost more to clear than it saves.
 const READ_BUFFER_BYTES: usize = 4 << 10;
 
 /// How to reach the bus.
@@ -40,7 +40,7 @@ pub trait Connect: Send + Sync {
     /// Opens a stream. The driver gives it a deadline.
     fn connect(&self) -> impl Future<Output = io::Result<Self::Io>> + Send;
 
-    /// What stands in the `Host` header: `name` or `name:port`.
+    /// The value of the `Host` header: `name` or `name:port`.
     fn host(&self) -> &str;
 
     /// Connects like this one, to the bus that a standby names as its leader. By default, redirects are not followed.
@@ -104,7 +104,7 @@ pub(super) type Opened<C> = Result<(WebSocketStream<<C as Connect>::Io>, Choice<
 
 /// Opens a WebSocket to the bus that leads.
 pub(super) async fn open<C: Connect>(buses: &Buses<C>) -> Opened<C> {
-    buses.reach(open_at, || Ok(())).await.map_err(|error| match error {
+    buses.try_each(open_at, || Ok(())).await.map_err(|error| match error {
         NoBus::Failed(obstacle) => obstacle,
         NoBus::Unsettled(why) => Obstacle::Away(why),
         NoBus::Misdirected(message) => {
@@ -113,10 +113,10 @@ pub(super) async fn open<C: Connect>(buses: &Buses<C>) -> Opened<C> {
     })
 }
 
-/// Opens the stream and the WebSocket within [`CONNECT_DEADLINE`]; says in a sentence why not.
+/// Opens the stream and the WebSocket within [`CONNECT_DEADLINE`].
 async fn open_at<C: Connect>(connector: Arc<C>) -> Result<WebSocketStream<C::Io>, Miss<Obstacle>> {
-    let away = |why| Miss::Away(Obstacle::Away(why));
-    let greet = async {
+    let away = |why| Miss::TryNext(Obstacle::Away(why));
+    let handshake = async {
         let io = connector.connect().await.map_err(|error| away(error.to_string()))?;
         let url = format!("ws://{}{}", connector.host(), wire::PATH);
         let mut request = url.into_client_request().map_err(|error| away(error.to_string()))?;
@@ -140,16 +140,16 @@ async fn open_at<C: Connect>(connector: Arc<C>) -> Result<WebSocketStream<C::Io>
             }),
             Error::Protocol(ProtocolError::SecWebSocketSubProtocolError(why)) => Obstacle::other_protocol(&why),
             Error::Http(answer) => {
-                Obstacle::of_answer(answer.status().as_u16(), answer.body().as_deref().unwrap_or_default())
+                Obstacle::from_response(answer.status().as_u16(), answer.body().as_deref().unwrap_or_default())
             }
             _ => Obstacle::Away(error.to_string()),
         });
         greeted.map_err(|obstacle| match obstacle {
             Obstacle::Refused(_) => Miss::Final(obstacle),
-            Obstacle::Away(_) | Obstacle::NoBus(_) => Miss::Away(obstacle),
+            Obstacle::Away(_) | Obstacle::NoBus(_) => Miss::TryNext(obstacle),
         })
     };
-    match tokio::time::timeout(CONNECT_DEADLINE, greet).await {
+    match tokio::time::timeout(CONNECT_DEADLINE, handshake).await {
         Ok(result) => result,
         Err(_) => Err(away(format!("no response within {} s", CONNECT_DEADLINE.as_secs()))),
     }

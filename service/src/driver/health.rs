@@ -1,6 +1,6 @@
-//! The health checks of an instance. All fail without the bus, and they differ in how they take catching up.
+//! The health checks of an instance. All fail without the bus, but they differ while the instance is catching up.
 //!
-//! Deployments use `/health_check` both to route traffic and to restart. So it waits out a short catching up, and not a long one.
+//! Deployments use `/health_check` both to route traffic and to restart. So it fails while catching up, but only for a short time.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use super::refusal::Obstacle;
 use crate::{CatchingUp, service::Response};
 
 /// By default, Kubernetes restarts a container after three failed probes, which span 20 s.
-const CATCHING_UP_FAILS_FOR: Duration = Duration::from_secs(15);
+const LAG_FAILS_FOR: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Probe {
-    /// Waits for read models, and not for the view.
+    /// Fails while a read model is catching up, but not while the view is.
     Healthz,
-    /// Waits for both, for a limited time.
+    /// Fails while either is catching up, for a limited time.
     HealthCheck,
-    /// Waits for both.
+    /// Fails while either is catching up.
     Readyz,
 }
 
@@ -35,18 +35,18 @@ impl Probe {
     }
 }
 
-/// What probes are answered from.
+/// The state from which probes are answered.
 #[derive(Debug, Default)]
 pub(super) struct Health {
-    /// It was asked to end, and takes no more requests.
-    pub(super) is_leaving: bool,
+    /// The instance was asked to shut down, and takes no more requests.
+    pub(super) is_shutting_down: bool,
     /// Whether the bus has welcomed this instance.
     pub(super) welcomed: bool,
-    /// Why not, if that is known.
+    /// Why the bus has not welcomed it, if that is known.
     pub(super) obstacle: Option<Obstacle>,
-    /// Why it is not healthy even so: personal fields are not declared yet, or a read model fails.
+    /// Why a welcomed instance is still not healthy: personal fields are not declared yet, or a read model fails.
     pub(super) unready: Option<String>,
-    /// They change no status, since a restart would not mend them.
+    /// Timers that fail, with their errors. They do not change the status, since a restart would not fix them.
     pub(super) failing_timers: Vec<(&'static str, String)>,
     lagging_view: Option<CatchingUp>,
     lagging_read_model: Option<String>,
@@ -54,9 +54,9 @@ pub(super) struct Health {
 }
 
 impl Health {
-    /// Notes what is catching up. A lost connection does not start its time anew.
-    pub(super) fn note_lag(&mut self, view: Option<CatchingUp>, read_model: Option<String>) {
-        // A forgetting reaches all instances at once. If they failed for it, none would be left to take requests.
+    /// Records what is catching up. A lost connection does not reset `lags_since`.
+    pub(super) fn record_lag(&mut self, view: Option<CatchingUp>, read_model: Option<String>) {
+        // Forgetting a person makes all instances rebuild their views at once. If they failed for that, none would take requests.
         self.lagging_view = view.filter(|progress| !progress.is_repeat);
         self.lagging_read_model = read_model;
         if self.lagging_view.is_some() || self.lagging_read_model.is_some() {
@@ -66,7 +66,7 @@ impl Health {
         }
     }
 
-    pub(super) fn answer(&self, probe: Probe) -> Response {
+    pub(super) fn respond(&self, probe: Probe) -> Response {
         if let Some(why) = self.problem() {
             self.with_timers(503, json!({ "error": why }))
         } else if let Some(body) = self.lag(probe) {
@@ -78,11 +78,11 @@ impl Health {
         }
     }
 
-    /// Why every probe fails.
+    /// Returns the reason, if there is one, for which every probe fails.
     fn problem(&self) -> Option<String> {
         let away = "the instance has no connection to the bus; it goes on trying";
         match (&self.obstacle, &self.unready) {
-            _ if self.is_leaving => Some("the instance is shutting down".to_owned()),
+            _ if self.is_shutting_down => Some("the instance is shutting down".to_owned()),
             (_, None) if self.welcomed => None,
             (Some(Obstacle::Away(why)), _) => Some(format!("{away}: {why}")),
             (Some(refused), _) => Some(refused.to_string()),
@@ -93,7 +93,7 @@ impl Health {
 
     /// The body of the failure, if this probe waits for something that is catching up.
     fn lag(&self, probe: Probe) -> Option<Value> {
-        if probe == Probe::HealthCheck && self.lags_since?.elapsed() >= CATCHING_UP_FAILS_FOR {
+        if probe == Probe::HealthCheck && self.lags_since?.elapsed() >= LAG_FAILS_FOR {
             return None;
         }
         if let Some(why) = &self.lagging_read_model {
@@ -125,30 +125,30 @@ mod tests {
     }
 
     fn failing(health: &Health) -> Vec<&'static str> {
-        Probe::ALL.into_iter().filter(|probe| health.answer(*probe).status != 200).map(Probe::path).collect()
+        Probe::ALL.into_iter().filter(|probe| health.respond(*probe).status != 200).map(Probe::path).collect()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_view_fails_the_health_check_for_15_seconds_also_across_a_reconnect() {
         let mut health = connected();
-        health.note_lag(Some(VIEW), None);
+        health.record_lag(Some(VIEW), None);
         advance(Duration::from_secs(14)).await;
         assert_eq!(failing(&health), ["/health_check", "/readyz"]);
         health.welcomed = false;
-        health.note_lag(None, None);
+        health.record_lag(None, None);
         advance(Duration::from_secs(1)).await;
         assert_eq!(failing(&health), ["/healthz", "/health_check", "/readyz"]);
         health.welcomed = true;
-        health.note_lag(Some(VIEW), None);
+        health.record_lag(Some(VIEW), None);
         assert_eq!(failing(&health), ["/readyz"]);
-        health.note_lag(None, None);
+        health.record_lag(None, None);
         assert!(failing(&health).is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_read_model_that_catches_up_fails_the_health_check_for_15_seconds() {
         let mut health = connected();
-        health.note_lag(None, Some("it is behind".to_owned()));
+        health.record_lag(None, Some("it is behind".to_owned()));
         assert_eq!(failing(&health), ["/healthz", "/health_check", "/readyz"]);
         advance(Duration::from_secs(15)).await;
         assert_eq!(failing(&health), ["/healthz", "/readyz"]);
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn reading_the_log_again_fails_no_probe() {
         let mut health = connected();
-        health.note_lag(Some(CatchingUp { is_repeat: true, ..VIEW }), None);
+        health.record_lag(Some(CatchingUp { is_repeat: true, ..VIEW }), None);
         assert!(failing(&health).is_empty());
     }
 }

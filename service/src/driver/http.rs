@@ -1,7 +1,7 @@
-//! HTTP of a service: axum translates, the machine answers.
+//! The HTTP server of a service: axum translates requests, and the instance's state machine responds to them.
 //!
-//! A request becomes one message to the driver's loop, its answer comes back through a channel of its own. An answer
-//! that was lost (a process that died) leaves the caller waiting, as a dead process would.
+//! A request becomes one message to the driver's loop, and its response comes back through its own channel. If the response is
+//! lost, the caller gets 503, or in a simulation (`falls_silent`) waits for ever, as it would for a dead process.
 
 use std::{
     collections::BTreeMap,
@@ -28,34 +28,34 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     health::{Health, Probe},
-    routing::{Unrouted, find, list, nested_name, placeholders},
+    routing::{Unrouted, find, method_list, nested_name, placeholders},
 };
 use crate::service::{Caller, Request, Response, Route};
 
-/// HTTP requests in hand at once; beyond it they are answered with 503. The machine has its own, usually lower limit.
+/// Beyond this many requests in flight, requests get 503. The machine has its own limit, which is usually lower.
 pub const HTTP_REQUESTS_MAX: usize = 4_096;
 
-/// Carries a position: in an answer where the request's events end, in a request what a view must have seen.
+/// Carries a position: in a response, where the request's events end; in a request, what a view must have seen.
 pub const POSITION_HEADER: &str = "Dacapo-Position";
 
 const CALLER_HEADER: &str = "Caller";
 
-/// Longer idempotency keys and callers are mistakes.
+/// A longer idempotency key or caller is taken for a mistake.
 const HEADER_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
 
-/// What W3C Trace Context asks to be passed on. Each event of the request stores it.
+/// The length of trace header that W3C Trace Context asks to be passed on. Each event of the request stores the header.
 const TRACE_BYTES_MAX: usize = 512;
 
-/// What axum's tasks tell the loop.
+/// The messages from axum's tasks to the loop.
 #[derive(Debug)]
 pub(super) enum FromHttp {
     /// A request for the machine.
     Request { id: u64, request: Request, trace: Attributes, answer: oneshot::Sender<Response> },
-    /// Who asked went away.
+    /// The caller has disconnected.
     Gone { id: u64 },
 }
 
-/// The way from axum's tasks to the loop. It is made before the loop, so that routes can be mounted.
+/// The channel from axum's tasks to the loop. It is created before the loop, so that routes can be mounted.
 #[derive(Debug)]
 pub(crate) struct Requests {
     pub(crate) state: Arc<HttpState>,
@@ -75,7 +75,7 @@ impl Default for Requests {
 #[derive(Debug)]
 pub(crate) struct HttpState {
     inbox: mpsc::UnboundedSender<FromHttp>,
-    /// Bounds the inbox, too: a request and its going away are all that one can put there.
+    /// Also bounds the inbox: each permit adds at most a `Request` and a `Gone` to it.
     permits: Semaphore,
     last_id: AtomicU64,
     health: Mutex<Health>,
@@ -89,7 +89,7 @@ impl HttpState {
             match probe_of(&routes, http.method().as_str(), http.uri().path()) {
                 Some(probe) => state.respond_to_probe(probe),
                 None if falls_silent => respond(&state, &routes, http, pending()).await,
-                None => respond(&state, &routes, http, async { ended() }).await,
+                None => respond(&state, &routes, http, async { ended_response() }).await,
             }
         })
     }
@@ -102,17 +102,17 @@ impl HttpState {
             *http.method_mut() = axum::http::Method::GET;
         }
         let (mut parts, body) = http.into_parts();
-        let Ok(of_path) = RawPathParams::from_request_parts(&mut parts, &()).await else {
+        let Ok(path_params) = RawPathParams::from_request_parts(&mut parts, &()).await else {
             return to_http(Response::error(400, "the path is not UTF-8 with valid percent-escapes; encode it"));
         };
-        let mut outer: Vec<_> = of_path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let mut outer: Vec<_> = path_params.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         outer.truncate(outer.len().saturating_sub(placeholders(route.template()).count()));
         parts.extensions.insert(NestParameters(outer));
-        respond(self, &[route], axum::http::Request::from_parts(parts, body), async { ended() }).await
+        respond(self, &[route], axum::http::Request::from_parts(parts, body), async { ended_response() }).await
     }
 
     pub(crate) fn respond_to_probe(&self, probe: Probe) -> HttpResponse {
-        if self.inbox.is_closed() { ended() } else { to_http(self.health().answer(probe)) }
+        if self.inbox.is_closed() { ended_response() } else { to_http(self.health().respond(probe)) }
     }
 
     pub(super) fn health(&self) -> MutexGuard<'_, Health> {
@@ -120,12 +120,12 @@ impl HttpState {
     }
 }
 
-/// What stood in the `{…}` of the paths under which a route is nested.
+/// The values of the `{…}` segments of the paths under which a route is nested.
 #[derive(Clone)]
 struct NestParameters(Vec<(String, String)>);
 
 impl NestParameters {
-    /// No field of the query stands in for one of them. A `{…}` of the route itself keeps its name.
+    /// Adds the values. They override query fields of the same name, but not a `{…}` of the route itself.
     fn add_to(&self, parameters: &mut BTreeMap<String, String>, route: &Route) {
         for (name, value) in &self.0 {
             let is_own = placeholders(route.template()).any(|own| own == name);
@@ -137,23 +137,23 @@ impl NestParameters {
     }
 }
 
-/// Tells the loop when the caller goes away: axum drops the handler then.
-struct Waiting<'a> {
+/// Tells the loop when the caller disconnects, since axum then drops the handler.
+struct DisconnectGuard<'a> {
     http_state: &'a HttpState,
     id: u64,
     answered: bool,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for DisconnectGuard<'_> {
     fn drop(&mut self) {
         if !self.answered {
-            // A loop that has ended needs not be told.
+            // A loop that has ended does not need to know.
             let _ = self.http_state.inbox.send(FromHttp::Gone { id: self.id });
         }
     }
 }
 
-/// `/readyz` is no reserved path, so a route of the service comes first there.
+/// Returns the probe at `path`. `/readyz` is not a reserved path, so a route of the service takes precedence there.
 fn probe_of(routes: &[Route], method: &str, path: &str) -> Option<Probe> {
     match Probe::ALL.into_iter().find(|probe| probe.path() == path)? {
         Probe::Readyz if find(routes, method, path, "").is_ok() => None,
@@ -161,7 +161,7 @@ fn probe_of(routes: &[Route], method: &str, path: &str) -> Option<Probe> {
     }
 }
 
-fn ended() -> HttpResponse {
+fn ended_response() -> HttpResponse {
     to_http(Response::error(503, "the instance has ended; repeat the request"))
 }
 
@@ -175,12 +175,12 @@ async fn respond(
         return to_http(Response::error(503, "too many requests are in hand; repeat the request later"));
     };
     let trace = trace_of(http.headers());
-    let request = match translate(routes, http).await {
+    let request = match parse_request(routes, http).await {
         Ok(request) => request,
         Err(response) => return *response,
     };
     let id = http_state.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-    let mut waiting = Waiting { http_state, id, answered: false };
+    let mut waiting = DisconnectGuard { http_state, id, answered: false };
     let (answer, answered) = oneshot::channel();
     let is_queued = http_state.inbox.send(FromHttp::Request { id, request, trace, answer }).is_ok();
     if is_queued && let Ok(response) = answered.await {
@@ -190,7 +190,7 @@ async fn respond(
     if_lost.await
 }
 
-async fn translate(routes: &[Route], http: axum::http::Request<Body>) -> Result<Request, Box<HttpResponse>> {
+async fn parse_request(routes: &[Route], http: axum::http::Request<Body>) -> Result<Request, Box<HttpResponse>> {
     let refuse = |status: u16, sentence: &str| Box::new(to_http(Response::error(status, sentence)));
     let (parts, body) = http.into_parts();
     let query = parts.uri.query().unwrap_or_default();
@@ -222,7 +222,7 @@ async fn translate(routes: &[Route], http: axum::http::Request<Body>) -> Result<
     Ok(Request { method: route.method, route: route.path, parameters, idempotency_key, caller, at_least, body })
 }
 
-/// The trace that a request names. A malformed one is ignored, and so is `baggage`, which may hold personal values.
+/// Returns the request's trace context. A malformed one is ignored, and so is `baggage`, which may hold personal values.
 fn trace_of(headers: &HeaderMap) -> Attributes {
     let mut trace = Attributes::default();
     for name in [TRACEPARENT, TRACESTATE] {
@@ -250,7 +250,7 @@ fn header_of(headers: &HeaderMap, name: &str) -> Result<Option<String>, String> 
 fn unrouted(Unrouted { response, allowed }: Unrouted) -> HttpResponse {
     let mut response = to_http(response);
     if !allowed.is_empty()
-        && let Ok(value) = HeaderValue::from_str(&list(&allowed))
+        && let Ok(value) = HeaderValue::from_str(&method_list(&allowed))
     {
         response.headers_mut().insert(header::ALLOW, value);
     }
@@ -283,7 +283,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         let read = |body: &'static [u8]| {
             let http = axum::http::Request::post("/orders").body(Body::from(body)).expect("a request");
-            runtime.block_on(translate(&routes, http)).map(|request| request.body)
+            runtime.block_on(parse_request(&routes, http)).map(|request| request.body)
         };
         for body in [&b"{}"[..], b"\xEF\xBB\xBF{}"] {
             assert_eq!(read(body).expect("is read"), "{}");

@@ -1,4 +1,4 @@
-//! Sessions with the bus for an instance that has a loop of its own. It finds the leader, and meets refusals, as the driver does.
+//! Sessions with the bus for an instance that has its own loop. It finds the leader and handles refusals as the driver does.
 
 use std::collections::VecDeque;
 
@@ -26,9 +26,9 @@ pub struct Link<C> {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct NoSession {
-    /// In a sentence.
+    /// The reason, in a sentence.
     pub why: String,
-    /// It is there if waiting is pointless.
+    /// It is set if trying again is pointless.
     pub refusal: Option<Refusal>,
 }
 
@@ -44,22 +44,22 @@ impl<C: Connect> Link<C> {
         Self { buses: Buses::new(buses), obstacles: Obstacles::default() }
     }
 
-    /// Makes one attempt.
+    /// Makes one attempt to open a session.
     pub async fn join(&mut self, hello: Hello, now: Timestamp) -> Result<(Session<C>, Welcome), NoSession> {
-        let greeted = self.greet(hello).await;
+        let greeted = self.handshake(hello).await;
         if greeted.is_ok() {
-            self.obstacles.welcomed();
+            self.obstacles.on_welcome();
         }
-        greeted.map_err(|obstacle| NoSession { why: obstacle.to_string(), refusal: self.obstacles.meet(obstacle, now) })
+        greeted.map_err(|obstacle| NoSession { why: obstacle.to_string(), refusal: self.obstacles.add(obstacle, now) })
     }
 
-    async fn greet(&self, hello: Hello) -> Result<(Session<C>, Welcome), Obstacle> {
+    async fn handshake(&self, hello: Hello) -> Result<(Session<C>, Welcome), Obstacle> {
         let (stream, _) = open(&self.buses).await?;
         let mut session = Session { socket: Socket::new(stream, 0), unread: VecDeque::new() };
         session.send(&[hello.into()]).await;
         match timeout(CONNECT_DEADLINE, session.hear()).await {
             Ok(Ok(FromBus::Welcome(welcome))) => Ok((session, welcome)),
-            Ok(Ok(FromBus::Error(error))) => Err(Obstacle::of_error(&error)),
+            Ok(Ok(FromBus::Error(error))) => Err(Obstacle::from_error(&error)),
             Ok(Ok(other)) => Err(Obstacle::Away(format!("it responded to `hello` with `{}`", other.kind()))),
             Ok(Err(why)) => Err(Obstacle::Away(why)),
             Err(_) => Err(Obstacle::Away("it did not respond to `hello`".to_owned())),
@@ -94,8 +94,8 @@ impl<C: Connect> Session<C> {
     /// Says `bye`, and waits a moment for the bus to close the connection.
     pub async fn leave(mut self) {
         self.send(&[dacapo_core::wire::Bye {}.into()]).await;
-        self.socket.said_bye = true;
-        let _ = timeout(super::run::FAREWELL_DEADLINE, self.socket.finish()).await;
+        self.socket.sent_bye = true;
+        let _ = timeout(super::run::DRAIN_DEADLINE, self.socket.finish()).await;
         self.socket.close().await;
     }
 }

@@ -1,7 +1,7 @@
-//! The tokio driver: one loop that carries out what an instance machine wants and tells it what happened.
+//! The tokio driver: one loop that carries out the outputs of an instance's state machine, and feeds it its inputs.
 //!
-//! Production and the simulator run this same code: connector, listener, clock, entropy and hooks come from outside.
-//! The loop refuses two things: to decide anything (the machine does), and to end because the bus went away.
+//! Production and the simulator run this same code: connector, listener, clock, entropy and hooks are passed in.
+//! The loop decides nothing, since that is the machine's job, and it never ends because the bus went away.
 //!
 //! Everything happens in one task, beside axum's own: nothing here blocks a thread, and on a paused single-threaded
 //! runtime two runs of it are the same.
@@ -55,5 +55,5 @@ pub(crate) use self::{
     run::{HttpServer, run_woken},
 };
 
-/// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.
+/// How long connecting may take, including the WebSocket handshake. A host that drops packets never refuses a connection.
 pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);

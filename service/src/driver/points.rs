@@ -1,7 +1,7 @@
-//! The points at which a simulator may interfere with an instance, and what each is about.
+//! The points at which a simulator may interfere with an instance, each with the identity of what passes it.
 //!
-//! Identities are stateless: they depend on what is sent and never on how much was sent before, so that taking one
-//! fault out of a plan re-times nothing else.
+//! Identities are stateless: they depend on what is sent, and never on how much was sent before. So removing one
+//! fault from a plan does not shift the others.
 
 use dacapo_core::{
     digest::digest_of,
@@ -11,7 +11,7 @@ use dacapo_core::{
 
 use crate::{instance::Output, service::Request};
 
-/// What an answer to this request is about: the idempotency key, or the whole request if it has none.
+/// Returns a request's identity: its idempotency key, or the whole request if it has none.
 pub fn identity_of_request(request: &Request) -> Identity {
     Identity::Request(match &request.idempotency_key {
         Some(key) => digest_of(0, key),
@@ -19,7 +19,7 @@ pub fn identity_of_request(request: &Request) -> Identity {
     })
 }
 
-/// The point that carrying out this output passes; none for what does nothing to the outside. `asked` tells the
+/// Returns the point at which `output` is carried out, or `None` if it has no outside effect. `asked` returns the
 /// identity of an open request by its number ([`identity_of_request`]).
 pub fn point_of(output: &Output, asked: impl Fn(u64) -> Identity) -> Option<Point> {
     let (name, identity) = match output {

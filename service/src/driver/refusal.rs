@@ -1,4 +1,5 @@
-//! Why the bus does not let an instance in: for the log, for `/health_check`, and to end when waiting is pointless.
+//! Why an instance has no session with the bus. The reason is logged and shown by `/health_check`, and it ends the
+//! instance when waiting is pointless.
 
 use std::time::Duration;
 
@@ -8,18 +9,18 @@ use dacapo_core::{
 };
 use serde::Deserialize;
 
-/// A refusal ends an instance when it is repeated after so long. Meanwhile `/health_check` tells it.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// An instance ends if it is still refused after this long. Until then, `/health_check` reports the refusal.
+const GRACE: Duration = Duration::from_secs(2);
 
-/// For what often passes by itself. A dead process keeps its name for a heartbeat deadline, 5 s by default.
-const LONG_PATIENCE: Duration = Duration::from_secs(12);
+/// The grace period for refusals that often end by themselves. A dead process keeps its name for a heartbeat deadline (5 s by default).
+const LONG_GRACE: Duration = Duration::from_secs(12);
 
 /// The bus does not let an instance in, and a person has to change something.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the bus refuses this instance: {message}; {help}")]
 #[non_exhaustive]
 pub struct Refusal {
-    /// Which kind it is. [`ErrorCode::Malformed`] stands for another protocol.
+    /// The kind of refusal. [`ErrorCode::Malformed`] means that the server speaks another protocol.
     pub code: ErrorCode,
     /// Why, in the bus's own words if it has any.
     pub message: String,
@@ -33,17 +34,17 @@ pub(super) enum Obstacle {
     /// The bus cannot be reached.
     #[error("{0}")]
     Away(String),
-    /// The bus says no.
+    /// The bus refuses the instance.
     #[error("{0}")]
     Refused(Refusal),
-    /// Something answers that is no bus. It may be a proxy whose bus is being restarted.
+    /// The server that responds is not a bus. It may be a proxy whose bus is being restarted.
     #[error("{0}")]
     NoBus(Refusal),
 }
 
 impl Obstacle {
-    pub(super) fn of_error(error: &wire::Error) -> Self {
-        let own = match error.code {
+    pub(super) fn from_error(error: &wire::Error) -> Self {
+        let hint = match error.code {
             ErrorCode::Unauthorized => "; a service takes its token from the variable DACAPO_TOKEN",
             ErrorCode::InstanceAlive => " (--instance NAME; in Rust, `ServiceRunner::instance`)",
             _ => "",
@@ -51,12 +52,12 @@ impl Obstacle {
         Self::Refused(Refusal {
             code: error.code,
             message: error.message.clone(),
-            help: format!("{}{own}", error.help),
+            help: format!("{}{hint}", error.help),
         })
     }
 
-    /// Of an HTTP answer in the place of a WebSocket.
-    pub(super) fn of_answer(status: u16, body: &[u8]) -> Self {
+    /// Classifies an HTTP response that came instead of the WebSocket upgrade.
+    pub(super) fn from_response(status: u16, body: &[u8]) -> Self {
         #[derive(Deserialize)]
         struct Problem {
             detail: String,
@@ -73,8 +74,8 @@ impl Obstacle {
             (Ok(Problem { detail, help }), _) => Self::Refused(Refusal { code, message: detail, help }),
             (Err(_), ErrorCode::Unavailable) => Self::Away(format!("it answers with the status {status}")),
             (Err(_), _) => {
-                let said: String = String::from_utf8_lossy(body).chars().take(200).collect();
-                let message = format!("it speaks another protocol: {} is answered with {status} {said:?}", wire::PATH);
+                let text: String = String::from_utf8_lossy(body).chars().take(200).collect();
+                let message = format!("it speaks another protocol: {} is answered with {status} {text:?}", wire::PATH);
                 Self::NoBus(Refusal { code, message, help: "check the address of the bus, and any proxy".to_owned() })
             }
         }
@@ -92,42 +93,42 @@ impl Obstacle {
 /// What has kept an instance out since its last `welcome`.
 #[derive(Debug, Default)]
 pub(super) struct Obstacles {
-    /// The kind of the refusals in a row, and when the first came.
+    /// The code of the current series of refusals, and when the first of them came.
     refused: Option<(ErrorCode, Timestamp)>,
     was_welcomed: bool,
 }
 
 impl Obstacles {
-    pub(super) fn welcomed(&mut self) {
+    pub(super) fn on_welcome(&mut self) {
         *self = Self { refused: None, was_welcomed: true };
     }
 
-    /// Logs it. Returns the refusal if only a person can help.
-    pub(super) fn meet(&mut self, obstacle: Obstacle, now: Timestamp) -> Option<Refusal> {
-        let (patience, refusal) = match obstacle {
+    /// Records and logs an obstacle. Returns the refusal once its grace period is over, since then only a person can help.
+    pub(super) fn add(&mut self, obstacle: Obstacle, now: Timestamp) -> Option<Refusal> {
+        let (grace, refusal) = match obstacle {
             Obstacle::Away(reason) => {
                 tracing::info!(%reason, "the bus cannot be reached; trying again");
                 self.refused = None;
                 return None;
             }
-            Obstacle::Refused(refusal) => (patience(refusal.code), refusal),
-            Obstacle::NoBus(refusal) => ((!self.was_welcomed).then_some(LONG_PATIENCE), refusal),
+            Obstacle::Refused(refusal) => (grace_period(refusal.code), refusal),
+            Obstacle::NoBus(refusal) => ((!self.was_welcomed).then_some(LONG_GRACE), refusal),
         };
         self.refused.take_if(|(code, _)| *code != refusal.code);
         let (_, since) = self.refused.get_or_insert_with(|| {
             tracing::error!("{refusal}");
             (refusal.code, now)
         });
-        (now.since(*since) >= patience?).then_some(refusal)
+        (now.since(*since) >= grace?).then_some(refusal)
     }
 }
 
-/// None for what passes by itself.
-fn patience(code: ErrorCode) -> Option<Duration> {
+/// Returns how long a refusal with this code is tolerated, or `None` if it ends by itself and so never ends the instance.
+fn grace_period(code: ErrorCode) -> Option<Duration> {
     if code == ErrorCode::InstanceAlive {
-        Some(LONG_PATIENCE)
+        Some(LONG_GRACE)
     } else {
-        crate::instance::is_lasting(code).then_some(PATIENCE)
+        crate::instance::is_permanent(code).then_some(GRACE)
     }
 }
 
@@ -136,12 +137,12 @@ mod tests {
     use super::*;
 
     fn error(code: ErrorCode) -> Obstacle {
-        Obstacle::of_error(&wire::Error { code, message: "no".to_owned(), help: "wait".to_owned(), request: None })
+        Obstacle::from_error(&wire::Error { code, message: "no".to_owned(), help: "wait".to_owned(), request: None })
     }
 
     /// After how many seconds it is given up, with an attempt each second.
     fn ends_after(obstacles: &mut Obstacles, obstacle: &Obstacle) -> Option<u64> {
-        (0..100).find(|second| obstacles.meet(obstacle.clone(), Timestamp(second * 1_000_000)).is_some())
+        (0..100).find(|second| obstacles.add(obstacle.clone(), Timestamp(second * 1_000_000)).is_some())
     }
 
     #[test]
@@ -150,8 +151,8 @@ mod tests {
             (error(ErrorCode::Forbidden), Some(2)),
             (error(ErrorCode::InstanceAlive), Some(12)),
             (error(ErrorCode::LimitReached), None),
-            (Obstacle::of_answer(502, b""), None),
-            (Obstacle::of_answer(404, b""), Some(12)),
+            (Obstacle::from_response(502, b""), None),
+            (Obstacle::from_response(404, b""), Some(12)),
         ] {
             assert_eq!(ends_after(&mut Obstacles::default(), &obstacle), seconds, "{obstacle}");
         }
@@ -160,7 +161,7 @@ mod tests {
     #[test]
     fn a_proxy_without_its_bus_does_not_end_an_instance_that_was_connected() {
         let mut obstacles = Obstacles::default();
-        obstacles.welcomed();
-        assert_eq!(ends_after(&mut obstacles, &Obstacle::of_answer(404, b"")), None);
+        obstacles.on_welcome();
+        assert_eq!(ends_after(&mut obstacles, &Obstacle::from_response(404, b"")), None);
     }
 }

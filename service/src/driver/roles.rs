@@ -1,4 +1,4 @@
-//! Asks a bus again and again whether it leads, over one connection, without a token and without a task.
+//! Polls a bus for whether it leads. It uses one connection, needs no token, and spawns no task.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,21 +20,21 @@ use tokio::time::{sleep, timeout};
 
 use super::{BusAddress, Connect};
 
-/// Answers 200 on a leader and on a standby.
+/// This path responds with 200 on a leader and on a standby.
 pub(crate) const ANY_ROLE: &str = "/readyz?role=any";
 
-const ASK_EVERY: Duration = Duration::from_millis(150);
+const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
-/// After it the connection is replaced.
-const ANSWER_DEADLINE: Duration = Duration::from_secs(1);
+/// Without a response in this time, the connection is replaced.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Far more than a role takes.
-const ANSWER_BYTES_MAX: usize = 16 << 10;
+/// The limit on a response, which is far more than a role needs.
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
 
-/// What a bus says of itself.
+/// The role that a bus reports.
 pub(super) enum Role {
     Leader(Term),
-    /// With the address of its leader.
+    /// A standby, with the address of its leader.
     Standby(BusAddress),
     /// It does not answer, or knows no leader.
     Unknown,
@@ -42,19 +42,19 @@ pub(super) enum Role {
 
 type Open<Io> = (SendRequest<Empty<Bytes>>, Connection<TokioIo<Io>, Empty<Bytes>>);
 
-/// The answers of this bus, without end.
-pub(super) fn roles<'a, C: Connect + 'a>(bus: Arc<C>) -> BoxStream<'a, (Arc<C>, Role)> {
+/// Returns an endless stream of the roles that `bus` reports.
+pub(super) fn poll_roles<'a, C: Connect + 'a>(bus: Arc<C>) -> BoxStream<'a, (Arc<C>, Role)> {
     stream::unfold((bus, None, true), |(bus, mut open, is_first)| async move {
         if !is_first {
-            sleep(ASK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
-        let role = timeout(ANSWER_DEADLINE, ask(&*bus, &mut open)).await.ok().flatten();
+        let role = timeout(RESPONSE_TIMEOUT, fetch_role(&*bus, &mut open)).await.ok().flatten();
         Some(((Arc::clone(&bus), role.unwrap_or(Role::Unknown)), (bus, open, false)))
     })
     .boxed()
 }
 
-async fn ask<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Option<Role> {
+async fn fetch_role<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Option<Role> {
     #[derive(Deserialize)]
     struct Ready {
         role: Option<String>,
@@ -69,7 +69,7 @@ async fn ask<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Option<Role
     let mut answer = Box::pin(async move {
         sender.ready().await.ok()?;
         let (head, body) = sender.send_request(request).await.ok()?.into_parts();
-        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await.ok()?.to_bytes();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.ok()?.to_bytes();
         Some((sender, head.status.is_success().then_some(body)))
     });
     let body = tokio::select! {
@@ -87,7 +87,7 @@ async fn ask<C: Connect>(bus: &C, open: &mut Option<Open<C::Io>>) -> Option<Role
     };
     let ready: Ready = serde_json::from_slice(&body?).ok()?;
     match ready.role.as_deref() {
-        // A bus on a file may name no role.
+        // A bus whose store is a file may report no role.
         None | Some("leader") => Some(Role::Leader(ready.term)),
         Some(_) => ready.leader?.parse().ok().map(Role::Standby),
     }

@@ -1,4 +1,4 @@
-//! From an HTTP path and query to a route of the service and its parameters. Pure functions; no HTTP library.
+//! Matches an HTTP path and query to a route of the service and its parameters. These are pure functions, with no HTTP library.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -9,13 +9,13 @@ use crate::service::{Method, Response, Route};
 /// What a path leads to.
 #[derive(Debug, PartialEq, Eq)]
 enum RouteMatch {
-    /// This route, with what stood in its `{…}`.
-    To(Route, BTreeMap<String, String>),
-    /// The path exists, in these routes.
+    /// The route, with the values of its `{…}` segments.
+    Found(Route, BTreeMap<String, String>),
+    /// The path exists, but only in these routes with other methods.
     OtherMethods(Vec<Route>),
     /// There is no such path.
-    Nowhere,
-    /// The path is no text.
+    NotFound,
+    /// The path is not valid UTF-8 with valid percent-escapes.
     Malformed,
 }
 
@@ -24,11 +24,11 @@ enum RouteMatch {
 pub enum Refused {
     /// The path exists, with these methods.
     OtherMethods(Vec<Method>),
-    /// Anything else, with its answer.
+    /// Any other reason, with the response to send.
     Answer(Response),
 }
 
-/// The route of a request and its parameters: what stood in the path's `{…}`, and the query's fields.
+/// Returns a request's route and its parameters: the values of the path's `{…}` segments, and the query's fields.
 pub fn resolve(
     routes: &[Route],
     method: Option<Method>,
@@ -64,16 +64,16 @@ pub fn find(
         Err(Unrouted { response: Response::error(status, sentence), allowed: Vec::new() })
     };
     let (route, mut parameters) = match route(routes, method, path) {
-        RouteMatch::To(route, parameters) => (route, parameters),
+        RouteMatch::Found(route, parameters) => (route, parameters),
         RouteMatch::OtherMethods(allowed) => return Err(Unrouted { response: not_allowed(&allowed), allowed }),
         RouteMatch::Malformed => return refuse(400, "the path is not UTF-8 with valid percent-escapes; encode it"),
-        RouteMatch::Nowhere => {
+        RouteMatch::NotFound => {
             let known: Vec<String> =
                 routes.iter().map(|route| format!("{} {}", route.method_name(), route.template())).collect();
             return refuse(404, &format!("there is no such route; there are: {}", known.join(", ")));
         }
     };
-    let Some(fields) = query_of(query) else {
+    let Some(fields) = parse_query(query) else {
         return refuse(400, "the query is not UTF-8 with valid percent-escapes; encode it");
     };
     for (name, value) in fields {
@@ -103,17 +103,17 @@ pub fn nearest_method(name: &str) -> Method {
     }
 }
 
-/// The answer to a request with another method than these.
+/// Returns the 405 response for a path that takes only `methods`.
 pub fn other_methods(methods: &[Method]) -> Response {
     not_allowed(&methods.iter().map(|&method| Route { method, path: "/" }).collect::<Vec<_>>())
 }
 
 fn not_allowed(allowed: &[Route]) -> Response {
-    Response::error(405, &format!("this path takes: {}", list(allowed)))
+    Response::error(405, &format!("this path takes: {}", method_list(allowed)))
 }
 
-/// The methods of these routes as one text.
-pub(super) fn list(routes: &[Route]) -> String {
+/// Joins the methods of `routes` with commas.
+pub(super) fn method_list(routes: &[Route]) -> String {
     routes.iter().map(Route::method_name).collect::<Vec<_>>().join(", ")
 }
 
@@ -127,7 +127,7 @@ pub(crate) fn nested_name(name: &str) -> String {
     format!("{{{name}}}")
 }
 
-/// A segment of a route's path, whatever the name in its `{…}`. They sort as axum prefers them.
+/// A segment of a route's path, without the name in its `{…}`. Segments sort in axum's order of precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Segment<'a> {
     Fixed(&'a str),
@@ -164,18 +164,18 @@ fn route(routes: &[Route], method: &str, path: &str) -> RouteMatch {
     let Some(segments) = segments_of(path) else { return RouteMatch::Malformed };
     let mut methods = Vec::new();
     for route in routes {
-        let Some(parameters) = matched(route.template(), path, &segments) else { continue };
+        let Some(parameters) = match_template(route.template(), path, &segments) else { continue };
         if route.method_name() == method {
-            return RouteMatch::To(route.clone(), parameters);
+            return RouteMatch::Found(route.clone(), parameters);
         }
         methods.push(route.clone());
     }
-    if methods.is_empty() { RouteMatch::Nowhere } else { RouteMatch::OtherMethods(methods) }
+    if methods.is_empty() { RouteMatch::NotFound } else { RouteMatch::OtherMethods(methods) }
 }
 
-/// What stands in the `{…}` of a template, if the path fits it.
+/// Returns the values of the template's `{…}` segments, if `path` matches it.
 pub(crate) fn parameters_in(template: &str, path: &str) -> Option<BTreeMap<String, String>> {
-    matched(template, path, &segments_of(path)?)
+    match_template(template, path, &segments_of(path)?)
 }
 
 fn parts_of(path: &str) -> impl Iterator<Item = &str> {
@@ -188,13 +188,13 @@ fn segments_of(path: &str) -> Option<Vec<Cow<'_, str>>> {
         .collect()
 }
 
-fn matched(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String, String>> {
+fn match_template(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String, String>> {
     let (mut parts, mut parameters) = (parts_of(template).peekable(), BTreeMap::new());
-    for (place, segment) in segments.iter().enumerate() {
+    for (index, segment) in segments.iter().enumerate() {
         let part = parts.next()?;
         match placeholder(part) {
             Some(name) if Segment::of(part) == Segment::Rest && parts.peek().is_none() => {
-                let rest = path.trim_start_matches('/').splitn(place + 1, '/').last().filter(|it| !it.is_empty())?;
+                let rest = path.trim_start_matches('/').splitn(index + 1, '/').last().filter(|it| !it.is_empty())?;
                 parameters.insert(name.to_owned(), decoded(rest)?);
                 return Some(parameters);
             }
@@ -208,8 +208,8 @@ fn matched(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Option<BTre
     parts.next().is_none().then_some(parameters)
 }
 
-/// The fields of a query; the first of a name wins. None if it is no text.
-pub(crate) fn query_of(query: &str) -> Option<BTreeMap<String, String>> {
+/// Parses a query. The first field of each name wins. Returns `None` if a field cannot be decoded.
+pub(crate) fn parse_query(query: &str) -> Option<BTreeMap<String, String>> {
     let mut fields = BTreeMap::new();
     for field in query.split('&').filter(|field| !field.is_empty()) {
         let (name, value) = field.split_once('=').unwrap_or((field, ""));
@@ -234,9 +234,9 @@ mod tests {
     fn paths_lead_to_routes_with_decoded_parameters() {
         let to = route(&routes(), "GET", "/accounts/acc%2F3%20%C3%A9/statement");
         let parameters = BTreeMap::from([("id".to_owned(), "acc/3 é".to_owned())]);
-        assert_eq!(to, RouteMatch::To(routes()[2].clone(), parameters));
-        assert_eq!(route(&routes(), "GET", "/accounts//statement"), RouteMatch::Nowhere);
-        assert_eq!(route(&routes(), "GET", "/nothing"), RouteMatch::Nowhere);
+        assert_eq!(to, RouteMatch::Found(routes()[2].clone(), parameters));
+        assert_eq!(route(&routes(), "GET", "/accounts//statement"), RouteMatch::NotFound);
+        assert_eq!(route(&routes(), "GET", "/nothing"), RouteMatch::NotFound);
         assert_eq!(route(&routes(), "GET", "/accounts/%zz"), RouteMatch::Malformed);
         assert_eq!(route(&routes(), "GET", "/accounts/%ff"), RouteMatch::Malformed);
         assert_eq!(route(&routes(), "DELETE", "/accounts"), RouteMatch::OtherMethods(routes()[..2].to_vec()));
@@ -257,9 +257,9 @@ mod tests {
 
     #[test]
     fn queries_are_forms() {
-        let fields = query_of("a=1+2&b=%26&a=3&c").expect("is text");
+        let fields = parse_query("a=1+2&b=%26&a=3&c").expect("is text");
         let expected = [("a", "1 2"), ("b", "&"), ("c", "")];
         assert_eq!(fields, expected.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        assert_eq!(query_of("a=%"), None);
+        assert_eq!(parse_query("a=%"), None);
     }
 }

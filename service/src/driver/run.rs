@@ -1,4 +1,4 @@
-//! The loop: wait for whatever comes first, tell the machine, carry out what it wants.
+//! The driver's loop: waits for the next input, feeds it to the state machine, and carries out the machine's outputs.
 
 use std::{
     collections::BTreeMap,
@@ -37,23 +37,23 @@ use crate::{
     service::Response,
 };
 
-/// How long the last frames and answers may take to leave at a graceful end.
-pub(super) const FAREWELL_DEADLINE: Duration = Duration::from_secs(1);
+/// How long the last frames and responses may take to be sent at a graceful shutdown.
+pub(super) const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
 
-/// Whoever calls a service is trusted to read its answers.
+/// There is no deadline for reading: callers of a service are trusted to read its responses.
 const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: None };
 
-/// Frames taken in a row before requests and timers get their turn: a bus that never pauses starves nobody.
+/// After this many frames in a row, requests and timers get their turn, so that a bus that never pauses cannot starve them.
 const FRAMES_IN_A_ROW_MAX: u32 = 64;
 
-/// Inputs that may overtake a time-out that is due. Requests that never pause would keep it out for good.
+/// At most this many inputs may overtake a timeout that is due. Otherwise a steady flow of requests would starve it.
 const OVERTAKING_MAX: u32 = 256;
 
 /// While none of several buses can be reached, that is logged about every five seconds.
-const ROUNDS_PER_NOTE: u32 = 25;
+const ROUNDS_PER_LOG: u32 = 25;
 
-/// Turns of the runtime in which a connection is accepted, read and answered.
-const TURNS_OF_A_REQUEST: u32 = 4;
+/// The number of yields to the runtime in which a connection can be accepted, read and answered.
+const YIELDS_PER_REQUEST: u32 = 4;
 
 /// Why a driver ended before it was asked to.
 ///
@@ -111,8 +111,8 @@ where
     Ok(())
 }
 
-/// Runs a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
-/// If it `gives_up`, it also ends when the bus refuses the instance for good, and returns why.
+/// Runs a machine that also waits for other tasks. It gets [`Input::Timeout`] when one of them notifies `wake`.
+/// With `gives_up`, it also ends when the bus permanently refuses the instance, and returns the refusal.
 pub(crate) async fn run_woken<C: Connect>(
     machine: Box<dyn Machine>,
     buses: &Buses<C>,
@@ -127,8 +127,8 @@ pub(crate) async fn run_woken<C: Connect>(
         machine,
         buses,
         chosen: None,
-        replaced: None,
-        rounds: 0,
+        takeover: None,
+        failed_rounds: 0,
         wake,
         world,
         http_state,
@@ -177,10 +177,10 @@ impl HttpServer {
         Self { task, stop }
     }
 
-    /// Lets answers that are under way leave.
+    /// Stops accepting, and lets responses in flight be sent.
     pub(crate) async fn finish(mut self) {
         self.stop.set(true);
-        let _ = timeout(FAREWELL_DEADLINE, &mut self.task).await;
+        let _ = timeout(DRAIN_DEADLINE, &mut self.task).await;
     }
 }
 
@@ -202,13 +202,13 @@ async fn serve<L: Listener>(listener: L, router: Router, stop: Arc<FairWatch<boo
     dacapo_http::accept(listener, stopped(Arc::clone(&stop)), spawn).await;
 }
 
-/// An open request of HTTP.
+/// An HTTP request that has no response yet.
 struct OpenRequest {
     answer: oneshot::Sender<Response>,
     identity: Identity,
 }
 
-type Awaited<'a, T> = Option<Pin<Box<dyn Future<Output = T> + Send + 'a>>>;
+type MaybeFuture<'a, T> = Option<Pin<Box<dyn Future<Output = T> + Send + 'a>>>;
 
 struct Driver<'a, C: Connect> {
     machine: Box<dyn Machine>,
@@ -216,25 +216,25 @@ struct Driver<'a, C: Connect> {
     /// The bus at the other end of the socket.
     chosen: Option<Arc<Choice<C>>>,
     /// Completes if another bus takes over before the `welcome`. After it, heartbeats notice a frozen bus.
-    replaced: Awaited<'a, ()>,
+    takeover: MaybeFuture<'a, ()>,
     /// How often in a row none of several buses could be reached.
-    rounds: u32,
+    failed_rounds: u32,
     wake: &'a Notify,
     world: World,
     http_state: Arc<HttpState>,
     inbox: mpsc::UnboundedReceiver<FromHttp>,
     socket: Option<Socket<C::Io>>,
-    /// The former socket, after a `bye` on it.
+    /// The previous socket, after a `bye` was sent on it.
     closing: Option<Socket<C::Io>>,
-    connecting: Awaited<'a, Opened<C>>,
+    connecting: MaybeFuture<'a, Opened<C>>,
     connections: u64,
     pending: BTreeMap<u64, OpenRequest>,
     exit: bool,
     welcomed: bool,
     frames_in_a_row: u32,
-    /// Inputs that were taken since the time-out became due.
+    /// The number of inputs taken since the timeout became due.
     overtaking: u32,
-    /// As the machine said last.
+    /// The machine's count of replaced logs when it was last checked.
     logs_replaced: u64,
     obstacles: Obstacles,
     gives_up: bool,
@@ -246,7 +246,7 @@ enum Wakeup<C: Connect> {
     Shutdown,
     Socket(SocketEvent),
     Opened(Opened<C>),
-    Replaced,
+    Takeover,
     Http(FromHttp),
     Woken,
     Timeout,
@@ -266,19 +266,19 @@ impl<C: Connect> Driver<'_, C> {
         let mut is_ending = false;
         while !self.exit {
             let wakeup = self.wait(shutdown, is_ending).await;
-            pause(&self.world).await;
+            wait_while_paused(&self.world).await;
             is_ending |= matches!(wakeup, Wakeup::Shutdown);
-            self.take(wakeup).await?;
+            self.handle_wakeup(wakeup).await?;
         }
         if let Some(mut socket) = self.closing.take().or_else(|| self.socket.take()) {
-            let _ = timeout(FAREWELL_DEADLINE, socket.finish()).await;
+            let _ = timeout(DRAIN_DEADLINE, socket.finish()).await;
             socket.close().await;
         }
         Ok(())
     }
 
-    /// Waits for whatever comes first. The bus before HTTP before timers: what lies in the socket may show that a
-    /// deadline was kept.
+    /// Waits for whatever comes first. The bus has priority over HTTP, and HTTP over timers: a frame waiting in the socket
+    /// may show that a deadline was met.
     async fn wait(&mut self, shutdown: &mut watch::Receiver<bool>, is_ending: bool) -> Wakeup<C> {
         if self.frames_in_a_row >= FRAMES_IN_A_ROW_MAX {
             self.frames_in_a_row = 0;
@@ -297,13 +297,13 @@ impl<C: Connect> Driver<'_, C> {
         }
         let wakeup = tokio::select! {
             biased;
-            () = asked_to_end(shutdown), if !is_ending => Wakeup::Shutdown,
+            () = shutdown_requested(shutdown), if !is_ending => Wakeup::Shutdown,
             event = receive(&mut self.socket) => Wakeup::Socket(event),
-            opened = awaited(&mut self.connecting) => Wakeup::Opened(opened),
-            () = awaited(&mut self.replaced) => Wakeup::Replaced,
+            opened = await_if_some(&mut self.connecting) => Wakeup::Opened(opened),
+            () = await_if_some(&mut self.takeover) => Wakeup::Takeover,
             Some(http) = self.inbox.recv() => Wakeup::Http(http),
             () = self.wake.notified() => Wakeup::Woken,
-            () = elapse(left) => Wakeup::Timeout,
+            () = sleep_if_some(left) => Wakeup::Timeout,
         };
         match wakeup {
             Wakeup::Socket(_) => self.frames_in_a_row += 1,
@@ -316,39 +316,39 @@ impl<C: Connect> Driver<'_, C> {
         Some(self.machine.poll_timeout()?.since(self.world.clock.now().monotonic))
     }
 
-    async fn take(&mut self, wakeup: Wakeup<C>) -> Result<(), DriverError> {
+    async fn handle_wakeup(&mut self, wakeup: Wakeup<C>) -> Result<(), DriverError> {
         match wakeup {
             Wakeup::Shutdown => {
-                self.http_state.health().is_leaving = true;
+                self.http_state.health().is_shutting_down = true;
                 self.feed(Input::Shutdown).await
             }
-            Wakeup::Socket(SocketEvent::Text(text)) => self.take_text(&text).await,
+            Wakeup::Socket(SocketEvent::Text(text)) => self.handle_text(&text).await,
             Wakeup::Socket(SocketEvent::Ended(reason)) => self.disconnected(&reason).await,
-            Wakeup::Replaced => self.disconnected("another bus has taken over").await,
+            Wakeup::Takeover => self.disconnected("another bus has taken over").await,
             Wakeup::Opened(Ok((stream, choice))) => {
                 let (buses, choice) = (self.buses, Arc::new(choice));
                 self.chosen = Some(Arc::clone(&choice));
-                self.replaced = Some(Box::pin(async move { buses.replaced(&choice).await }));
-                self.rounds = 0;
+                self.takeover = Some(Box::pin(async move { buses.takeover(&choice).await }));
+                self.failed_rounds = 0;
                 self.connecting = None;
                 self.connections += 1;
                 self.socket = Some(Socket::new(stream, self.connections));
                 self.world.record(What::Connected { connection: self.connections });
                 self.feed(Input::Connected).await
             }
-            // For the machine this is still one attempt: its back-off would outlast a takeover.
+            // To the machine this is still one attempt, because its own back-off would last longer than a takeover.
             Wakeup::Opened(Err(obstacle @ Obstacle::Away(_))) if self.buses.are_several() => {
-                self.rounds = self.rounds.saturating_add(1);
-                let (buses, pause) = (self.buses, pause_after(self.rounds));
+                self.failed_rounds = self.failed_rounds.saturating_add(1);
+                let (buses, pause) = (self.buses, pause_after(self.failed_rounds));
                 self.connecting = Some(Box::pin(async move {
                     sleep(pause).await;
                     open(buses).await
                 }));
-                if self.rounds % ROUNDS_PER_NOTE == 1 { self.meet(obstacle).await } else { Ok(()) }
+                if self.failed_rounds % ROUNDS_PER_LOG == 1 { self.on_obstacle(obstacle).await } else { Ok(()) }
             }
             Wakeup::Opened(Err(obstacle)) => {
                 self.connecting = None;
-                self.meet(obstacle).await?;
+                self.on_obstacle(obstacle).await?;
                 self.feed(Input::Disconnected).await
             }
             Wakeup::Http(FromHttp::Request { id, request, trace, answer }) => {
@@ -371,12 +371,12 @@ impl<C: Connect> Driver<'_, C> {
         }
     }
 
-    async fn take_text(&mut self, text: &Utf8Bytes) -> Result<(), DriverError> {
+    async fn handle_text(&mut self, text: &Utf8Bytes) -> Result<(), DriverError> {
         let connection = self.connections;
         let frames = match FromBus::decode(text) {
             Ok(frames) => frames,
             Err(error) => {
-                self.meet(Obstacle::other_protocol(&error)).await?;
+                self.on_obstacle(Obstacle::other_protocol(&error)).await?;
                 return self.disconnected(&error.to_string()).await;
             }
         };
@@ -385,14 +385,14 @@ impl<C: Connect> Driver<'_, C> {
                 // The machine closed the connection: what came with the last message is not wanted any more.
                 break;
             }
-            self.note_admission(&frame).await?;
+            self.record_admission(&frame).await?;
             if self.world.hooks.recording() {
                 self.world.record(What::FrameReceived { connection, frame: frame.clone().into() });
             }
             self.feed(Input::Frame(frame)).await?;
             if self.machine.catching_up().is_some() && !self.world.hooks.recording() {
-                // The next page is always there already, and health checks share this thread.
-                for _ in 0..TURNS_OF_A_REQUEST {
+                // The next page is always ready, so yield to the health checks, which share this thread.
+                for _ in 0..YIELDS_PER_REQUEST {
                     tokio::task::yield_now().await;
                 }
             }
@@ -407,40 +407,40 @@ impl<C: Connect> Driver<'_, C> {
         Ok(())
     }
 
-    /// Notes whether the bus lets the instance in.
-    async fn note_admission(&mut self, frame: &FromBus) -> Result<(), DriverError> {
+    /// Records whether the bus admits the instance.
+    async fn record_admission(&mut self, frame: &FromBus) -> Result<(), DriverError> {
         match frame {
             FromBus::Welcome(_) => {
                 self.welcomed = true;
                 self.http_state.health().obstacle = None;
-                self.obstacles.welcomed();
-                self.replaced = None;
+                self.obstacles.on_welcome();
+                self.takeover = None;
             }
             FromBus::Error(error) if !self.welcomed || error.code == ErrorCode::Unauthorized => {
-                self.meet(Obstacle::of_error(error)).await?;
+                self.on_obstacle(Obstacle::from_error(error)).await?;
             }
             _ => {}
         }
         Ok(())
     }
 
-    /// Both at once, so that nobody sees a `welcome` without the declarations that it begins.
-    fn show_health(&self) {
+    /// Updates all of the health under one lock, so that no probe sees a `welcome` without the declarations that it starts.
+    fn update_health(&self) {
         let mut health = self.http_state.health();
         health.welcomed = self.welcomed;
         health.failing_timers = self.machine.failing_timers();
         let stale = self.machine.stale_read_model().filter(|_| self.welcomed);
         let (failing, lagging) = if self.machine.has_failing_read_model() { (stale, None) } else { (None, stale) };
         health.unready = self.machine.undeclared().map(str::to_owned).or(failing);
-        health.note_lag(self.machine.catching_up(), lagging);
+        health.record_lag(self.machine.catching_up(), lagging);
     }
 
-    async fn meet(&mut self, obstacle: Obstacle) -> Result<(), DriverError> {
+    async fn on_obstacle(&mut self, obstacle: Obstacle) -> Result<(), DriverError> {
         self.http_state.health().obstacle = Some(obstacle.clone());
-        let refusal = self.obstacles.meet(obstacle, self.world.clock.now().monotonic);
+        let refusal = self.obstacles.add(obstacle, self.world.clock.now().monotonic);
         let Some(refusal) = refusal.filter(|_| self.gives_up) else { return Ok(()) };
         self.refused = Some(refusal);
-        // Requests that wait get their answer.
+        // Shut down gracefully, so that waiting requests get a response.
         self.feed(Input::Shutdown).await
     }
 
@@ -450,11 +450,11 @@ impl<C: Connect> Driver<'_, C> {
         self.feed(Input::Disconnected).await
     }
 
-    /// Forgets the connection; returns it for a goodbye.
+    /// Forgets the connection, and returns its socket so that it can be closed gracefully.
     fn drop_socket(&mut self) -> Option<Socket<C::Io>> {
         self.welcomed = false;
-        self.show_health();
-        self.replaced = None;
+        self.update_health();
+        self.takeover = None;
         if let Some(chosen) = self.chosen.take() {
             self.buses.leave(&chosen);
         }
@@ -465,7 +465,7 @@ impl<C: Connect> Driver<'_, C> {
 
     async fn feed(&mut self, input: Input) -> Result<(), DriverError> {
         self.machine.handle_input(self.world.clock.now(), input);
-        self.show_health();
+        self.update_health();
         while let Some(output) = self.machine.poll_output() {
             self.carry_out(output).await?;
         }
@@ -496,7 +496,7 @@ impl<C: Connect> Driver<'_, C> {
             Output::Close => {
                 self.connecting = None;
                 match self.drop_socket() {
-                    Some(socket) if socket.said_bye => self.closing = Some(socket),
+                    Some(socket) if socket.sent_bye => self.closing = Some(socket),
                     Some(socket) => socket.close().await,
                     None => {}
                 }
@@ -513,8 +513,8 @@ impl<C: Connect> Driver<'_, C> {
         Ok(())
     }
 
-    /// An output that a simulator takes away. The caller of a lost answer goes on waiting; of a lost attempt to connect
-    /// one hears as of a refused one.
+    /// Drops an output that a simulator has lost. The caller of a lost response keeps waiting. A lost attempt to connect
+    /// looks like a refused one.
     fn lose(&mut self, output: &Output) {
         match output {
             Output::Respond { id, .. } => drop(self.pending.remove(id)),
@@ -529,7 +529,7 @@ impl<C: Connect> Driver<'_, C> {
         let Some(socket) = &mut self.socket else { return };
         let text = frame.encode();
         let connection = socket.connection;
-        socket.said_bye |= matches!(frame, ToBus::Bye(_));
+        socket.sent_bye |= matches!(frame, ToBus::Bye(_));
         if self.world.hooks.recording() {
             self.world.record(What::FrameSent { connection, frame: frame.into() });
         }
@@ -537,8 +537,8 @@ impl<C: Connect> Driver<'_, C> {
     }
 }
 
-/// A stopped process takes nothing in, however much has come.
-async fn pause(world: &World) {
+/// Sleeps while a simulator has paused the process, which takes no input however much is waiting.
+async fn wait_while_paused(world: &World) {
     while let Some(until) = world.hooks.paused_until() {
         let left = until.since(world.clock.now().monotonic);
         if left.is_zero() {
@@ -558,21 +558,21 @@ where
     }
 }
 
-async fn awaited<T>(future: &mut Awaited<'_, T>) -> T {
+async fn await_if_some<T>(future: &mut MaybeFuture<'_, T>) -> T {
     match future {
         Some(future) => future.await,
         None => pending().await,
     }
 }
 
-/// A dropped sender asks nothing any more.
-async fn asked_to_end(shutdown: &mut watch::Receiver<bool>) {
+/// Completes when shutdown is requested. It never completes if the sender is dropped.
+async fn shutdown_requested(shutdown: &mut watch::Receiver<bool>) {
     if shutdown.wait_for(|asked| *asked).await.is_err() {
         pending::<()>().await;
     }
 }
 
-async fn elapse(left: Option<Duration>) {
+async fn sleep_if_some(left: Option<Duration>) {
     match left {
         None => pending().await,
         Some(left) if left.is_zero() => {}

@@ -1,5 +1,5 @@
-//! An open WebSocket: what was queued goes out while what comes is awaited, so that a peer which does not read never
-//! keeps the machine from its timers.
+//! An open WebSocket. Queued messages are written while incoming ones are awaited, so that a peer that does not read
+//! never keeps the machine from its timers.
 
 use std::{
     collections::VecDeque,
@@ -28,45 +28,45 @@ pub(super) struct Socket<Io> {
     stream: WebSocketStream<Io>,
     /// The driver's number of the connection.
     pub(super) connection: u64,
-    pub(super) said_bye: bool,
-    /// Bounded by what the machine may have open at once.
+    pub(super) sent_bye: bool,
+    /// The messages to be written. Their number is bounded by what the machine may have in flight.
     queue: VecDeque<Message>,
     flushed: bool,
 }
 
 impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
     pub(super) fn new(stream: WebSocketStream<Io>, connection: u64) -> Self {
-        Self { stream, connection, said_bye: false, queue: VecDeque::new(), flushed: true }
+        Self { stream, connection, sent_bye: false, queue: VecDeque::new(), flushed: true }
     }
 
     /// Hands a frame to the network, or queues it if the network does not take it now.
     pub(super) async fn send(&mut self, text: String) {
         self.queue.push_back(Message::text(text));
         self.flushed = false;
-        self.write_what_goes().await;
+        self.try_write().await;
     }
 
-    /// Says goodbye as far as that goes without waiting.
+    /// Sends a close message, as far as that is possible without waiting.
     pub(super) async fn close(mut self) {
         self.queue.push_back(Message::Close(None));
         self.flushed = false;
-        self.write_what_goes().await;
+        self.try_write().await;
     }
 
-    /// Waits until everything queued is out, and until the bus has answered a `bye` by closing. By then the lanes have
-    /// moved; and closing over unread frames would reset the connection, which may lose the `bye`.
+    /// Waits until everything queued is written, and until the bus has answered a `bye` by closing. By then the lanes have moved
+    /// to other instances. Closing with unread frames would reset the connection, which may lose the `bye`.
     pub(super) async fn finish(&mut self) {
         // An error is the end of the connection, which is what follows anyway.
         let _ = poll_fn(|context| self.poll_write(context)).await;
-        while self.said_bye && matches!(self.receive().await, SocketEvent::Text(_)) {}
+        while self.sent_bye && matches!(self.receive().await, SocketEvent::Text(_)) {}
     }
 
-    /// The next thing that comes; writes meanwhile. May be dropped and called again at any time.
+    /// Waits for the next event, and writes meanwhile. It is cancel-safe.
     pub(super) async fn receive(&mut self) -> SocketEvent {
         poll_fn(|context| self.poll_receive(context)).await
     }
 
-    async fn write_what_goes(&mut self) {
+    async fn try_write(&mut self) {
         poll_fn(|context| {
             // An error shows again when the socket is read.
             let _ = self.poll_write(context);
@@ -93,15 +93,15 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
     }
 
     fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<Result<(), String>> {
-        let sentence = |error: tokio_tungstenite::tungstenite::Error| error.to_string();
+        let describe = |error: tokio_tungstenite::tungstenite::Error| error.to_string();
         while !self.queue.is_empty() {
             match Pin::new(&mut self.stream).poll_ready(context) {
                 Poll::Ready(Ok(())) => {}
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(sentence(error))),
+                Poll::Ready(Err(error)) => return Poll::Ready(Err(describe(error))),
                 Poll::Pending => return Poll::Pending,
             }
             if let Some(message) = self.queue.pop_front() {
-                Pin::new(&mut self.stream).start_send(message).map_err(sentence)?;
+                Pin::new(&mut self.stream).start_send(message).map_err(describe)?;
             }
         }
         if self.flushed {
@@ -110,7 +110,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
         match Pin::new(&mut self.stream).poll_flush(context) {
             Poll::Ready(result) => {
                 self.flushed = true;
-                Poll::Ready(result.map_err(sentence))
+                Poll::Ready(result.map_err(describe))
             }
             Poll::Pending => Poll::Pending,
         }

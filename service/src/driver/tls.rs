@@ -1,4 +1,4 @@
-//! Reaching the bus over TLS, or without it: which, is a matter of its address.
+//! Connects to the bus with or without TLS, depending on the scheme of its address.
 
 use std::{
     fmt, fs, io,
@@ -26,8 +26,8 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{address::BusAddress, connect::Connect};
 
-/// How a certificate begins that is no PEM: a sequence whose length takes two bytes.
-const DER: &[u8] = &[0x30, 0x82];
+/// The first bytes of a certificate in DER instead of PEM: a sequence whose length takes two bytes.
+const DER_PREFIX: &[u8] = &[0x30, 0x82];
 
 /// Why a bus cannot be reached over TLS.
 ///
@@ -37,21 +37,21 @@ pub enum TlsError {
     /// The certificates that are to be trusted cannot be read.
     #[error("{path}: {why}; give a PEM file of the certificates that sign the bus's")]
     Roots {
-        /// Where they should be.
+        /// The path of the file.
         path: String,
         /// What is wrong.
         why: String,
     },
-    /// No file of the system's is where systems have them.
+    /// The system's trusted certificates are in none of the usual places.
     #[error("this system's trusted certificates were not found; name a file of those that sign the bus's")]
     NoRoots,
-    /// The host is no name that a certificate could bear.
+    /// The host is not a valid name for a certificate.
     #[error("{host:?} cannot be the name of a certificate; use the name or the address that is in it")]
     Name {
         /// What was given.
         host: String,
     },
-    /// The library refuses.
+    /// `rustls` has rejected the configuration.
     #[error("TLS cannot be set up: {0}")]
     Setup(#[from] rustls::Error),
 }
@@ -67,7 +67,7 @@ pub enum TlsRoots {
 }
 
 impl TlsRoots {
-    /// For a client that trusts these.
+    /// Builds the configuration of a client that trusts these certificates.
     pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
         let config = ClientConfig::builder_with_provider(trust::provider())
             .with_safe_default_protocol_versions()?
@@ -85,13 +85,13 @@ impl TlsRoots {
         let to_error = |why: String| TlsError::Roots { path: path.display().to_string(), why };
         let bytes = fs::read(path).map_err(|error| to_error(error.to_string()))?;
         // What Windows calls a .cer is often one certificate without any text around it.
-        if bytes.starts_with(DER) {
+        if bytes.starts_with(DER_PREFIX) {
             return Ok(vec![CertificateDer::from(bytes)]);
         }
         let text = text_file::decode(&bytes).map_err(|error| to_error(error.to_string()))?;
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
         let certificates = certificates.map_err(|error| match error {
-            // The library shows a list of bytes.
+            // The library's own message would show a list of bytes.
             pem::Error::MissingSectionEnd { .. } => to_error("a section has no end; give -----END a line".to_owned()),
             other => to_error(other.to_string()),
         })?;
@@ -116,13 +116,13 @@ impl TlsRoots {
 #[derive(Clone)]
 pub struct BusConnect {
     address: String,
-    /// Without the port where it is the scheme's own, as browsers write it.
+    /// The `Host` header. It has no port if that is the scheme's default, as browsers write it.
     host: String,
     tls: Option<(ServerName<'static>, TlsConnector)>,
 }
 
 impl BusConnect {
-    /// The bus at this address, over TLS if it says so; the certificates are read for no other.
+    /// Connects to the bus at this address. The certificates are read only if the address asks for TLS.
     pub fn at(address: &BusAddress, roots: &TlsRoots) -> Result<Self, TlsError> {
         if address.is_tls() { Self::tls(address.authority(), roots) } else { Ok(Self::plain(address.authority())) }
     }
@@ -151,8 +151,8 @@ fn without_port(address: &str, port: &str) -> String {
     address.strip_suffix(port).unwrap_or(address).to_owned()
 }
 
-/// What the library says of a handshake that failed, with what to do where that is known.
-fn explained(error: io::Error) -> io::Error {
+/// Adds advice to the error of a failed handshake, if there is any for that error.
+fn with_advice(error: io::Error) -> io::Error {
     let help = match error.get_ref().and_then(|error| error.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. })) => {
             "reach the bus by a name that is in its certificate"
@@ -187,7 +187,7 @@ impl Connect for BusConnect {
         match &self.tls {
             None => Ok(BusStream::Plain(stream)),
             Some((name, connector)) => {
-                let stream = connector.connect(name.clone(), stream).await.map_err(explained)?;
+                let stream = connector.connect(name.clone(), stream).await.map_err(with_advice)?;
                 Ok(BusStream::Tls(Box::new(stream)))
             }
         }
@@ -215,7 +215,7 @@ pub enum BusStream {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// Calls the same of whichever it is.
+/// Makes the same call on the plain or the TLS stream.
 macro_rules! whichever {
     ($self:ident, $stream:ident => $call:expr) => {
         match $self.get_mut() {

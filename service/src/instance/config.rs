@@ -1,4 +1,4 @@
-//! How an instance is set up. Only numbers and switches: nothing here acts.
+//! The settings of an instance.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -6,7 +6,7 @@ use dacapo_core::{Event, InstanceName, access::Secret, planted::Planted};
 
 use crate::service::HandlerFault;
 
-/// Judges, for a simulator, the k-th attempt at handling an event. Must be a pure function.
+/// Decides, for a simulator, whether an attempt at handling an event fails. It gets the attempt's number, and must be pure.
 pub type HandlerFaults = Arc<dyn Fn(&Event, u32) -> Option<HandlerFault> + Send + Sync>;
 
 /// How an instance is set up.
@@ -14,19 +14,19 @@ pub type HandlerFaults = Arc<dyn Fn(&Event, u32) -> Option<HandlerFault> + Send 
 pub struct InstanceConfig {
     /// Its name, unique within the service.
     pub name: InstanceName,
-    /// This life of it, drawn anew at each start.
+    /// Identifies this run of the process. It is drawn anew at each start.
     pub incarnation: u64,
-    /// The token that it shows, where the bus demands one.
+    /// The token that it presents, if the bus demands one.
     pub bearer: Option<Secret>,
     /// Deliveries that may be open at once.
     pub credit: u32,
-    /// States kept in memory; the least recently used are forgotten beyond.
+    /// At most this many states are kept in memory. Beyond that, the least recently used are evicted.
     pub states_max: usize,
     /// How long a state that was compared with the bus may answer a request without being compared again. Zero: every
     /// answer asks the bus, so that it is at least as new as the request. Only then does an answer show its states
     /// as of one moment. What a request or a handler *emits* never depends on it, since expectations and guards protect that.
     pub state_fresh_for: Duration,
-    /// Requests from outside at once; beyond it they are answered with 503.
+    /// At most this many requests from outside are open at once. Further ones get 503.
     pub requests_max: usize,
     /// How long a request may wait for the bus before it is answered with 503 (its outcome is then unknown).
     pub request_deadline: Duration,
@@ -34,9 +34,9 @@ pub struct InstanceConfig {
     pub reconnect_first: Duration,
     /// The longest wait before a reconnect.
     pub reconnect_max: Duration,
-    /// Play the whole past at the start, instead of hydrating keys when they are needed.
+    /// Whether to replay the whole past at the start, instead of loading each key when it is needed.
     pub rebuild_at_start: bool,
-    /// How often `reconcile` compares all keys' heads with the states in memory; none: never.
+    /// How often all keys' heads are compared with the states in memory. `None` means never.
     pub reconcile_every: Option<Duration>,
     /// Whether to produce [`Output::Record`](crate::Output::Record).
     pub record: bool,
@@ -44,7 +44,7 @@ pub struct InstanceConfig {
     pub planted: Planted,
     /// Handler faults, for a simulator.
     pub handler_faults: Option<HandlerFaults>,
-    /// For jitter.
+    /// The seed for jitter.
     pub seed: u64,
 }
 

@@ -1,7 +1,7 @@
-//! What a handler or route sees while it runs, and what it leaves behind.
+//! What a handler or route sees while it runs, and the record of what it did. One call of it is a *run*.
 //!
-//! A run changes nothing: it reads states, notes which versions it saw, and gathers what it wants to emit. Whether that
-//! is sent, or thrown away and run again, is decided afterwards.
+//! A run changes nothing: it reads states, records which versions it saw, and collects the events that it wants to emit.
+//! Whether those are sent, or discarded so that it runs again, is decided afterwards.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,66 +39,66 @@ pub(super) struct EmittedEvent {
     pub(super) data: Data,
     /// The key must have no event yet.
     pub(super) first: bool,
-    /// Where the service says by itself what it demands, and whose correlation it is.
-    pub(super) as_said: Option<(Expectation, Option<CorrelationId>)>,
+    /// The expectation and the correlation, if the service has given them explicitly.
+    pub(super) explicit: Option<(Expectation, Option<CorrelationId>)>,
 }
 
 impl Hash for EmittedEvent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.event_type, &self.key, &self.data, self.first).hash(state);
-        // Ids are derived from it: what came later must not change those of batches without it.
-        if let Some(as_said) = &self.as_said {
+        // Ids are derived from this hash. `explicit` is hashed only if it is set, so that the ids of batches without it stay stable.
+        if let Some(as_said) = &self.explicit {
             as_said.hash(state);
         }
     }
 }
 
-/// What a run leaves behind.
+/// The record of what a run has read and emitted.
 #[derive(Debug, Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct HandlerRun {
     /// The keys whose states were read, and as of which version.
     pub(super) reads: BTreeMap<Key, Version>,
     pub(super) emitted: Vec<EmittedEvent>,
-    /// A state that was asked for and not at hand. The run is void, even if the handler went on.
+    /// A key whose state was needed and not in memory. The run is void, even if the handler continued.
     pub(super) missing: Option<Key>,
-    /// The states that [`Context::states`] has lacked.
+    /// The keys whose states [`Context::states`] did not find in memory.
     pub(super) all_missing: BTreeSet<Key>,
-    /// The place of a read model that was not current. The run is void, even if the handler went on.
+    /// The index of a read model that was not current. The run is void, even if the handler continued.
     pub(super) stale_read_model: Option<usize>,
-    /// An event that something lacks which was read. The run fails, even if the handler went on.
+    /// An unreadable event that is missing from something that was read. The run fails, even if the handler continued.
     pub(super) stopped: Option<Unreadable>,
     /// Whether the view was read.
     pub(super) viewed: bool,
-    /// The view must have seen this.
+    /// The position that the view must have reached.
     pub(super) at_least: Position,
     /// Whether values of the view were read, and not only that there are none.
     pub(super) viewed_values: bool,
-    /// What was read makes no demands on what is emitted.
+    /// Whether reads create no expectations and guards.
     pub(super) unguarded: bool,
-    /// But for these.
+    /// The keys that are guarded even if `unguarded` is set.
     pub(super) guarded: BTreeSet<Key>,
     pub(super) narrowing: Narrowing,
-    /// Keys that it writes in turn, with their versions; none where the view is behind.
+    /// The keys that the run takes turns to write, with their versions. A version is `None` where the view is behind.
     pub(super) turns: BTreeMap<Key, Option<Version>>,
-    /// What a route emits beside a refusal is published.
-    pub(super) despite_the_status: bool,
-    /// Keys whose events were asked for.
+    /// Whether the events of a route are published even if its status is a refusal.
+    pub(super) emits_on_refusal: bool,
+    /// The keys whose events were requested.
     pub(super) queried: BTreeSet<Key>,
-    /// The last version that it was shown of each.
+    /// For each of those keys, the last version that the run has seen.
     pub(super) listed: BTreeMap<Key, Version>,
-    /// The run has asked only for the events of its key after this version.
+    /// Set if the run needs only the events of its key after this version.
     pub(super) lacks_page_after: Option<Version>,
     /// Whether contributions to the view were read.
     pub(super) gathered: bool,
     /// See [`Context::defer`].
     pub(super) deferred: bool,
-    /// For the trace.
+    /// The records that the run adds to the trace.
     pub(super) records: Vec<What>,
 }
 
 impl HandlerRun {
-    /// The keys that it has read and guards, with their versions.
+    /// Returns the keys that the run has read and guards, with their versions.
     pub(super) fn guarded_reads(self) -> BTreeMap<Key, Version> {
         let mut reads = self.reads;
         if self.unguarded {
@@ -122,8 +122,8 @@ pub struct Context<'a, State> {
     planted: Planted,
     now: Now,
     pub(super) ran: &'a mut HandlerRun,
-    /// Gives a state its type.
-    typed: fn(&dyn AnyState) -> &State,
+    /// Downcasts a state to its type.
+    downcast: fn(&dyn AnyState) -> &State,
     state: PhantomData<&'a State>,
 }
 
@@ -131,7 +131,7 @@ pub struct Context<'a, State> {
 impl<State: RefUnwindSafe> UnwindSafe for Context<'_, State> {}
 impl<State: RefUnwindSafe> RefUnwindSafe for Context<'_, State> {}
 
-/// A context as the instance knows it. Its states have no type.
+/// A context as the instance knows it, without the type of its states.
 pub(super) type AnyContext<'a> = Context<'a, ()>;
 
 impl<State> fmt::Debug for Context<'_, State> {
@@ -155,22 +155,22 @@ impl<'a> AnyContext<'a> {
             planted: config.planted,
             now: *now,
             ran,
-            typed: |_| &(),
+            downcast: |_| &(),
             state: PhantomData,
         }
     }
 
-    /// This context for the service, which knows the type of its states.
+    /// Converts this context for the service, which knows the type of its states.
     pub(super) fn typed<State: 'static>(&mut self) -> Context<'_, State> {
-        self.with_type(erased::typed)
+        self.with_type(erased::downcast)
     }
 }
 
 impl<'a, State: Default> Context<'a, State> {
-    fn with_type<Other>(&mut self, typed: fn(&dyn AnyState) -> &Other) -> Context<'_, Other> {
+    fn with_type<Other>(&mut self, downcast: fn(&dyn AnyState) -> &Other) -> Context<'_, Other> {
         let Self { name, types, outsides, states, view, forms, queries, read_models, planted, now, .. } = *self;
         let (ran, state) = (&mut *self.ran, PhantomData);
-        Context { name, types, outsides, states, view, forms, queries, read_models, planted, now, ran, typed, state }
+        Context { name, types, outsides, states, view, forms, queries, read_models, planted, now, ran, downcast, state }
     }
 
     /// Whether the service takes events of this type.
@@ -178,7 +178,7 @@ impl<'a, State: Default> Context<'a, State> {
         self.types.contains(event_type)
     }
 
-    /// The handler has nothing to decide yet. Its delivery is kept until [`AnyInstance::go_on`].
+    /// Says that the handler cannot decide yet. Its delivery is kept until [`AnyInstance::resume_deferred`].
     pub(crate) fn defer(&mut self) {
         self.ran.deferred = true;
     }
@@ -197,9 +197,9 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         if let Some(entry) = self.states.get(key) {
             self.ran.reads.insert(key.clone(), entry.version);
-            invocations::note_read(key);
-            self.lacks(&entry.unreadable)?;
-            Ok((self.typed)(&*entry.state))
+            invocations::record_read(key);
+            self.check_lacking(&entry.unreadable)?;
+            Ok((self.downcast)(&*entry.state))
         } else {
             self.ran.missing.get_or_insert_with(|| key.clone());
             Err(Interrupt::Missing(key.clone()))
@@ -221,14 +221,13 @@ impl<'a, State: Default> Context<'a, State> {
         states.into_iter().collect()
     }
 
-    /// All events of a key, of any type, in order. It fails if the key has more than 100,000.
-    /// They are not guarded: events that are added later do
-    /// not make the decision void. If they are not in memory, they are fetched, and the handler runs again.
+    /// All events of a key, of any type, in order. It fails if the key has more than 100,000. They are not guarded: later events
+    /// do not make the decision void. If they are not in memory, they are fetched, and the handler runs again.
     pub fn events(&mut self, key: &Key) -> Result<&'a [Arc<Event>], Interrupt> {
         self.ran.queried.insert(key.clone());
         let listed = self.queries.read(key).ok_or_else(|| Interrupt::Unread(key.clone()))?;
         self.ran.listed.insert(key.clone(), listed.version);
-        self.lacks(&listed.unreadable)?;
+        self.check_lacking(&listed.unreadable)?;
         listed.all_events(key)
     }
 
@@ -237,8 +236,8 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn view(&mut self, gather: &Key) -> Vec<(Key, String)> {
         self.ran.viewed = true;
         self.ran.gathered = true;
-        // The run fails when it has returned.
-        let _ = self.lacks(self.view.lacking_under(gather));
+        // The error is recorded in the run, which fails after the handler has returned.
+        let _ = self.check_lacking(self.view.unreadable_under(gather));
         self.view.gathered_under(gather)
     }
 
@@ -246,23 +245,23 @@ impl<'a, State: Default> Context<'a, State> {
     /// do.
     #[track_caller]
     pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
-        invocations::note_emit(&event_type, &key);
-        self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: false, as_said: None });
+        invocations::record_emit(&event_type, &key);
+        self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: false, explicit: None });
     }
 
     /// Emits the first event of a key: the key must have none.
     #[track_caller]
     pub fn emit_first<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
-        self.keep_whole(&key);
-        invocations::note_emit(&event_type, &key);
-        self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: true, as_said: None });
+        self.count_all_types(&key);
+        invocations::record_emit(&event_type, &key);
+        self.ran.emitted.push(EmittedEvent { event_type, key, data: Data::of(data), first: true, explicit: None });
     }
 
     /// Asks for an HTTP call, which is made when this decision is in the log. Its [`Outcome`](crate::outside::Outcome)
     /// comes back as one event of the type `answer` on this key. See [`outside`](crate::outside).
     #[track_caller]
     pub fn call(&mut self, key: Key, call: Call, answer: EventType) -> Result<(), Interrupt> {
-        let (event_type, data) = call.requested(self.name, self.outsides, answer).map_err(Interrupt::Failed)?;
+        let (event_type, data) = call.into_event(self.name, self.outsides, answer).map_err(Interrupt::Failed)?;
         self.emit(event_type, key, &data);
         Ok(())
     }
@@ -279,13 +278,13 @@ impl<'a, State: Default> Context<'a, State> {
         correlation: Option<CorrelationId>,
     ) {
         if expectation != Expectation::Any {
-            self.keep_whole(&key);
+            self.count_all_types(&key);
         }
-        invocations::note_emit(&event_type, &key);
+        invocations::record_emit(&event_type, &key);
         self.emit_implied(event_type, key, data, expectation, correlation);
     }
 
-    /// Like [`emit_as`](Self::emit_as), with an expectation that only stands for the key's state.
+    /// Like [`emit_as`](Self::emit_as), but the expectation protects only the key's state, so it need not count every type of event.
     pub(crate) fn emit_implied(
         &mut self,
         event_type: EventType,
@@ -294,8 +293,8 @@ impl<'a, State: Default> Context<'a, State> {
         expectation: Expectation,
         correlation: Option<CorrelationId>,
     ) {
-        let as_said = Some((expectation, correlation));
-        self.ran.emitted.push(EmittedEvent { event_type, key, data, first: false, as_said });
+        let explicit = Some((expectation, correlation));
+        self.ran.emitted.push(EmittedEvent { event_type, key, data, first: false, explicit });
     }
 
     /// Makes no expectations and guards of what this run reads: [`emit_as`](Self::emit_as) names them. The answer of a
@@ -310,20 +309,20 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn guard(&mut self, key: &Key) -> Result<(), Interrupt> {
         self.state(key)?;
         self.ran.guarded.insert(key.clone());
-        self.keep_whole(key);
+        self.count_all_types(key);
         Ok(())
     }
 
-    /// The version of a key's state, and the last one that went into it: the types that the service does not take are
-    /// counted and not folded.
+    /// Returns the version of a key's state, and the version of the last event that was folded into it. They differ because
+    /// types that the service does not take are counted, but not folded.
     #[track_caller]
     pub fn version(&mut self, key: &Key) -> Result<(Version, Version), Interrupt> {
-        self.keep_whole(key);
+        self.count_all_types(key);
         self.version_of_state(key)
     }
 
-    /// A demand of this run on the key counts events of every type.
-    pub(crate) fn keep_whole(&mut self, key: &Key) {
+    /// Makes this run's expectation or guard on `key` count events of every type.
+    pub(crate) fn count_all_types(&mut self, key: &Key) {
         self.ran.narrowing.whole.insert(key.clone());
     }
 

@@ -1,4 +1,4 @@
-//! From what a run read and emitted to what the bus is asked: expectations, guards, and whether it fits a frame.
+//! Turns what a run has read and emitted into a batch for the bus, with expectations and guards, and checks that it fits a frame.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ use super::{
     queues::{Claim, Claims},
 };
 
-/// Everything around a payload in a frame: three names of at most 256 bytes, field names, numbers, escapes.
-const AROUND_BYTES: usize = 2_048;
+/// An upper bound on the bytes around a payload in a frame: three names of at most 256 bytes, field names, numbers, escapes.
+const OVERHEAD_BYTES: usize = 2_048;
 
 /// A batch that is ready to be sent.
 #[derive(Debug, Clone, PartialEq, Hash)]
@@ -24,8 +24,8 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// The batch of a run: an emitted event whose key was read expects the version that was read (and its followers on
-    /// the same key the versions after it); a key that was read and not emitted to becomes a guard.
+    /// Builds the batch of a run. An event on a key that was read expects the version that was read, and further events on that
+    /// key expect the versions after it. A key that was read and gets no event becomes a guard.
     pub(super) fn of(ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>, planted: Planted) -> Self {
         let mut reads = ran.reads.clone();
         if ran.unguarded {
@@ -39,10 +39,10 @@ impl Batch {
             let head = heads
                 .get(&emitted.key)
                 .copied()
-                .or_else(|| expected(emitted, &reads, ran.guarded.contains(&emitted.key)));
+                .or_else(|| expected_head(emitted, &reads, ran.guarded.contains(&emitted.key)));
             // Scripts name their expectations themselves.
             let head = head.filter(|head| {
-                *head == Version::ZERO || emitted.as_said.is_none() || !planted.is(Bug::OverdraftUnguarded)
+                *head == Version::ZERO || emitted.explicit.is_none() || !planted.is(Bug::OverdraftUnguarded)
             });
             if let Some(head) = head {
                 heads.insert(&emitted.key, head.next());
@@ -52,7 +52,7 @@ impl Batch {
                 event_type: emitted.event_type.clone(),
                 key: emitted.key.clone(),
                 expectation: head.map_or(Expectation::Any, Expectation::Version),
-                correlation: emitted.as_said.as_ref().and_then(|(_, correlation)| correlation.clone()),
+                correlation: emitted.explicit.as_ref().and_then(|(_, correlation)| correlation.clone()),
                 causation: None,
                 source: None,
                 data: emitted.data.clone(),
@@ -66,8 +66,8 @@ impl Batch {
         Self { events, guards }
     }
 
-    /// The batch, if a bus can take it at all: sending it otherwise would only cost the connection.
-    pub(super) fn that_fits(self) -> Result<Self, String> {
+    /// Fails if the batch exceeds a limit of the bus. Sending it would only make the bus close the connection.
+    pub(super) fn check_limits(self) -> Result<Self, String> {
         let (events, guards) = (self.events.len(), self.guards.len());
         if events > limits::BATCH_EVENTS_MAX {
             return Err(format!("{events} events are emitted, the limit is {}; emit fewer", limits::BATCH_EVENTS_MAX));
@@ -75,39 +75,39 @@ impl Batch {
         if guards > limits::BATCH_GUARDS_MAX {
             return Err(format!("{guards} states are read, the limit is {}; read fewer", limits::BATCH_GUARDS_MAX));
         }
-        let bytes = self.bytes();
+        let bytes = self.size_bound();
         if bytes > limits::FRAME_BYTES_MAX {
             return Err(format!("the events need {bytes} bytes, the limit is {}; emit less", limits::FRAME_BYTES_MAX));
         }
         Ok(self)
     }
 
-    /// The batch with these demands limited to types, if its frame has room for that.
-    pub(super) fn limited(self, only: &Only) -> Self {
+    /// Limits the expectations and guards named in `only` to its types, if the frame has room for that.
+    pub(super) fn narrowed(self, only: &Only) -> Self {
         let names = only.keys.iter().map(Key::as_str).chain(only.types.iter().map(dacapo_core::EventType::as_str));
         // Each has quotes and a comma, and each of its bytes may need an escape.
         let bytes: usize = names.map(|name| 2 * name.len() + 3).sum();
-        if self.bytes() + bytes > limits::FRAME_BYTES_MAX {
+        if self.size_bound() + bytes > limits::FRAME_BYTES_MAX {
             return self;
         }
         Self { guards: only.with_guards(self.guards), ..self }
     }
 
-    /// Its frame is no larger than this.
-    fn bytes(&self) -> usize {
-        let of_events: usize = self.events.iter().map(|event| event.data.as_str().len() + AROUND_BYTES).sum();
-        of_events + (self.guards.len() + 1) * AROUND_BYTES / 2
+    /// Returns an upper bound on the size of the batch's frame.
+    fn size_bound(&self) -> usize {
+        let of_events: usize = self.events.iter().map(|event| event.data.as_str().len() + OVERHEAD_BYTES).sum();
+        of_events + (self.guards.len() + 1) * OVERHEAD_BYTES / 2
     }
 
-    /// Without any demand on the ground. Only the planted bug `retry-with-any` wants this.
-    pub(super) fn loosened(mut self) -> Self {
+    /// Removes all expectations and guards. Only the planted bug `retry-with-any` uses this.
+    pub(super) fn without_checks(mut self) -> Self {
         self.guards.clear();
         self.events.iter_mut().for_each(|event| event.expectation = Expectation::Any);
         self
     }
 }
 
-/// The keys that a run has read and whose versions its batch would demand.
+/// Returns the keys that a run has read and whose versions its batch would demand.
 pub(super) fn claims(ran: &HandlerRun, planted: Planted) -> Claims {
     let Batch { events, guards } = Batch::of(ran, std::iter::repeat(EventId::of("unsent")), planted);
     let written = events.into_iter().filter(|it| it.expectation != Expectation::Any && ran.reads.contains_key(&it.key));
@@ -115,16 +115,16 @@ pub(super) fn claims(ran: &HandlerRun, planted: Planted) -> Claims {
     written.map(|event| (event.key, Claim::Writes)).chain(guarded).collect()
 }
 
-/// The guarded keys on which a run has emitted an event that expects nothing by itself.
+/// Returns the guarded keys on which a run has emitted an event with the explicit expectation `Any`.
 pub(super) fn only_guarded(ran: &HandlerRun) -> Vec<Key> {
-    let implicit = ran.emitted.iter().filter(|emitted| matches!(emitted.as_said, Some((Expectation::Any, _))));
+    let implicit = ran.emitted.iter().filter(|emitted| matches!(emitted.explicit, Some((Expectation::Any, _))));
     implicit.map(|emitted| &emitted.key).filter(|key| ran.guarded.contains(*key)).cloned().collect()
 }
 
-fn expected(emitted: &EmittedEvent, reads: &BTreeMap<Key, Version>, is_guarded: bool) -> Option<Version> {
-    match emitted.as_said {
+fn expected_head(emitted: &EmittedEvent, reads: &BTreeMap<Key, Version>, is_guarded: bool) -> Option<Version> {
+    match emitted.explicit {
         Some((Expectation::Version(version), _)) => Some(version),
-        // A key with an event gets no guard, so that event stands in for it.
+        // A key with an event gets no guard, so that event's expectation does the guard's job.
         Some((Expectation::Any, _)) => reads.get(&emitted.key).copied().filter(|_| is_guarded),
         None if emitted.first => Some(Version::ZERO),
         None => reads.get(&emitted.key).copied(),
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     fn emitted(key: &str, first: bool) -> EmittedEvent {
-        EmittedEvent { event_type: EventType::of("T"), key: Key::of(key), data: Data::null(), first, as_said: None }
+        EmittedEvent { event_type: EventType::of("T"), key: Key::of(key), data: Data::null(), first, explicit: None }
     }
 
     fn ids() -> impl Iterator<Item = EventId> {
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_guard_holds_beside_an_event_that_expects_nothing_of_its_key() {
-        let implicit = |key| EmittedEvent { as_said: Some((Expectation::Any, None)), ..emitted(key, false) };
+        let implicit = |key| EmittedEvent { explicit: Some((Expectation::Any, None)), ..emitted(key, false) };
         let ran = HandlerRun {
             reads: [(Key::of("guarded"), Version(4)), (Key::of("read"), Version(7))].into(),
             emitted: vec![implicit("guarded"), implicit("read")],
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_batch_that_no_bus_can_take_is_told_before_it_is_sent() {
-        let check = |ran: &HandlerRun| Batch::of(ran, ids(), Planted::NONE).that_fits().map(|_| ());
+        let check = |ran: &HandlerRun| Batch::of(ran, ids(), Planted::NONE).check_limits().map(|_| ());
         let many =
             HandlerRun { emitted: vec![emitted("k", false); limits::BATCH_EVENTS_MAX + 1], ..HandlerRun::default() };
         assert!(check(&many).is_err_and(|sentence| sentence.contains("emit fewer")));

@@ -1,4 +1,5 @@
-//! Deliveries whose handler waits for something outside of the instance. They are extended like any other, or paused at the bus.
+//! Deferred deliveries, whose handler waits for something outside the instance. Their deadlines are extended like any other's,
+//! or they are paused at the bus.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,24 +8,24 @@ use dacapo_core::{Event, Position, wire::ToBus};
 use super::{AnyInstance, Waiter, handling::nack_of, session::Link};
 
 impl AnyInstance {
-    /// Says whether its `hello` asks for pauses.
+    /// Sets whether the instance's `hello` asks for pauses.
     pub(crate) fn ask_for_pauses(&mut self, wants_pauses: bool) {
         self.connection.wants_pauses = wants_pauses;
     }
 
-    /// Says whether its `hello` is that of a courier.
+    /// Sets whether the instance's `hello` is that of a courier.
     pub(crate) fn greet_as_courier(&mut self, is_courier: bool) {
         self.connection.is_courier = is_courier;
     }
 
-    pub(super) fn pauses_granted(&mut self) {
+    pub(super) fn on_pauses_granted(&mut self) {
         if let Link::Up(session) = &mut self.connection.link {
             session.may_pause = true;
         }
     }
 
-    /// How often the event was delivered before, if the bus takes pauses. Otherwise deliveries say nothing about attempts.
-    pub(crate) fn former_deliveries(&self, position: Position) -> u32 {
+    /// Returns how often the event was delivered before. It is 0 if the bus takes no pauses: deliveries then do not count attempts.
+    pub(crate) fn past_deliveries(&self, position: Position) -> u32 {
         let open = self.deliveries.get(position).filter(|_| self.may_pause());
         open.map_or(0, |open| open.token.attempt.saturating_sub(1))
     }
@@ -40,12 +41,12 @@ impl AnyInstance {
         let nack = nack_of(position, open.token, reason).pausing(pause);
         self.send(if is_untried { nack.untried() } else { nack });
         self.drop_delivery(position);
-        self.work();
-        self.forget_surplus_states();
+        self.run_ready_work();
+        self.evict_surplus_states();
         true
     }
 
-    /// Sends a frame of the machine around this instance, if there is a session.
+    /// Sends a frame for the machine that wraps this instance, if there is a session.
     pub(crate) fn send_if_up(&mut self, frame: impl Into<ToBus>) {
         if self.connection.is_up() {
             self.send(frame);
@@ -67,10 +68,10 @@ impl AnyInstance {
     }
 
     /// Handles a deferred delivery again.
-    pub(crate) fn go_on(&mut self, position: Position) {
+    pub(crate) fn resume_deferred(&mut self, position: Position) {
         self.deliveries.deferred.remove(&position);
         self.runnable.push_back(Waiter::Delivery(position));
-        self.work();
-        self.forget_surplus_states();
+        self.run_ready_work();
+        self.evict_surplus_states();
     }
 }

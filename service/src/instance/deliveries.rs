@@ -1,9 +1,9 @@
-//! Open deliveries: what the bus gave this instance to handle, and how far each is.
+//! Open deliveries: the events that the bus has given this instance to handle, and the progress of each.
 //!
-//! Of one lane only the first is handled; those behind it wait until it has ended. A delivery whose completion was sent
-//! and not answered outlives the connection: it is asked again on the next, and the log says what became of it. One
-//! that stays unanswered on a connection that lives is asked again there: it, or its answer, was lost, and whatever is
-//! behind it in its lane would wait for ever.
+//! Only the first delivery of a lane is handled. Those behind it wait until it has ended. A delivery is *decided* once its
+//! completion is sent. If the connection ends before the reply, the completion is sent again on the next one, and the log says
+//! what became of it. If it gets no reply on a live connection, it is sent again there: either it or its reply was lost,
+//! and the rest of its lane would wait for ever.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,19 +22,19 @@ pub(super) struct Delivery {
     pub(super) token: Token,
     pub(super) previous: Version,
     pub(super) event: Arc<Event>,
-    /// When it came.
-    pub(super) came: Moment,
-    /// When the bus must be told that it takes longer; or, once it is decided, asked again what became of it.
+    /// When the delivery arrived.
+    pub(super) arrived: Moment,
+    /// When its deadline must be extended at the bus, or, once it is decided, when its completion is sent again.
     pub(super) wake_at: Timestamp,
-    /// What was sent and is not answered yet; none while it is handled.
+    /// The completion that was sent and has no reply yet. It is `None` while the event is being handled.
     pub(super) decided: Option<Complete>,
-    /// Its session has ended: the answer to what was decided is all that is still wanted.
-    pub(super) of_former_session: bool,
+    /// Whether its session has ended, so that only the reply to its completion is still needed.
+    pub(super) is_orphan: bool,
     /// A person was forgotten after it was decided. The completion may hold their values, so it is not sent again.
     pub(super) predates_forgetting: bool,
-    /// How far the states must be before it is handled again: a conflict told.
+    /// The heads that a conflict has reported. The states must reach them before the event is handled again.
     pub(super) heads: Vec<Head>,
-    /// The states that its last run read or lacked.
+    /// The keys whose states its last run has read or lacked.
     pub(super) needs: BTreeSet<Key>,
     pub(super) failed_on: LastReads,
 }
@@ -44,11 +44,11 @@ pub(super) struct Deliveries {
     open: BTreeMap<Position, Delivery>,
     lanes: BTreeMap<Key, BTreeSet<Position>>,
     decided: usize,
-    /// First ones of their lanes that wait for completions to be answered.
+    /// The deliveries that are first in their lanes, and wait until completions get their replies.
     held: BTreeSet<Position>,
-    /// Those whose handler waits for something outside of the instance.
+    /// The deliveries whose handler waits for something outside the instance.
     pub(super) deferred: BTreeSet<Position>,
-    /// Those that have ended since the last run: their keys are free for others.
+    /// The deliveries that have ended since the last run, and whose keys are therefore free for others.
     pub(super) released: Vec<Waiter>,
 }
 
@@ -99,14 +99,14 @@ impl Deliveries {
         }
     }
 
-    /// Opens a decided delivery again, to be handled on fresher ground; returns what was decided.
-    pub(super) fn reconsider(&mut self, position: Position, heads: Vec<Head>) -> Option<Complete> {
+    /// Reopens a decided delivery, to be handled again on newer states. Returns its previous completion.
+    pub(super) fn reopen(&mut self, position: Position, heads: Vec<Head>) -> Option<Complete> {
         let delivery = self.open.get_mut(&position)?;
-        let former = delivery.decided.take()?;
+        let previous = delivery.decided.take()?;
         self.decided -= 1;
         delivery.heads = heads;
         delivery.predates_forgetting = false;
-        Some(former)
+        Some(previous)
     }
 
     pub(super) fn get_mut(&mut self, position: Position) -> Option<&mut Delivery> {
@@ -117,7 +117,7 @@ impl Deliveries {
         self.lanes.get(key)?.first().copied()
     }
 
-    /// Withdraws what was delivered behind `ended` on its lane to the same owner: it comes again after it.
+    /// Withdraws what was delivered behind `ended` on its lane to the same owner. The bus delivers it again after `ended`.
     pub(super) fn withdraw_behind(&mut self, ended: &Delivery) {
         let epoch = |token: Token| (token.term, token.session, token.epoch);
         let behind: Vec<Position> = self.lanes.get(&ended.event.key).map_or_else(Vec::new, |lane| {
@@ -143,21 +143,21 @@ impl Deliveries {
         std::mem::take(&mut self.held).into_iter().map(Waiter::Delivery)
     }
 
-    /// What is not decided comes again with another token, here or elsewhere.
+    /// Ends the undecided deliveries of a lost session. The bus delivers them again with a new token, here or elsewhere.
     pub(super) fn lose_session(&mut self) {
         let undecided: Vec<Position> =
             self.open.iter().filter(|(_, open)| open.decided.is_none()).map(|(position, _)| *position).collect();
         for position in undecided {
             self.end(position);
         }
-        self.open.values_mut().for_each(|delivery| delivery.of_former_session = true);
+        self.open.values_mut().for_each(|delivery| delivery.is_orphan = true);
     }
 
-    pub(super) fn note_forgetting(&mut self) {
+    pub(super) fn mark_forgetting(&mut self) {
         self.open.values_mut().for_each(|open| open.predates_forgetting = open.decided.is_some());
     }
 
-    /// Drops what was decided and may rest on what is forgotten or not known any more.
+    /// Drops the decided deliveries that may depend on forgotten values, or on something for which `is_known` is false.
     pub(super) fn retain_decided(&mut self, is_known: impl Fn(&Complete) -> bool) {
         let is_unknown = |open: &Delivery| {
             open.predates_forgetting || open.decided.as_ref().is_some_and(|complete| !is_known(complete))
@@ -169,7 +169,7 @@ impl Deliveries {
         }
     }
 
-    /// When the next delivery is due to be extended or asked about.
+    /// Returns the earliest time at which a delivery must be extended, or its completion sent again.
     pub(super) fn due(&self) -> Option<Timestamp> {
         self.open.values().map(|open| open.wake_at).min()
     }
@@ -179,7 +179,7 @@ impl Deliveries {
         assert_eq!(self.open.len(), self.lanes.values().map(BTreeSet::len).sum::<usize>());
         for (position, delivery) in &self.open {
             assert!(self.lanes.get(&delivery.event.key).is_some_and(|lane| lane.contains(position)));
-            assert!(!delivery.of_former_session || delivery.decided.is_some(), "{position} outlived its session");
+            assert!(!delivery.is_orphan || delivery.decided.is_some(), "{position} outlived its session");
         }
         assert!(self.held.union(&self.deferred).all(|position| self.open.contains_key(position)));
     }

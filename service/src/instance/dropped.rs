@@ -1,11 +1,11 @@
-//! Keys that hold a type which their entity has dropped. [`KnownTypes`] says which those are.
+//! Detects keys that hold an event of a type that their entity has dropped. [`KnownTypes`] says which types those are.
 //!
 //! * A strict instance reads once, before its first work, which types the releases of its service have taken. A type that
-//!   is added later is of a newer release.
-//! * If it lacks some of them, it reads those too, and its guards count every type. So no such event passes unseen. The
-//!   read names them, so a token that would hide them is refused.
-//! * Such an event counts as unreadable, and stops its key.
-//! * Any other instance sees only the types that it takes for another entity, and warns of those.
+//!   is added later belongs to a newer release.
+//! * If it lacks some of those types, it reads their events too, and its guards count every type, so that no such event
+//!   passes unseen. The read names the types, so a token that would hide them is refused.
+//! * Such an event counts as unreadable, and blocks its key.
+//! * An instance that is not strict sees only the types that it takes for another entity, and warns of those.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub(super) struct DroppedTypeCheck {
     pub(super) known: KnownTypes,
     taken: TakenTypes,
     is_read: bool,
-    /// Those of the taken types that this release lacks.
+    /// The taken types that this release lacks.
     lacking: BTreeSet<EventType>,
     warned_of: BTreeSet<EventType>,
 }
@@ -32,7 +32,7 @@ impl DroppedTypeCheck {
         Self { known, ..Self::default() }
     }
 
-    /// Whether every new version of a key may be such an event.
+    /// Whether any new event of a key may be of a dropped type, so that guards must count every type.
     pub(super) fn needs_whole_keys(&self) -> bool {
         !self.lacking.is_empty()
     }
@@ -43,17 +43,17 @@ impl DroppedTypeCheck {
 }
 
 impl AnyInstance {
-    /// Learns what the service has taken, if that is needed, and then goes on with the session.
+    /// Reads which types the service has taken, if that is needed, and then continues opening the session.
     pub(super) fn read_taken_types(&mut self) {
         let DroppedTypeCheck { known, is_read, .. } = &self.dropped;
-        if *is_read || !known.is_strict || !known.folds() || self.is_of_0_6 {
-            return self.identify();
+        if *is_read || !known.is_strict || !known.has_states() || self.behaves_as_0_6 {
+            return self.verify_log();
         }
         let request = self.questions.ask(Purpose::TakenTypes, self.now.monotonic);
         self.send(self.dropped.taken.read(&self.name, request));
     }
 
-    pub(super) fn taken_types_read(&mut self, page: &Events) {
+    pub(super) fn on_taken_types(&mut self, page: &Events) {
         let DroppedTypeCheck { known, taken, is_read, lacking, .. } = &mut self.dropped;
         for change in &page.events {
             taken.add(change);
@@ -63,8 +63,8 @@ impl AnyInstance {
         self.read_taken_types();
     }
 
-    /// Whether an event was read only for its type, and neither is folded nor stops it.
-    pub(super) fn is_passed_over(&self, event: &Event) -> bool {
+    /// Whether an event was read only to check its type, and is neither folded nor blocks its key.
+    pub(super) fn is_skipped(&self, event: &Event) -> bool {
         let DroppedTypeCheck { known, lacking, .. } = &self.dropped;
         if lacking.is_empty() || self.types.binary_search(&event.event_type).is_ok() {
             return false;
@@ -82,7 +82,7 @@ impl AnyInstance {
         let name = &self.name;
         let sentence = format!("{key} holds {event_type} at {position}, which {name} does not fold; {DROPPED_ADVICE}");
         if known.is_strict {
-            return Err(Unreadable::saying(event, sentence));
+            return Err(Unreadable::with_message(event, sentence));
         }
         if warned_of.insert(event_type.clone()) {
             tracing::warn!("{sentence}");

@@ -1,7 +1,7 @@
-//! A service and its states without their types.
+//! Type-erased wrappers of a service and its states.
 //!
-//! The instance machine knows only these, so it is compiled once, in this crate and with its optimisation. The crate of a
-//! service holds its own functions, and the calls below that lead to them.
+//! The instance machine uses only these, so it is compiled once, in this crate and with this crate's optimisation level.
+//! The crate of a service compiles only its own functions, and the calls below that lead to them.
 
 use std::{
     any::Any,
@@ -26,7 +26,7 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn to_json(&self) -> serde_json::Result<String>;
 }
 
-/// Wraps a state, so that its box is not taken for a state too.
+/// Wraps a state, so that a `Box` of it does not implement `AnyState` too.
 struct ErasedState<State>(State);
 
 impl<State: Clone + Hash + Serialize + Send + Sync + 'static> AnyState for ErasedState<State> {
@@ -45,8 +45,8 @@ impl<State: Clone + Hash + Serialize + Send + Sync + 'static> AnyState for Erase
 
 const OF_ITS_SERVICE: &str = "an instance has only states of its own service";
 
-/// A state with its type.
-pub(super) fn typed<State: 'static>(state: &dyn AnyState) -> &State {
+/// Downcasts a state to its type.
+pub(super) fn downcast<State: 'static>(state: &dyn AnyState) -> &State {
     &(state as &dyn Any).downcast_ref::<ErasedState<State>>().expect(OF_ITS_SERVICE).0
 }
 
@@ -69,13 +69,13 @@ impl Serialize for dyn AnyState {
     }
 }
 
-/// Makes the state of a key without events.
+/// Creates the state of a key without events.
 pub(super) type NewState = fn() -> Box<dyn AnyState>;
 
-/// Wraps a service, so that it does not have each method twice.
+/// Wraps a service, so that the service itself does not have each method twice, from `Service` and `AnyService`.
 pub(super) struct ErasedService<S>(pub(super) S);
 
-/// Declares the trait. Each of these methods calls the method of [`Service`] that has its name.
+/// Declares `AnyService`. Each listed method calls the method of [`Service`] with the same name.
 macro_rules! any_service {
     ($(fn $method:ident($($name:ident: $type:ty),*) $(-> $result:ty)?;)+) => {
         /// Any [`Service`].
@@ -172,7 +172,7 @@ impl Clone for Box<dyn AnyService> {
 }
 
 impl dyn AnyService {
-    /// The service with its type.
+    /// Downcasts the service to its type.
     pub(super) fn typed<S: Service>(&self) -> &S {
         &(self as &dyn Any).downcast_ref::<ErasedService<S>>().expect("it was made of this type").0
     }

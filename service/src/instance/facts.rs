@@ -1,8 +1,8 @@
-//! One name for all versions of a public event. Its calls' keys derive from it, unless it has a [keyed fact](keyed_facts): only
-//! places pair versions on unrelated keys, or with those that an earlier release has emitted.
+//! A *fact* is one name for all versions of a public event. The keys of the calls that the event causes derive from it, unless
+//! it has a [keyed fact](keyed_facts). Only an index can pair versions on unrelated keys, or with those of an earlier release.
 //!
-//! A consumer sees one event, and cannot know its place among those of its cause. So the emitter says it, in an
-//! attribute. The name depends on the cause, that place, and type and emitter without their versions.
+//! A consumer sees one event, and cannot know its index among the events of its cause. So the emitter puts the name in an
+//! attribute. The name depends on the cause, that index, and the type and the emitter without their versions.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use crate::outside::{
 };
 
 impl AnyInstance {
-    /// Gives facts, default keys and lineages to what a step has emitted.
+    /// Assigns facts, default idempotency keys and lineages to the events that a step has emitted.
     pub(super) fn name_emitted(&self, cause: Cause<'_>, events: &mut [NewEvent]) {
         if let Cause::Event(handled) = cause {
             name_facts(&self.name, handled, events, self.config.planted);
@@ -41,34 +41,34 @@ impl AnyInstance {
             }
         }
         for event in events {
-            self.note_outside(event);
+            self.annotate_call(event);
         }
     }
 
-    /// Tells the simulator and `dacapo why` how long the outside of a call remembers its key, and in which header it takes that.
-    fn note_outside(&self, event: &mut NewEvent) {
+    /// Adds a call's key lifetime and key header to its event's attributes, for the simulator and `dacapo why`.
+    fn annotate_call(&self, event: &mut NewEvent) {
         let Some(courier) = event.event_type.as_str().strip_prefix(CALL_REQUESTED) else { return };
         let called = courier.strip_prefix(self.name.as_str()).and_then(|rest| rest.strip_prefix('.'));
         let Some(outside) = self.outsides.iter().find(|outside| Some(outside.as_str()) == called) else { return };
-        let mut note = |attribute: &str, value: String| {
+        let mut annotate = |attribute: &str, value: String| {
             if let Ok(more) = event.attributes.clone().with(attribute, &value) {
                 event.attributes = more;
             }
         };
         if let Some(lifetime) = self.service.key_lifetime(outside) {
-            note(KEY_LIFETIME, u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX).to_string());
+            annotate(KEY_LIFETIME, u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX).to_string());
         }
         if let Some(name) = self.service.key_header(outside) {
-            note(KEY_HEADER, name.to_ascii_lowercase());
+            annotate(KEY_HEADER, name.to_ascii_lowercase());
         }
     }
 }
 
-/// Names the public events among what the handling of an event has emitted.
+/// Assigns facts to the public events that the handler of `handled` has emitted.
 fn name_facts(service: &ServiceName, handled: &Event, events: &mut [NewEvent], planted: Planted) {
-    let mut places: BTreeMap<EventType, usize> = BTreeMap::new();
+    let mut indices: BTreeMap<EventType, usize> = BTreeMap::new();
     for NewEvent { event_type, attributes, .. } in events {
-        let mut place = || *places.entry(event_type.clone()).and_modify(|place| *place += 1).or_default();
+        let mut place = || *indices.entry(event_type.clone()).and_modify(|place| *place += 1).or_default();
         let fact = if event_type.as_str().starts_with(CALL_REQUESTED) {
             let inherited = handled.attributes.get(FACT).filter(|_| planted.is(Bug::CallKeyByPlace));
             inherited.map(|fact| wide(&("call", &*event_type, fact, place())))

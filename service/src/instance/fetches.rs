@@ -1,7 +1,7 @@
-//! Hydration: bringing one key's state up to its head, one read per key at a time, however many wait for it.
+//! Hydration: brings a key's state up to its head. There is one read per key at a time, however many wait for it.
 //!
-//! A fetch makes no promise about *which* head: whoever waits is woken when the answer is in, looks again, and asks
-//! again if that was not enough.
+//! A fetch does not promise *which* head it reaches: a waiter is woken when the reply arrives, checks again, and
+//! requests another fetch if that was not enough.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,15 +13,15 @@ use dacapo_core::{
 
 use super::{AnyInstance, Purpose, states::Moment};
 
-/// Reads of states that are asked of the bus at once; further ones wait their turn here. Enough to hide the way to the
-/// bus, little enough that an instance which comes back cold does not crowd out the others.
+/// At most this many reads of states are in flight. Further ones are queued. It is enough to hide the latency of the
+/// bus, and few enough that an instance that restarts cold does not crowd out the others.
 pub(super) const READS_OPEN_MAX: usize = 64;
 
-/// Whoever waits for more states than these is woken by the last of them, so that N states do not cost N runs. With fewer,
-/// each wakes its waiter, since that run may show at once which other states are needed.
+/// A waiter for more states than this is woken only by the last of them, so that N states do not cost N runs. With fewer,
+/// each state wakes its waiter, since that run may show at once which other states are needed.
 const WAKING_EACH_MAX: usize = 4;
 
-/// Who waits.
+/// A piece of work that waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Waiter {
     /// The handling of this delivery.
@@ -32,24 +32,24 @@ pub(super) enum Waiter {
 
 #[derive(Debug, Clone, Default)]
 struct Fetch {
-    /// The read that is under way: after which version, and when the fetch's first page was asked for.
-    asked: Option<(Version, Moment)>,
+    /// The read in flight: the version after which it reads, and when the fetch's first page was requested.
+    in_flight: Option<(Version, Moment)>,
     waiters: BTreeSet<Waiter>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Fetches {
     by_key: BTreeMap<Key, Fetch>,
-    /// Those that are not asked yet, in the order in which they were wanted.
+    /// The keys that are not requested yet, in the order in which they were wanted.
     queue: VecDeque<Key>,
-    /// What is still to come for those who wait for many states.
+    /// For each waiter for many states, the keys that have not arrived yet.
     awaited: BTreeMap<Waiter, BTreeSet<Key>>,
-    /// Each state wakes its waiters, however many they wait for. Older plans run so.
+    /// Whether each state wakes its waiters, however many states they wait for. Older plans run this way.
     pub(super) wakes_for_each: bool,
 }
 
 impl Fetches {
-    /// Wants a key's state brought up to its head.
+    /// Queues a fetch that brings a key's state up to its head, unless there is one, and adds `waiter` to it.
     pub(super) fn want(&mut self, key: &Key, waiter: Option<Waiter>) {
         let fetch = self.by_key.entry(key.clone()).or_insert_with(|| {
             self.queue.push_back(key.clone());
@@ -67,7 +67,7 @@ impl Fetches {
         }
     }
 
-    /// Ends the fetch of a key, and returns who is to be woken.
+    /// Ends the fetch of a key, and returns the waiters to wake.
     fn end(&mut self, key: &Key) -> BTreeSet<Waiter> {
         let mut waiters = self.by_key.remove(key).unwrap_or_default().waiters;
         waiters.retain(|waiter| {
@@ -83,11 +83,11 @@ impl Fetches {
 
     pub(super) fn lose_session(&mut self) {
         self.awaited.retain(|waiter, _| matches!(waiter, Waiter::Request(_)));
-        // Asked ones first: they were wanted before the queued ones.
+        // Fetches that were in flight go to the front of the queue, since they were wanted before the queued ones.
         let queued: BTreeSet<Key> = self.queue.iter().cloned().collect();
         for (key, fetch) in &mut self.by_key {
-            fetch.asked = None;
-            // A delivery that waits goes with its session.
+            fetch.in_flight = None;
+            // A waiting delivery ends with its session.
             fetch.waiters.retain(|waiter| matches!(waiter, Waiter::Request(_)));
             if !queued.contains(key) {
                 self.queue.push_front(key.clone());
@@ -101,7 +101,7 @@ impl Fetches {
         self.by_key.contains_key(key)
     }
 
-    pub(super) fn asked(&self) -> usize {
+    pub(super) fn in_flight(&self) -> usize {
         self.by_key.len() - self.queue.len()
     }
 
@@ -109,15 +109,15 @@ impl Fetches {
         self.by_key.keys()
     }
 
-    fn next_to_ask(&mut self) -> Option<Key> {
-        if self.asked() >= READS_OPEN_MAX {
+    fn pop_next(&mut self) -> Option<Key> {
+        if self.in_flight() >= READS_OPEN_MAX {
             return None;
         }
         self.queue.pop_front()
     }
 
     pub(super) fn check_invariants(&self) {
-        let asked = self.by_key.values().filter(|fetch| fetch.asked.is_some()).count();
+        let asked = self.by_key.values().filter(|fetch| fetch.in_flight.is_some()).count();
         assert_eq!(asked + self.queue.len(), self.by_key.len(), "a fetch is asked or waits its turn");
         assert!(asked <= READS_OPEN_MAX, "{asked} reads are open, the limit is {READS_OPEN_MAX}");
     }
@@ -125,53 +125,53 @@ impl Fetches {
 
 impl AnyInstance {
     /// Sends the reads whose turn it is.
-    pub(super) fn ask_for_states(&mut self) {
+    pub(super) fn send_fetches(&mut self) {
         while self.connection.is_up()
-            && let Some(key) = self.fetches.next_to_ask()
+            && let Some(key) = self.fetches.pop_next()
         {
             let moment = Moment { input: self.input, at: self.now.monotonic };
-            self.ask_for_state(&key, moment);
+            self.send_fetch(&key, moment);
         }
     }
 
-    fn ask_for_state(&mut self, key: &Key, moment: Moment) {
+    fn send_fetch(&mut self, key: &Key, moment: Moment) {
         let after = self.states.version(key).unwrap_or_default();
         if let Some(fetch) = self.fetches.by_key.get_mut(key) {
-            fetch.asked = Some((after, moment));
+            fetch.in_flight = Some((after, moment));
         }
         let request = self.questions.ask(Purpose::State(key.clone()), self.now.monotonic);
         let types = self.types.iter().chain(self.dropped.lacking()).cloned().collect();
         self.send(Read { request, what: ReadWhat::Key { key: key.clone(), after, types } });
     }
 
-    /// A page of a key's events. Those that came by another way meanwhile are in the state already.
-    pub(super) fn hydrated(&mut self, key: &Key, page: &Events) {
-        let Some((after, moment)) = self.fetches.by_key.get(key).and_then(|fetch| fetch.asked) else {
+    /// Applies a page of a key's events. Events that arrived by another way meanwhile are already in the state.
+    pub(super) fn on_state_page(&mut self, key: &Key, page: &Events) {
+        let Some((after, moment)) = self.fetches.by_key.get(key).and_then(|fetch| fetch.in_flight) else {
             return;
         };
         let version = self.states.version(key).unwrap_or_default();
         if version < after {
-            // The state was forgotten meanwhile: this page has a hole before it.
-            return self.ask_for_state(key, moment);
+            // The state was evicted meanwhile, so there is a gap before this page.
+            return self.send_fetch(key, moment);
         }
         let last = page.events.last().map(|event| event.version);
         for event in page.events.iter().filter(|event| event.key == *key) {
-            if self.is_passed_over(event) {
+            if self.is_skipped(event) {
                 self.states.advance(key, event.version);
             } else if event.version > self.states.version(key).unwrap_or_default() {
                 self.apply(event, How::Hydrated);
                 if self.states.version(key) < Some(event.version) {
-                    // The fold has panicked, and begins again.
-                    return self.ask_for_state(key, moment);
+                    // The fold has panicked, so the state is fetched again from the start.
+                    return self.send_fetch(key, moment);
                 }
             }
         }
         if page.more && last.is_some_and(|last| last > after) {
-            return self.ask_for_state(key, moment);
+            return self.send_fetch(key, moment);
         }
         let head = page.heads.iter().find(|head| head.key == *key).map_or(Version::ZERO, |head| head.version);
         if !page.more {
-            self.states.compared(key, head, page.position, moment);
+            self.states.record_head(key, head, page.position, moment);
         }
         self.states.touch(key);
         self.runnable.extend(self.fetches.end(key));

@@ -1,9 +1,9 @@
-//! Personal values in an instance: declaring them, and folding anew when a person was forgotten.
+//! Personal values in an instance: declaring them, and folding again after a *forgetting*, when a person was forgotten.
 //!
-//! The bus tells of its latest forgetting after `welcome` and whenever there is a new one, ahead of every later event. So
-//! what was kept up to a position behind a forgetting holds none of its values.
+//! The bus announces its latest forgetting after `welcome` and whenever there is a new one, ahead of every later event.
+//! So data that was stored up to a position after a forgetting holds none of its values.
 //!
-//! * Only the keys that a forgetting names are folded anew. If it names none, all are.
+//! * Only the keys that a forgetting names are folded again. If it names none, all are.
 //! * An instance that was away may have missed several. It reads them before it resumes its work.
 
 use std::collections::BTreeSet;
@@ -21,18 +21,18 @@ use serde_json::{Value, json};
 use super::{AnyInstance, Purpose, REQUEST_ANSWERED, ids};
 use crate::service::Response;
 
-/// An instance looks for missed forgettings among so many of the latest changes.
+/// An instance looks for missed forgettings among this many of the latest changes.
 const CHANGES_READ_MAX: u64 = 1_000;
 
-/// With more missed keys, it is faster to fold all.
+/// With more missed keys than this, it is faster to fold all keys again.
 const MISSED_KEYS_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Personal {
-    /// As of the last notice.
+    /// The declarations and the latest forgetting, as of the bus's last notice.
     pub(super) book: Book,
-    /// Up to where a former life has followed this log.
-    pub(super) kept: Position,
+    /// The position up to which a previous incarnation has followed this log.
+    pub(super) followed: Position,
     /// Which declaration is awaited, or why it was refused, as a sentence.
     pub(super) undeclared: Option<String>,
     pub(super) missed: Option<MissedForgettings>,
@@ -43,9 +43,9 @@ pub(super) struct Personal {
 /// Forgettings that have happened while the instance had no session, and that it has yet to obey.
 #[derive(Debug, Clone)]
 pub(super) struct MissedForgettings {
-    /// Those up to here are obeyed.
+    /// The forgettings up to this position are already obeyed.
     after: Position,
-    /// Of those that are known so far.
+    /// The keys of the missed forgettings that are known so far.
     keys: BTreeSet<Key>,
 }
 
@@ -58,10 +58,10 @@ impl Personal {
 }
 
 impl AnyInstance {
-    /// Declares the service's personal fields from this rule on, before anything else is done in a session.
+    /// Declares the service's personal fields, from the rule at `index` on, before anything else is done in a session.
     pub(super) fn declare(&mut self, index: usize) {
         let rule = self.service.personal().into_iter().nth(index);
-        self.personal.undeclared = rule.as_ref().map(|rule| self.waits_for(rule));
+        self.personal.undeclared = rule.as_ref().map(|rule| self.waiting_message(rule));
         let Some(rule) = rule else { return self.read_taken_types() };
         let SystemEvent { key, event_type, data, .. } = Change::Declared(rule).event(None);
         let events = vec![NewEvent::new(ids::declared(&self.name, &data), event_type, key, data)];
@@ -69,11 +69,11 @@ impl AnyInstance {
         self.send(Publish { request, events, guards: Vec::new() });
     }
 
-    /// Without its declarations the instance does not work: its values would stay in the log for ever.
-    pub(super) fn declared(&mut self, index: usize, receipts: &[Receipt]) {
+    /// Handles the receipt of a declaration. The instance does no work without them, or its values would stay in the log for ever.
+    pub(super) fn on_declared(&mut self, index: usize, receipts: &[Receipt]) {
         match (receipts.first(), self.service.personal().get(index)) {
             (Some(Receipt::Refused { message, .. }), Some(rule)) if !self.personal.book.covers(rule) => {
-                let why = format!("{}: {message}", self.waits_for(rule));
+                let why = format!("{}: {message}", self.waiting_message(rule));
                 tracing::error!("{why}");
                 self.personal.undeclared = Some(why);
                 self.hang_up(true);
@@ -83,38 +83,38 @@ impl AnyInstance {
         }
     }
 
-    fn waits_for(&self, rule: &Rule) -> String {
+    fn waiting_message(&self, rule: &Rule) -> String {
         format!("{} waits until the personal fields of {} are declared", self.name, rule.event_type)
     }
 
-    /// The bus tells what is personal, and of its latest forgetting.
-    pub(super) fn noticed(&mut self, notice: &Events) {
-        let former = std::mem::take(&mut self.personal.book);
+    /// Handles the bus's notice of which fields are personal, and of its latest forgetting.
+    pub(super) fn on_notice(&mut self, notice: &Events) {
+        let previous = std::mem::take(&mut self.personal.book);
         self.personal.book.extend(&notice.events);
         let Some(latest) = self.personal.book.last_forgetting() else { return };
-        if former.last_forgetting().map_or(latest.position <= self.personal.kept, |known| known == latest) {
+        if previous.last_forgetting().map_or(latest.position <= self.personal.followed, |known| known == latest) {
             return;
         }
         let keys = AffectedKeys::named_in(latest);
-        self.forms.forget_data();
+        self.forms.clear_cache();
         // A handler can list events of any type, so this concerns every service.
         self.drop_queries();
-        self.deliveries.note_forgetting();
-        self.requests.note_forgetting();
+        self.deliveries.mark_forgetting();
+        self.requests.record_forgetting();
         let may_have_missed = self.connection.is_identifying() && !self.config.planted.is(Bug::EarlierForgettingMissed);
         match keys {
             Some(keys) if may_have_missed && self.identity.position() > Position::ZERO => {
-                let obeyed = former.last_forgetting().map_or(self.personal.kept, |known| known.position);
+                let obeyed = previous.last_forgetting().map_or(self.personal.followed, |known| known.position);
                 let none_yet = MissedForgettings { after: obeyed.min(self.identity.position()), keys: BTreeSet::new() };
                 self.personal.missed.get_or_insert(none_yet).keys.extend(keys);
             }
-            _ if may_have_missed => self.obey(None),
-            keys => self.obey(keys.as_ref()),
+            _ if may_have_missed => self.obey_forgetting(None),
+            keys => self.obey_forgetting(keys.as_ref()),
         }
     }
 
-    /// Whether the session must wait for the forgettings that were missed.
-    pub(super) fn reads_missed_forgettings(&mut self) -> bool {
+    /// Starts reading the missed forgettings, if there are any. Returns whether the session must wait for them.
+    pub(super) fn start_reading_missed(&mut self) -> bool {
         let Some(latest) = self.personal.missed.as_ref().and(self.personal.book.last_forgetting()) else {
             return false;
         };
@@ -127,21 +127,21 @@ impl AnyInstance {
         self.send(Read { request, what: ReadWhat::Key { key: personal::key(), after, types: Vec::new() } });
     }
 
-    /// There is no page if the bus has refused the read.
-    pub(super) fn forgettings_read(&mut self, page: Option<&Events>, is_first: bool) {
+    /// Handles a page of forgettings. `page` is `None` if the bus has refused the read.
+    pub(super) fn on_forgettings_page(&mut self, page: Option<&Events>, is_first: bool) {
         if let Some(mut missed) = self.personal.missed.take() {
             let known = page.filter(|page| missed.add(&page.events, is_first));
             if let Some(last) = known.filter(|page| page.more).and_then(|page| page.events.last()) {
                 self.personal.missed = Some(missed);
                 return self.read_forgettings(last.version, false);
             }
-            self.obey(known.map(|_| &missed.keys));
+            self.obey_forgetting(known.map(|_| &missed.keys));
         }
         self.resume();
     }
 
-    /// Drops what was folded from these keys, or from all.
-    fn obey(&mut self, keys: Option<&BTreeSet<Key>>) {
+    /// Drops what was folded from `keys`, or from all keys if that is `None`.
+    fn obey_forgetting(&mut self, keys: Option<&BTreeSet<Key>>) {
         self.personal.missed = None;
         // The answers to calls may hold copies, and can be of any type.
         let may_lack = |event_type| !self.outsides.is_empty() || self.personal.may_lack_values(event_type);
@@ -150,14 +150,14 @@ impl AnyInstance {
             _ if !states => {}
             Some(keys) => {
                 let dropped = keys.iter().filter(|key| self.states.remove(key)).cloned().collect();
-                self.note_dropped(dropped);
+                self.record_dropped(dropped);
             }
             None => self.drop_states(0, &BTreeSet::new()),
         }
         match keys {
             _ if !view => {}
             Some(keys) => self.refold_view(keys),
-            None => self.forget_view(),
+            None => self.rebuild_view(),
         }
         if let Some(latest) = self.personal.book.last_forgetting().filter(|_| self.personal.is_recorded) {
             self.record(What::ForgettingObeyed {
@@ -171,7 +171,7 @@ impl AnyInstance {
 }
 
 impl MissedForgettings {
-    /// Takes a page of the changes. Returns whether all keys are still known.
+    /// Adds the keys from a page of changes. Returns whether all missed keys are still known.
     fn add(&mut self, changes: &[std::sync::Arc<Event>], is_first: bool) -> bool {
         if is_first && changes.first().is_none_or(|first| first.version > Version(1) && first.position > self.after) {
             return false;
@@ -186,10 +186,10 @@ impl MissedForgettings {
     }
 }
 
-/// What a repeated request is told whose kept answer was forgotten: the status alone. Its content cannot be compared any
-/// more, and it must not be advised to take effect a second time.
-pub(super) fn forgotten_answer(kept: &Event) -> Option<Response> {
-    kept.attributes.get(FORGOTTEN).filter(|_| kept.event_type.as_str() == REQUEST_ANSWERED)?;
-    let status = kept.data.to::<Value>().ok()?["status"].as_u64()?.try_into().ok()?;
-    Some(Response { position: Some(kept.position), ..Response::json(status, &json!({ FORGOTTEN: true })) })
+/// Returns the response to a repeated request whose stored response was forgotten: only its status. The request's content
+/// cannot be compared any more, and the caller must not be advised to let it take effect a second time.
+pub(super) fn forgotten_response(stored: &Event) -> Option<Response> {
+    stored.attributes.get(FORGOTTEN).filter(|_| stored.event_type.as_str() == REQUEST_ANSWERED)?;
+    let status = stored.data.to::<Value>().ok()?["status"].as_u64()?.try_into().ok()?;
+    Some(Response { position: Some(stored.position), ..Response::json(status, &json!({ FORGOTTEN: true })) })
 }

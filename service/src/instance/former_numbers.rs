@@ -1,14 +1,14 @@
-//! Numbers as releases up to 0.6.0 read them: by one multiplication or division, which may miss the last bit.
+//! Parses numbers as releases up to 0.6.0 did: with one multiplication or division, which may get the last bit wrong.
 //!
-//! The log keeps the digest of each request, and that of a body with a secret is made from parsed JSON. If it changed, the retry of
-//! a request would be refused as another request. So that digest still reads numbers in this way. Nothing else may.
+//! The log stores a digest of each request, which for a body with a secret is computed from parsed JSON. If that changed, a retry
+//! would be refused as a different request. So that digest still parses numbers in the old way. Nothing else may use this.
 
 use serde_json::Value;
 
 /// The largest power of ten that a float holds.
 const EXPONENT_MAX: u32 = 308;
 
-/// Reads a valid JSON text. Returns none if those releases could not.
+/// Parses a valid JSON text. Returns `None` if those releases could not parse it.
 pub(super) fn parse(json: &str) -> Option<Value> {
     let (mut rewritten, mut rest) = (String::new(), json);
     while let Some(start) = rest.find(|letter| matches!(letter, '"' | '-' | '0'..='9')) {
@@ -18,7 +18,7 @@ pub(super) fn parse(json: &str) -> Option<Value> {
         if token.starts_with('"') || is_whole {
             rewritten.push_str(token);
         } else {
-            rewritten.push_str(&serde_json::Number::from_f64(float(token)?)?.to_string());
+            rewritten.push_str(&serde_json::Number::from_f64(parse_float(token)?)?.to_string());
         }
         rest = &rest[start + token.len()..];
     }
@@ -40,7 +40,7 @@ fn first_token(text: &str) -> &str {
     text
 }
 
-fn float(number: &str) -> Option<f64> {
+fn parse_float(number: &str) -> Option<f64> {
     let unsigned = number.trim_start_matches('-');
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -62,7 +62,7 @@ fn float(number: &str) -> Option<f64> {
     Some(if number.starts_with('-') { -float } else { float })
 }
 
-/// Appends decimal digits for as long as 64 bits hold them. Returns how many that were.
+/// Appends decimal digits to `number` for as long as it fits in 64 bits. Returns how many were appended.
 fn append(number: &mut u64, digits: &str) -> usize {
     for (count, digit) in digits.bytes().enumerate() {
         match number.checked_mul(10).and_then(|tens| tens.checked_add(u64::from(digit - b'0'))) {

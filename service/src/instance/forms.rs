@@ -1,8 +1,8 @@
-//! Events in today's form, and what becomes of those that have none.
+//! Converts events to their current form, and handles those that cannot be read.
 //!
-//! An unreadable event is left out of the fold, and noted beside the state. A run that reads such a state fails, unless
+//! An unreadable event is left out of the fold, and recorded beside the state. A run that reads such a state fails, unless
 //! an administrator has skipped the event. Skips are events on the service's own key. They are read only when a run is
-//! about to fail, so a state is the same fold whenever its instance learns of them.
+//! about to fail, so a state does not depend on when its instance learns of them.
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
@@ -19,20 +19,20 @@ use serde::Deserialize;
 use super::{AnyInstance, Context, Purpose, Waiter, context::HandlerRun};
 use crate::{form::Unreadable, service::Interrupt};
 
-/// Events whose form is remembered: fold, view and handler take an event shortly after one another.
-const REMEMBERED_MAX: u64 = 1_024;
+/// The size of the cache of converted events. The fold, the view and the handler take an event shortly after one another.
+const CACHED_MAX: u64 = 1_024;
 
-/// The form of larger data is not remembered.
-const REMEMBERED_BYTES_MAX: usize = 16 << 10;
+/// Events with more data than this are not cached.
+const CACHED_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Forms {
     cached: Unordered<u64, CachedForm>,
-    /// What administrators have skipped, as far as it was read.
+    /// The events that administrators have skipped, as far as the skips were read.
     skipped: BTreeSet<Position>,
-    /// How far the service's key was read.
+    /// The version up to which the service's key was read.
     read: Version,
-    /// The input at which the latest answered read was asked.
+    /// The number of the input at which the latest completed read of skips was sent.
     asked_at: u64,
     waiters: BTreeSet<Waiter>,
 }
@@ -40,13 +40,13 @@ pub(super) struct Forms {
 #[derive(Debug, Clone)]
 struct CachedForm {
     position: Position,
-    /// It changes when a person is forgotten.
+    /// The data that was converted. It is compared, because it changes when a person is forgotten.
     stored: Data,
     formed: Result<Data, String>,
 }
 
 impl Forms {
-    pub(super) fn forget_data(&mut self) {
+    pub(super) fn clear_cache(&mut self) {
         self.cached.clear();
     }
 
@@ -54,7 +54,7 @@ impl Forms {
         self.skipped.contains(&position)
     }
 
-    pub(super) fn note_skips(&mut self, events: &[Arc<Event>]) {
+    pub(super) fn add_skips(&mut self, events: &[Arc<Event>]) {
         #[derive(Deserialize)]
         struct Skip {
             position: Position,
@@ -67,8 +67,11 @@ impl Forms {
 }
 
 impl<State: Default> Context<'_, State> {
-    /// This run reads something that lacks these events. It fails, whatever it returns, unless all were skipped.
-    pub(crate) fn lacks<'u>(&mut self, events: impl IntoIterator<Item = &'u Unreadable>) -> Result<(), Interrupt> {
+    /// Records that this run reads something that lacks `events`. Unless all were skipped, the run fails, whatever it returns.
+    pub(crate) fn check_lacking<'u>(
+        &mut self,
+        events: impl IntoIterator<Item = &'u Unreadable>,
+    ) -> Result<(), Interrupt> {
         let stops = |event: &&Unreadable| event.position.is_none_or(|at| !self.forms.skipped.contains(&at));
         let Some(event) = events.into_iter().find(stops) else { return Ok(()) };
         self.ran.stopped.get_or_insert_with(|| event.clone());
@@ -77,21 +80,21 @@ impl<State: Default> Context<'_, State> {
 }
 
 impl AnyInstance {
-    /// The event as the service sees it.
-    pub(super) fn formed<'e>(&mut self, event: &'e Event) -> Result<Cow<'e, Event>, Unreadable> {
+    /// Returns the event in its current form, as the service sees it.
+    pub(super) fn convert<'e>(&mut self, event: &'e Event) -> Result<Cow<'e, Event>, Unreadable> {
         if is_bookkeeping(&event.event_type) {
             return Ok(Cow::Borrowed(event));
         }
         let (position, stored) = (event.position, event.data.as_str());
-        let place = position.0 % REMEMBERED_MAX;
-        let known = self.forms.cached.get(&place).filter(|it| it.position == position && it.stored.as_str() == stored);
+        let slot = position.0 % CACHED_MAX;
+        let known = self.forms.cached.get(&slot).filter(|it| it.position == position && it.stored.as_str() == stored);
         let formed = if let Some(known) = known {
             known.formed.clone()
         } else {
-            let formed = self.panics.around(|| self.service.form(event)).unwrap_or_else(Err);
-            if stored.len() <= REMEMBERED_BYTES_MAX {
+            let formed = self.panics.guard(|| self.service.form(event)).unwrap_or_else(Err);
+            if stored.len() <= CACHED_BYTES_MAX {
                 let cached = CachedForm { position, stored: event.data.clone(), formed: formed.clone() };
-                self.forms.cached.insert(place, cached);
+                self.forms.cached.insert(slot, cached);
             }
             formed
         };
@@ -102,19 +105,19 @@ impl AnyInstance {
         }
     }
 
-    /// Runs the handler, unless the event's key is stopped at it or before it.
+    /// Runs the handler, unless this event or an earlier one of its key is unreadable.
     pub(super) fn run_handler(&mut self, event: &Event) -> (Result<(), Interrupt>, HandlerRun) {
-        let formed = self.formed(event);
+        let formed = self.convert(event);
         let unreadable = self.states.get(&event.key).into_iter().flat_map(|entry| &entry.unreadable);
-        self.run(|service, context| {
-            context.lacks(unreadable.filter(|other| other.position <= Some(event.position)))?;
+        self.run_code(|service, context| {
+            context.check_lacking(unreadable.filter(|other| other.position <= Some(event.position)))?;
             let doing = || Doing::of(&self.config.name, "handles", event);
             formed.map_or(Ok(()), |event| underway::calling(doing, || service.handle(&event, context)))
         })
     }
 
-    /// Why a delivery fails. A plain skip would pass over the delivered event, which may not be the unreadable one.
-    pub(super) fn advised(&self, reason: String, delivered: Position, ran: &HandlerRun) -> String {
+    /// Adds advice to a delivery's failure. A plain skip would skip the delivered event, which may not be the unreadable one.
+    pub(super) fn with_skip_advice(&self, reason: String, delivered: Position, ran: &HandlerRun) -> String {
         match &ran.stopped {
             Some(Unreadable { key, position: Some(position), .. }) if *position != delivered => {
                 format!("{reason}, or skip it on the key {key} of {} with `--unreadable {position}`", self.name)
@@ -123,14 +126,14 @@ impl AnyInstance {
         }
     }
 
-    /// Whether a run that an unreadable event has stopped is made again, when the skips up to now are known.
+    /// For a run that an unreadable event has stopped, reads the latest skips first. Returns whether the run waits for them.
     pub(super) fn waits_for_skips(&mut self, waiter: Waiter, ran: &HandlerRun) -> bool {
         if ran.stopped.is_none() {
             return false;
         }
         let came = |waiter: Waiter| match waiter {
-            Waiter::Request(id) => self.requests.came(id),
-            Waiter::Delivery(position) => self.deliveries.get(position).map(|open| open.came),
+            Waiter::Request(id) => self.requests.arrival(id),
+            Waiter::Delivery(position) => self.deliveries.get(position).map(|open| open.arrived),
         };
         if came(waiter).is_none_or(|came| came.input <= self.forms.asked_at) {
             return false;
@@ -149,9 +152,9 @@ impl AnyInstance {
         }
     }
 
-    /// A page of skips. If there are more, those who still fail ask again.
-    pub(super) fn skips_read(&mut self, asked_at: u64, page: &Events) {
-        self.forms.note_skips(&page.events);
+    /// Handles a page of skips. If there are more pages, the runs that still fail request them.
+    pub(super) fn on_skips_page(&mut self, asked_at: u64, page: &Events) {
+        self.forms.add_skips(&page.events);
         if !page.more || page.events.is_empty() {
             self.forms.asked_at = asked_at;
         }

@@ -1,4 +1,4 @@
-//! Handling deliveries: bring the event into its key's state, run the handler, complete, and take the bus's answer.
+//! Handles deliveries: applies the event to its key's state, runs the handler, sends the completion, and processes the reply.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,29 +20,29 @@ use crate::{
     service::{HandlerFault, Interrupt},
 };
 
-/// Completions under way, as a multiple of the credit, beyond which handlers wait: the bus takes a completion's credit
-/// back when it gathers it, and answers only when it is durable.
+/// Handlers wait once this many times the credit of completions are in flight. The credit alone does not bound them: the bus
+/// returns a completion's credit when it batches it, but replies only when it is durable.
 const DECIDED_PER_CREDIT: usize = 4;
 
-/// Deliveries that are not answered, as a multiple of the credit: those within it, and, after a pause, as many whose
-/// deadline passed and which the bus has given to others without this instance knowing yet.
+/// The limit on unanswered deliveries, as a multiple of the credit: those within the credit, and, after a pause, as many again
+/// whose deadline has passed and which the bus has given to others without this instance knowing yet.
 pub(super) const OPEN_PER_CREDIT: usize = 2;
 
-/// A nack's reason is for people; more than this nobody reads.
+/// A nack's reason is cut to this length, since it is meant for people.
 const REASON_CHARS_MAX: usize = 512;
 
 impl AnyInstance {
-    pub(super) fn delivered(&mut self, deliver: Deliver) {
+    pub(super) fn on_deliver(&mut self, deliver: Deliver) {
         let position = deliver.event.position;
-        // Tokens of different sessions are not compared: a log that was put back by hand counts its terms again.
-        if self.deliveries.get(position).is_some_and(|open| !open.of_former_session && open.token >= deliver.token) {
+        // Tokens of different sessions are not compared, since a log that was restored by hand reuses its terms.
+        if self.deliveries.get(position).is_some_and(|open| !open.is_orphan && open.token >= deliver.token) {
             return;
         }
         let Some(session) = self.connection.session() else { return };
         let (credit, half) = (session.welcome.credit, session.delivery_deadline() / 2);
         let replaces = self.deliveries.get(position).is_some_and(|open| open.decided.is_none());
         if !replaces && self.deliveries.unanswered() >= OPEN_PER_CREDIT * credit as usize {
-            // The bus does not keep to the credit; only a new session can put that right.
+            // The bus has exceeded the credit. Only a new session can fix that.
             return self.hang_up(false);
         }
         let key = deliver.event.key.clone();
@@ -50,10 +50,10 @@ impl AnyInstance {
             token: deliver.token,
             previous: deliver.previous,
             event: deliver.event,
-            came: Moment { input: self.input, at: self.now.monotonic },
+            arrived: Moment { input: self.input, at: self.now.monotonic },
             wake_at: self.now.monotonic + half,
             decided: None,
-            of_former_session: false,
+            is_orphan: false,
             predates_forgetting: false,
             heads: Vec::new(),
             needs: [key].into(),
@@ -62,11 +62,11 @@ impl AnyInstance {
         self.runnable.push_back(Waiter::Delivery(position));
     }
 
-    /// Handles a delivery if it is its turn and its ground is there; else something will wake it.
+    /// Handles a delivery if it is its turn and the states that it needs are there. Otherwise something will wake it later.
     pub(super) fn step_delivery(&mut self, position: Position) {
         let Some(open) = self.deliveries.get(position) else { return };
         if open.decided.is_some() || self.deliveries.first_of(&open.event.key) != Some(position) {
-            // An earlier event of its lane may have come again, and must not wait for it.
+            // An earlier event of its lane may have been redelivered, and must not wait for this one.
             return self.queues.leave(Waiter::Delivery(position));
         }
         let Some(session) = self.connection.session() else { return };
@@ -76,9 +76,9 @@ impl AnyInstance {
         }
         let (event, previous, token) = (open.event.clone(), open.previous, open.token);
         let heads = open.heads.clone();
-        self.read_models.step_came = open.came.input;
+        self.read_models.step_input = open.arrived.input;
         let waiter = Waiter::Delivery(position);
-        if !self.bring_in(&event, previous, waiter) {
+        if !self.apply_delivered(&event, previous, waiter) {
             return;
         }
         // A state that is not in memory is fetched when the handler asks for it.
@@ -87,13 +87,13 @@ impl AnyInstance {
         if !behind.is_empty() {
             return behind.iter().for_each(|key| self.fetches.want(key, Some(waiter)));
         }
-        if !self.waits_to_run(waiter) {
+        if !self.must_wait_to_run(waiter) {
             self.handle(&event, token);
         }
     }
 
-    /// Whether the delivered event is in its key's state; if there is a gap before it, the key is fetched.
-    fn bring_in(&mut self, event: &Event, previous: Version, waiter: Waiter) -> bool {
+    /// Applies the delivered event to its key's state if needed. Returns `false`, and fetches the key, if there is a gap before it.
+    fn apply_delivered(&mut self, event: &Event, previous: Version, waiter: Waiter) -> bool {
         let version = self.states.version(&event.key);
         let previous = if self.dropped.needs_whole_keys() { Version(event.version.0 - 1) } else { previous };
         if version.is_some_and(|version| version >= event.version) {
@@ -136,7 +136,7 @@ impl AnyInstance {
         self.fetches.want_all(&ran.all_missing, waiter);
         self.end_turn(waiter, result.as_ref().err());
         let is_to_be_sent = result.is_ok() && !ran.deferred;
-        let doubts_states = ran.unguarded || token.attempt > 1;
+        let may_be_stale = ran.unguarded || token.attempt > 1;
         let outcome = match result {
             Err(Interrupt::Missing(key)) => {
                 if let Some(open) = self.deliveries.get_mut(position) {
@@ -151,18 +151,18 @@ impl AnyInstance {
             _ if self.waits_its_turn(waiter, &ran, is_to_be_sent) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
                 match ran.lacks_page_after {
-                    Some(after) => self.ask_for_page(key, after, position),
-                    None => self.query(&key, waiter),
+                    Some(after) => self.request_page(key, after, position),
+                    None => self.want_events(&key, waiter),
                 }
                 "waits".to_owned()
             }
             Err(Interrupt::Behind) => {
-                self.view_moves(waiter);
+                self.await_view_advance(waiter);
                 "waits".to_owned()
             }
-            Err(Interrupt::Failed(_)) if doubts_states && self.wants_fresher(event, &ran, waiter) => "waits".to_owned(),
+            Err(Interrupt::Failed(_)) if may_be_stale && self.refetch_stale(event, &ran, waiter) => "waits".to_owned(),
             Err(Interrupt::Failed(reason)) => {
-                let reason = self.advised(reason, position, &ran);
+                let reason = self.with_skip_advice(reason, position, &ran);
                 self.nack(position, token, &reason);
                 format!("failed: {reason}")
             }
@@ -172,11 +172,11 @@ impl AnyInstance {
             }
             Ok(()) => {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
-                match self.batch_of(&ran, ids) {
+                match self.to_batch(&ran, ids) {
                     Ok(Batch { mut events, guards }) => {
                         self.name_emitted(keys::Cause::Event(event), &mut events);
                         let handler = Handler::Event(event.event_type.clone());
-                        self.queues.write(waiter, &handler, &events, self.now.monotonic);
+                        self.queues.begin_write(waiter, &handler, &events, self.now.monotonic);
                         self.complete(Complete { position, token, events, guards });
                         "decided".to_owned()
                     }
@@ -191,17 +191,17 @@ impl AnyInstance {
             self.end_invocation(&ran, outcome.strip_prefix("failed: "));
             self.queries.forget(&ran.queried);
             ran.queried.iter().for_each(|key| self.states.set_page(key, None));
-            // What was seen on ground that was not there yet is void.
+            // Only a finished run's records are kept: a run that still waits has seen incomplete states.
             self.record_all(ran.records);
         }
         self.record(What::HandlerEnded { service: self.name.clone(), position, token, outcome });
     }
 
-    /// Whether a handler may have failed for want of what has happened since: then that is fetched. A `nack` has no
-    /// guards, so no conflict would tell of it, and the key would be parked.
-    fn wants_fresher(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
+    /// Fetches the states that may have been stale when a handler failed, and returns whether there are any. A `nack` has no
+    /// guards, so no conflict would reveal them, and the key would be parked.
+    fn refetch_stale(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
         let Some(open) = self.deliveries.get_mut(event.position) else { return false };
-        let (came, mut others) = (open.came, ran.reads.clone());
+        let (came, mut others) = (open.arrived, ran.reads.clone());
         others.remove(&event.key);
         let mut stale = BTreeSet::new();
         if !self.trusts_failures {
@@ -213,13 +213,13 @@ impl AnyInstance {
     }
 
     fn complete(&mut self, complete: Complete) {
-        let ask_at = self.ask_at();
+        let ask_at = self.resend_at();
         self.deliveries.decide(complete.position, complete.clone(), ask_at);
         self.send(complete);
     }
 
-    /// When to ask again what became of a completion: the bus would have taken the delivery back by then.
-    fn ask_at(&self) -> Timestamp {
+    /// Returns when to resend a completion that has no reply: by then the bus would have taken the delivery back.
+    fn resend_at(&self) -> Timestamp {
         let deadline = self.connection.session().map(Session::delivery_deadline).unwrap_or_default();
         self.now.monotonic + deadline
     }
@@ -242,36 +242,36 @@ impl AnyInstance {
         self.runnable.extend(self.deliveries.release_held());
     }
 
-    /// On a new session: what became of the completions whose answer got lost?
-    pub(super) fn ask_completions_again(&mut self) {
+    /// In a new session, resends the completions whose replies were lost.
+    pub(super) fn resend_completions(&mut self) {
         let decided: Vec<Complete> = self.deliveries.iter().filter_map(|(_, open)| open.decided.clone()).collect();
         for complete in decided {
             self.complete(complete);
         }
     }
 
-    pub(super) fn completed(&mut self, completed: &Completed) {
+    pub(super) fn on_completed(&mut self, completed: &Completed) {
         let Some(ended) = self.deliveries.end(completed.position) else { return };
-        if ended.of_former_session {
+        if ended.is_orphan {
             self.mark(marks::COMPLETION_ASKED_AFTER_SESSION);
         }
         if ended.decided.is_some() {
             self.service.settled(completed.position);
         }
         if let Some(complete) = ended.decided.filter(|_| !completed.already) {
-            self.adopt(&ended.event, complete.events, &complete.guards, &completed.produced);
+            self.apply_committed(&ended.event, complete.events, &complete.guards, &completed.produced);
         }
         self.wake_lane(&ended.event.key);
     }
 
-    /// What this instance decided is in the log: it goes into the states at once.
-    fn adopt(&mut self, handled: &Event, sent: Vec<NewEvent>, guards: &[Guard], produced: &[Produced]) {
+    /// Applies the events of a committed completion to the states at once.
+    fn apply_committed(&mut self, handled: &Event, sent: Vec<NewEvent>, guards: &[Guard], produced: &[Produced]) {
         let as_sent = sent.len() == produced.len()
             && sent.iter().zip(produced).all(|(sent, produced)| sent.id == produced.id && sent.key == produced.key);
         if !as_sent {
             return;
         }
-        self.pass_over(&sent, guards, produced.iter().map(|it| it.version));
+        self.skip_unfolded(&sent, guards, produced.iter().map(|it| it.version));
         for (sent, produced) in sent.into_iter().zip(produced) {
             self.apply_produced(Event {
                 position: produced.position,
@@ -289,16 +289,16 @@ impl AnyInstance {
         }
     }
 
-    /// An event of this instance's own, as the log has it. It goes into a state in memory if it is the next of its key;
-    /// if something is between, hydration or deliveries bring both.
+    /// Applies an event that this instance has written to its state in memory, if it is the next of its key.
+    /// If another event lies between, hydration or deliveries bring both.
     pub(super) fn apply_produced(&mut self, event: Event) {
         let event = Arc::new(event);
-        self.identity.sent(&event);
-        self.queues.wrote(&event, self.view_types.binary_search(&event.event_type).is_ok(), self.now.monotonic);
+        self.identity.record_sent(&event);
+        self.queues.on_written(&event, self.view_types.binary_search(&event.event_type).is_ok(), self.now.monotonic);
         let Some(version) = self.states.version(&event.key) else { return };
         let taken = self.types.binary_search(&event.event_type).is_ok();
         if self.config.planted.is(Bug::DebitTwice) && taken {
-            return self.service.apply(&event.key, &mut *self.states.ensure(&event.key).state, &event);
+            return self.service.apply(&event.key, &mut *self.states.get_or_create(&event.key).state, &event);
         }
         if version.next() != event.version {
             return;
@@ -312,23 +312,23 @@ impl AnyInstance {
         }
     }
 
-    /// An answer counts only for the delivery that it names, token and all.
+    /// Whether this delivery awaits a reply. A reply counts only for the delivery with the same position and token.
     fn is_decided(&self, position: Position, token: Token) -> bool {
         self.deliveries.get(position).is_some_and(|open| open.token == token && open.decided.is_some())
     }
 
-    pub(super) fn conflict(&mut self, conflict: Conflict) {
+    pub(super) fn on_conflict(&mut self, conflict: Conflict) {
         if !self.is_decided(conflict.position, conflict.token) {
             return;
         }
         self.mark(marks::CONFLICT_HANDLED_AGAIN);
         let Some(Complete { position, token, events, guards }) =
-            self.deliveries.reconsider(conflict.position, conflict.heads)
+            self.deliveries.reopen(conflict.position, conflict.heads)
         else {
             return;
         };
         if self.config.planted.is(Bug::RetryWithAny) {
-            let Batch { events, guards } = Batch { events, guards }.loosened();
+            let Batch { events, guards } = Batch { events, guards }.without_checks();
             return self.complete(Complete { position, token, events, guards });
         }
         if let Some(half) = self.connection.session().map(|session| session.delivery_deadline() / 2)
@@ -336,29 +336,31 @@ impl AnyInstance {
         {
             open.wake_at = self.now.monotonic + half;
             let moved = open.heads.iter().filter(|head| {
-                !super::identity::rests_on(&events, &guards, |key, version| *key != head.key || version == head.version)
+                !super::identity::demands_known(&events, &guards, |key, version| {
+                    *key != head.key || version == head.version
+                })
             });
-            self.queues.refused((open.came.input, Waiter::Delivery(position)), moved.map(|head| head.key.clone()));
+            self.queues
+                .on_refused((open.arrived.input, Waiter::Delivery(position)), moved.map(|head| head.key.clone()));
         }
         self.runnable.push_back(Waiter::Delivery(conflict.position));
     }
 
-    pub(super) fn fenced(&mut self, fenced: &Fenced) {
+    pub(super) fn on_fenced(&mut self, fenced: &Fenced) {
         if self.deliveries.get(fenced.position).is_some_and(|open| open.token == fenced.token) {
             self.mark(marks::FENCED_DROPPED);
             self.drop_delivery(fenced.position);
         }
     }
 
-    pub(super) fn rejected(&mut self, rejected: &Rejected) {
+    pub(super) fn on_rejected(&mut self, rejected: &Rejected) {
         let open = self.deliveries.get(rejected.position).filter(|open| open.token == rejected.token);
         let Some(complete) = open.and_then(|open| open.decided.as_ref()) else { return };
-        let reason = crate::schedule::explained(rejected.reason, &rejected.message, &complete.events);
+        let reason = crate::schedule::explain_refusal(rejected.reason, &rejected.message, &complete.events);
         self.nack(rejected.position, rejected.token, &reason);
     }
 
-    /// Tells the bus of deliveries that take longer than half their deadline, and asks again for answers that are
-    /// overdue.
+    /// Extends the deliveries that take longer than half their deadline, and resends the completions whose replies are overdue.
     pub(super) fn tick_deliveries(&mut self) {
         let now = self.now.monotonic;
         let session = self.connection.session().filter(|session| session.resumed);
@@ -387,7 +389,7 @@ impl AnyInstance {
     }
 }
 
-/// The frame of a failure. A pause travels behind a control character in the reason, and an error may quote any text.
+/// Builds a nack. A pause is encoded after a control character in the reason, so an error that looks like one is sanitised.
 pub(super) fn nack_of(position: Position, token: Token, reason: &str) -> Nack {
     let mut nack = Nack { position, token, reason: reason.chars().take(REASON_CHARS_MAX).collect() };
     if nack.pause().is_some() {

@@ -1,13 +1,13 @@
-//! Whether the log is still the one that this instance knows.
+//! Checks that the log is still the one that this instance knows.
 //!
-//! A backup may be restored, and a store replaced or deleted, while services go on or wait. So the instance remembers
-//! the event with the greatest position that it has taken in, by whatever way, and reads it again at the beginning of
-//! each session, before anything that it knows counts:
+//! A backup may be restored, or a store replaced or deleted, while services run or wait. So the instance remembers the event
+//! with the greatest position that it has received in any way, its *witness*. It reads that event again at the start of each
+//! session, before it relies on anything that it knows:
 //!
-//! * It stands there as it was. Then the log is the same up to there, since the bus gives each event its position and its
-//!   time. What was told of the log beyond it (heads, how far a stream had come) has no event to prove it: that is taken
-//!   back, and learnt anew.
-//! * It does not. Then this is another log, and the instance goes on as a new life would.
+//! * If the event is unchanged, the log is the same up to there, since the bus gives each event its position and its time.
+//!   What the bus has reported beyond it (heads, how far a stream had come) has no event to prove it, so that is
+//!   discarded and learnt again.
+//! * Otherwise this is another log, and the instance continues like a new incarnation.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -25,37 +25,37 @@ use super::{
 };
 use crate::service::Checkpoint;
 
-/// How much of the log a stream may have told without an event: a service that takes few of many events would go over
-/// all of that again after each reconnect.
+/// A stream may advance this far beyond the witness before a new one is read. Without this limit, a service that takes
+/// few of many events would go over all of them again after each reconnect.
 const UNPROVEN_MAX: u64 = 1_000;
 
-/// An event that proves the log up to it.
+/// An event that proves that the log is the same up to its position.
 #[derive(Debug, Clone)]
 enum Witness {
-    /// It was read or delivered.
+    /// The event was read or delivered.
     Seen(Arc<Event>),
-    /// Only its place and its time are known as the log has them: it is this instance's own, or a delivered call.
+    /// Only its position, version and time are known to be the log's: it is this instance's own event, or a delivered call.
     Sent(Arc<Event>),
-    /// A former life has kept it.
-    Kept(Checkpoint),
+    /// The checkpoint that a previous incarnation has stored.
+    Stored(Checkpoint),
 }
 
 impl Witness {
-    fn place(&self) -> (&Key, Version, Position) {
+    fn location(&self) -> (&Key, Version, Position) {
         match self {
             Self::Seen(event) | Self::Sent(event) => (&event.key, event.version, event.position),
-            Self::Kept(Checkpoint { key, version, position, .. }) => (key, *version, *position),
+            Self::Stored(Checkpoint { key, version, position, .. }) => (key, *version, *position),
         }
     }
 
-    fn is(&self, found: &Event) -> bool {
+    fn matches(&self, found: &Event) -> bool {
         match self {
             Self::Seen(event) if found.attributes.get(FORGOTTEN).is_none() => **event == *found,
             Self::Seen(event) | Self::Sent(event) => {
                 let place = |event: &Event| (event.position, event.version, event.time);
                 event.id == found.id && event.key == found.key && place(event) == place(found)
             }
-            Self::Kept(checkpoint) => *checkpoint == Checkpoint::of(found),
+            Self::Stored(checkpoint) => *checkpoint == Checkpoint::of(found),
         }
     }
 }
@@ -64,30 +64,30 @@ impl Witness {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Identity {
     witness: Option<Witness>,
-    /// How often it was another one than before.
+    /// How often the log was found to be replaced.
     pub(super) replaced: u64,
 }
 
 impl Identity {
-    /// What a life begins with.
-    pub(super) fn kept(checkpoint: Option<Checkpoint>) -> Self {
-        Self { witness: checkpoint.map(Witness::Kept), replaced: 0 }
+    /// Creates the identity with which an incarnation starts.
+    pub(super) fn new(checkpoint: Option<Checkpoint>) -> Self {
+        Self { witness: checkpoint.map(Witness::Stored), replaced: 0 }
     }
 
-    /// Up to where the log is known by its events.
+    /// Returns the position up to which the log is proved by an event.
     pub(super) fn position(&self) -> Position {
-        self.witness.as_ref().map_or(Position::ZERO, |witness| witness.place().2)
+        self.witness.as_ref().map_or(Position::ZERO, |witness| witness.location().2)
     }
 
-    /// An event came from the log.
-    pub(super) fn saw(&mut self, event: &Arc<Event>) {
+    /// Records an event that came from the log.
+    pub(super) fn record_seen(&mut self, event: &Arc<Event>) {
         if event.position > self.position() {
             self.witness = Some(Witness::Seen(Arc::clone(event)));
         }
     }
 
-    /// An event is in the log, perhaps with other data or attributes than this copy has.
-    pub(super) fn sent(&mut self, event: &Arc<Event>) {
+    /// Records an event that is in the log, perhaps with other data or attributes than this copy has.
+    pub(super) fn record_sent(&mut self, event: &Arc<Event>) {
         if event.position > self.position() {
             self.witness = Some(Witness::Sent(Arc::clone(event)));
         }
@@ -95,13 +95,13 @@ impl Identity {
 }
 
 impl AnyInstance {
-    /// Asks for the event that proves the log. Who has seen none has nothing that could be wrong.
-    pub(super) fn identify(&mut self) {
+    /// Requests the witness from the log. An instance that has seen no event has nothing that could be wrong.
+    pub(super) fn verify_log(&mut self) {
         if self.config.planted.is(Bug::ForeignLogBelieved) {
             return self.resume();
         }
-        let Some((key, version, _)) = self.identity.witness.as_ref().map(Witness::place) else {
-            self.take_back();
+        let Some((key, version, _)) = self.identity.witness.as_ref().map(Witness::location) else {
+            self.discard_unproven();
             return self.resume();
         };
         let what = ReadWhat::Key { key: key.clone(), after: Version(version.0.saturating_sub(1)), types: Vec::new() };
@@ -109,23 +109,23 @@ impl AnyInstance {
         self.send(Read { request, what });
     }
 
-    /// The answer: the events that stand there.
-    pub(super) fn identified(&mut self, page: &Events) {
+    /// Compares the witness with the event that the log has in its place.
+    pub(super) fn on_witness_page(&mut self, page: &Events) {
         let is_same = match (&self.identity.witness, page.events.first()) {
-            (Some(witness), Some(found)) => witness.is(found),
+            (Some(witness), Some(found)) => witness.matches(found),
             (None, _) => true,
             (Some(_), None) => false,
         };
         if is_same {
-            self.take_back();
+            self.discard_unproven();
         } else {
             self.forget_log();
         }
         self.resume();
     }
 
-    /// A stream has come this far. If that is much further than any event that was seen, the event there is read.
-    pub(super) fn prove(&mut self, position: Position) {
+    /// Called when a stream has reached `position`. If that is far beyond the witness, reads the event there as a new one.
+    pub(super) fn renew_witness(&mut self, position: Position) {
         let is_proven = position.0 <= self.identity.position().0 + UNPROVEN_MAX;
         if is_proven || !self.connection.is_up() || self.questions.purposes().any(|purpose| *purpose == Purpose::Proof)
         {
@@ -136,29 +136,29 @@ impl AnyInstance {
         self.send(RebuildFrame { request, after, types: Vec::new(), follow: false, credit: 1 });
     }
 
-    /// One page is enough.
-    pub(super) fn proved(&mut self, page: &Events) {
+    /// Ends the read of a new witness, since one page is enough.
+    pub(super) fn on_proof_page(&mut self, page: &Events) {
         if page.more {
             self.questions.end(page.request);
             self.send(Credit { request: Some(page.request), credit: 0 });
         }
     }
 
-    /// Takes back what no event proves.
-    fn take_back(&mut self) {
+    /// Discards what is known of the log beyond the witness, since no event proves it.
+    fn discard_unproven(&mut self) {
         let proven = self.identity.position();
-        self.states.take_back(proven);
+        self.states.forget_heads_after(proven);
         self.view.position = self.view.position.min(proven).max(self.service.followed());
         self.rebuild.position = self.rebuild.position.min(proven);
         let states = &self.states;
         let is_known = |key: &Key, version: Version| {
             version == Version::ZERO || states.version(key).is_some_and(|known| version <= known)
         };
-        self.deliveries.retain_decided(|complete| rests_on(&complete.events, &complete.guards, is_known));
-        self.requests.take_back(is_known);
+        self.deliveries.retain_decided(|complete| demands_known(&complete.events, &complete.guards, is_known));
+        self.requests.restart_invalidated(is_known);
     }
 
-    /// This is another log: nothing that was known counts, and everything that is open is decided anew.
+    /// Starts over on a replaced log: all that was known is dropped, and all open work is decided again.
     fn forget_log(&mut self) {
         self.record(What::Forgotten {
             service: self.name.clone(),
@@ -167,7 +167,7 @@ impl AnyInstance {
             key: None,
         });
         self.service.log_replaced();
-        (self.personal.kept, self.personal.missed) = (Position::ZERO, None);
+        (self.personal.followed, self.personal.missed) = (Position::ZERO, None);
         self.identity = Identity { witness: None, replaced: self.identity.replaced + 1 };
         self.states = States::new(self.service.new_state());
         self.fetches = Fetches::default();
@@ -175,8 +175,8 @@ impl AnyInstance {
         self.queries = Queries::default();
         self.deliveries = Deliveries::default();
         self.queues = super::Queues::default();
-        self.requests.begin_anew();
-        self.timers.begin_anew();
+        self.requests.restart_all();
+        self.timers.reset_intervals();
         self.view = View::default();
         self.view.position = self.service.followed();
         self.rebuild = Rebuild::default();
@@ -185,7 +185,7 @@ impl AnyInstance {
 }
 
 /// Whether a batch demands only versions that are known. Of several events on one key, the first says what was read.
-pub(super) fn rests_on(events: &[NewEvent], guards: &[Guard], is_known: impl Fn(&Key, Version) -> bool) -> bool {
+pub(super) fn demands_known(events: &[NewEvent], guards: &[Guard], is_known: impl Fn(&Key, Version) -> bool) -> bool {
     let mut keys = BTreeSet::new();
     let first = events.iter().filter(|event| keys.insert(&event.key));
     let mut expected = first.filter_map(|event| match event.expectation {

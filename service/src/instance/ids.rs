@@ -1,9 +1,8 @@
-//! Where ids come from: nothing is drawn, everything is derived, so that whoever does the same thing again (after a
-//! crash, at another instance) says the same id.
+//! Derives ids. None is random, so doing the same thing again, after a crash or at another instance, gives the same id.
 //!
-//! Every derived id is `<service>-<32 hex digits>`, at most 97 bytes: a chain of causes does not make ids grow. The
-//! digits are two digests of the same content with different seeds; 128 bits make an accidental meeting of two ids
-//! less likely than a broken disk.
+//! Every derived id is `<service>-<32 hex digits>`, at most 97 bytes, so a chain of causes does not make ids grow. The
+//! digits are two digests of the same content with different seeds. With 128 bits, an accidental collision of two ids
+//! is less likely than a broken disk.
 
 use std::{collections::BTreeMap, hash::Hash};
 
@@ -12,7 +11,7 @@ use dacapo_core::{CorrelationId, Data, EventId, Key, ServiceName, digest::digest
 use super::context::EmittedEvent;
 use crate::service::{Request, Response};
 
-/// Two independent digests.
+/// A digest of 128 bits, made of two independent ones.
 pub(crate) type Wide = (u64, u64);
 
 pub(crate) fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
@@ -28,8 +27,8 @@ fn derived(service: &ServiceName, from: Wide) -> String {
     [service.as_str(), "-", &hex(from)].concat()
 }
 
-/// The id of the event that the handling of `handled` produced at this place. Not of its content: a handling takes
-/// effect once, so the same id can never stand for two contents in the log.
+/// Returns the id of the event that the handler of `handled` emitted at index `ordinal`. It does not depend on the content:
+/// a handling takes effect once, so the same id can never stand for two contents in the log.
 pub(super) fn produced(service: &ServiceName, handled: &EventId, ordinal: usize) -> EventId {
     EventId::of(derived(service, wide(&("produced", service, handled, ordinal))))
 }
@@ -44,7 +43,7 @@ pub(super) fn reported(service: &ServiceName, occasion: &impl Hash) -> EventId {
     EventId::of(derived(service, wide(&("reported", service, occasion))))
 }
 
-/// The digest of what a request asks.
+/// Returns the digest of a request's content.
 pub(super) fn content(request: &Request) -> String {
     hex(wide(&("content", request.method, request.route, &request.parameters, &request.body)))
 }
@@ -52,18 +51,19 @@ pub(super) fn content(request: &Request) -> String {
 /// What makes two requests the same: the idempotency key within its scope (service, method and route, caller).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct RequestIdentity {
+    /// The digest of the idempotency key and its scope.
     wide: Wide,
-    /// The key on which the answer stands.
+    /// The key on which the response is recorded.
     pub(super) key: Key,
-    /// Shared by all that comes of the request.
+    /// The correlation of all events that result from the request.
     pub(crate) correlation: CorrelationId,
-    /// Of the request's content: the same idempotency key with another content is a mistake. It covers secrets, so it is
-    /// never written; answers that earlier versions kept have it.
+    /// The digest of the request's content: the same idempotency key with other content is a mistake. It covers secrets, so it
+    /// is never written, but responses that earlier versions have stored contain it.
     pub(super) hash: String,
 }
 
 impl RequestIdentity {
-    /// None if the request has no idempotency key.
+    /// Returns `None` if the request has no idempotency key.
     pub(crate) fn of(service: &ServiceName, request: &Request) -> Option<Self> {
         let idempotency_key = request.idempotency_key.as_ref()?;
         let wide_scope = wide(&("request", service, request.method, request.route, &request.caller, idempotency_key));
@@ -76,34 +76,33 @@ impl RequestIdentity {
         })
     }
 
-    /// The ids of a request's batch: `count` of them. They are derived from the whole batch and the answer, so that a
-    /// run on fresher ground, or another instance's run, which decides otherwise has none of them in common with this
-    /// one: a batch is wholly known or wholly new. That only one of the batches takes effect is the work of the answer
-    /// on [`key`](Self::key), which must be that key's first event.
-    pub(super) fn batch(
+    /// Derives `count` ids for a request's batch from the whole batch and the response. So a run that decides differently, on
+    /// newer states or at another instance, shares no id with this one: a batch is wholly known or wholly new. Only one of the
+    /// batches takes effect, because the response is recorded on [`key`](Self::key), and must be that key's first event.
+    pub(super) fn batch_ids(
         &self,
         service: &ServiceName,
         emitted: &[EmittedEvent],
         response: &Response,
         count: usize,
     ) -> Vec<EventId> {
-        self.batch_of(service, &(emitted, response), count)
+        self.ids_from(service, &(emitted, response), count)
     }
 
-    /// The ids of a batch, derived from anything else that no other batch of the request has.
-    pub(super) fn batch_of(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
+    /// Derives the ids of a batch from `own`, which can be anything that no other batch of the request has.
+    pub(super) fn ids_from(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
         let content = wide(own);
         (0..count).map(|ordinal| EventId::of(derived(service, wide(&("batch", self.wide, content, ordinal))))).collect()
     }
 
-    /// The ids of a tick's batch. They depend neither on data nor on what else is due, so after a restore each event has its
-    /// former id.
-    pub(super) fn batch_of_tick(&self, service: &ServiceName, emitted: &[EmittedEvent]) -> Vec<EventId> {
-        let (mut places, mut ids) = (BTreeMap::new(), Vec::new());
+    /// Derives the ids of a tick's batch. They depend neither on data nor on what else is due, so after a restore each event
+    /// gets the same id again.
+    pub(super) fn tick_ids(&self, service: &ServiceName, emitted: &[EmittedEvent]) -> Vec<EventId> {
+        let (mut counts, mut ids) = (BTreeMap::new(), Vec::new());
         for EmittedEvent { event_type, key, .. } in emitted {
-            let place: &mut usize = places.entry((event_type, key)).or_default();
-            ids.push(EventId::of(derived(service, wide(&("tick", &self.correlation, event_type, key, *place)))));
-            *place += 1;
+            let index: &mut usize = counts.entry((event_type, key)).or_default();
+            ids.push(EventId::of(derived(service, wide(&("tick", &self.correlation, event_type, key, *index)))));
+            *index += 1;
         }
         ids
     }

@@ -1,4 +1,4 @@
-//! Notes what handlers, routes and folds do, for the story of a simulated run. In production nothing is noted.
+//! Records what handlers, routes and folds do, for the story of a simulated run. In production nothing is recorded.
 
 use std::panic::Location;
 
@@ -22,10 +22,10 @@ impl AnyInstance {
         });
     }
 
-    pub(super) fn begin_invocation_of(&self, request: &Request) {
+    pub(super) fn begin_route_invocation(&self, request: &Request) {
         self.begin_invocation(Kind::Decision, None);
         invocation::note(|open| {
-            let route = request.routed();
+            let route = request.matched_route();
             open.request = format!("{} {}", route.method_name(), route.template());
             for (name, value) in &request.parameters {
                 open.request = open.request.replace(&format!("{{{name}}}"), value);
@@ -33,8 +33,8 @@ impl AnyInstance {
         });
     }
 
-    /// Where the service begins in the log. A story names the line that lets it pass over events.
-    pub(super) fn noted_start(&self) -> Start {
+    /// Returns where the service begins in the log. A later start is recorded, so that a story can name the line that sets it.
+    pub(super) fn traced_start(&self) -> Start {
         self.begin_invocation(Kind::Registration, None);
         let start = self.service.start();
         if start != Start::Beginning {
@@ -64,7 +64,7 @@ impl AnyInstance {
 }
 
 #[track_caller]
-pub(super) fn note_read(key: &Key) {
+pub(super) fn record_read(key: &Key) {
     let caller = Location::caller();
     invocation::note(|open| {
         let is_first = open.reads.iter().all(|read| read.key != key.as_str());
@@ -75,7 +75,7 @@ pub(super) fn note_read(key: &Key) {
 }
 
 #[track_caller]
-pub(super) fn note_emit(event_type: &EventType, key: &Key) {
+pub(super) fn record_emit(event_type: &EventType, key: &Key) {
     let caller = Location::caller();
     invocation::note(|open| {
         if let Some(stack) = stack_of(caller) {

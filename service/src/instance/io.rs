@@ -22,7 +22,7 @@ pub enum Input {
     Connected,
     /// A frame came.
     Frame(FromBus),
-    /// The connection could not be opened, or ended. Not said of one that [`Output::Close`] closed.
+    /// The connection could not be opened, or has ended. It is not sent for one that [`Output::Close`] has closed.
     Disconnected,
     /// A request came from outside.
     Request {
@@ -31,7 +31,7 @@ pub enum Input {
         /// The request.
         request: Request,
     },
-    /// Who asked went away.
+    /// The caller of a request has disconnected.
     RequestGone {
         /// Its number.
         id: u64,
@@ -112,14 +112,14 @@ pub trait Machine: Send {
         let _ = outside;
         crate::outside::HeaderNames::default()
     }
-    /// Which life of the instance this is.
+    /// Returns the number that identifies this run of the instance's process.
     fn incarnation(&self) -> u64;
     /// Its progress, while its view has not reached the end of the log.
     #[doc(hidden)]
     fn catching_up(&self) -> Option<CatchingUp> {
         None
     }
-    /// How often it has found another log than before: a backup was restored, or the store was replaced.
+    /// How often it has found that the log was replaced, by a restored backup or another store.
     fn logs_replaced(&self) -> u64 {
         0
     }
@@ -164,7 +164,7 @@ pub trait Machine: Send {
     /// Lets a step run again for each state that arrives, as in 0.5.0. The simulator calls this for older plans.
     #[doc(hidden)]
     fn wake_for_each_state(&mut self) {}
-    /// Lets a failure count whatever the ages of the states that it has read, as in 0.6.0. The simulator calls this for older plans.
+    /// Lets a failure count however stale the states are that it has read, as in 0.6.0. The simulator calls this for older plans.
     #[doc(hidden)]
     fn trust_failures(&mut self) {}
     /// Lets a GET show states of different times, as in 0.7.0. The simulator calls this for older plans.

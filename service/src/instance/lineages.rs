@@ -1,7 +1,7 @@
 //! Which [lineage](dacapo_core::lineage) each event of a step gets. docs/FORMATS.md has the formulas.
 //!
 //! * It derives from the step's cause, the service, and the event's type and key. Data does not count, since it may differ
-//!   when the step runs again. The place counts only among the events that agree in all of those.
+//!   when the step runs again. The index counts only among the events that agree in all of those.
 //! * Timers also differ by name, and calls by what they ask for. In a log with personal fields, a call's path and own key
 //!   do not count: the lineage is never forgotten, and would confirm a guess at them.
 //! * The ids of a tick already derive from type and key, so only its timers and calls need a lineage.
@@ -27,7 +27,7 @@ pub(super) fn assign(service: &ServiceName, cause: Cause<'_>, slot: Slot, events
     {
         return lineage::follow(call, response);
     }
-    let mut step = Step { service, parent: parent(cause), places: BTreeMap::new() };
+    let mut step = Step { service, parent: parent(cause), counts: BTreeMap::new() };
     for event in events {
         if is_bookkeeping(&event.event_type) && !event.event_type.is_reserved() {
             continue;
@@ -46,7 +46,7 @@ struct Step<'a> {
     service: &'a ServiceName,
     parent: &'a str,
     /// How many events of each kind have been named.
-    places: BTreeMap<String, usize>,
+    counts: BTreeMap<String, usize>,
 }
 
 impl Step<'_> {
@@ -54,16 +54,16 @@ impl Step<'_> {
         let mut parts = vec![self.parent, self.service.as_str(), event.event_type.as_str(), event.key.as_str()];
         parts.extend(details.iter().map(String::as_str));
         let kind = parts.join("\n");
-        let place = self.next_place(kind.clone());
-        lineage::derive(&format!("{kind}\n{place}"))
+        let index = self.next_index(kind.clone());
+        lineage::derive(&format!("{kind}\n{index}"))
     }
 
-    fn next_place(&mut self, kind: String) -> usize {
-        *self.places.entry(kind).and_modify(|place| *place += 1).or_default()
+    fn next_index(&mut self, kind: String) -> usize {
+        *self.counts.entry(kind).and_modify(|place| *place += 1).or_default()
     }
 }
 
-/// What stands for the cause.
+/// Returns the name of the cause, from which the lineages of its effects derive.
 pub(super) fn parent(cause: Cause<'_>) -> &str {
     match cause {
         Cause::Request(correlation) | Cause::Tick(correlation) => correlation.as_str(),
@@ -71,7 +71,7 @@ pub(super) fn parent(cause: Cause<'_>) -> &str {
     }
 }
 
-/// What tells a timer or call from the others on its key. It is empty for any other event.
+/// Returns what distinguishes a timer or call from the others on its key. It is empty for any other event.
 fn details(event: &NewEvent, slot: Slot) -> Vec<String> {
     match SetTimer::read(&event.event_type, &event.data) {
         Some(timer) => vec![timer.name],

@@ -11,27 +11,27 @@
 //! | `config`, `io` | how an instance is set up; its inputs, outputs and the [`Machine`] trait |
 //! | `public`, `erased` | the machine with the type of its service, and without it |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
-//! | `identity` | whether the log is still the same one, asked at the beginning of each session |
+//! | `identity` | checking at the start of each session that the log has not been replaced |
 //! | `forgetting`, `refolding` | declaring personal fields; folding states and the view anew when a person was forgotten |
-//! | `questions` | what was asked of the bus under a number |
+//! | `questions` | the numbered requests to the bus that await a reply |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
-//! | `forms` | events in today's form; keys that an unreadable event stops |
+//! | `forms` | events in their current form; keys that an unreadable event blocks |
 //! | `dropped` | keys that hold a type which their entity has dropped |
 //! | `panics` | what becomes of a panic in the service's code |
 //! | `queries`, `pages` | whole keys and single pages, read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `narrowing` | which expectations and guards count only the types that are folded |
-//! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
+//! | `deliveries`, `handling` | the open deliveries; handling them and processing the bus's reply |
 //! | `requests`, `record`, `former_numbers` | routes: idempotent publishing, answers; what is kept of a request, and how its digest reads numbers |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
-//! | `torn` | failures and responses that rest on states of different times |
+//! | `torn` | failures and responses that are based on states from different times |
 //! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
 //! | `timers`, `tick_health` | requests that the instance sends to itself; which of them fail |
 //! | `deferred` | deliveries that wait for something outside of the instance |
-//! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
+//! | `views`, `rebuild`, `reconcile` | following the log, replaying the past, comparing all heads |
 //! | `read_models` | feeding the service's own tables |
 //!
-//! Deliberately absent: IO, but for the storage of read models; clocks, chance; and any memory of what was answered, since the log has it.
+//! Deliberately absent: IO (except for read models), clocks, randomness, and any memory of past responses, which the log has.
 
 mod config;
 mod context;
@@ -92,7 +92,7 @@ use dacapo_core::{
 
 pub(crate) use self::requests::NEEDS_IDEMPOTENCY_KEY;
 #[cfg(feature = "net")]
-pub(crate) use self::session::is_lasting;
+pub(crate) use self::session::is_permanent;
 pub use self::{
     config::{HandlerFaults, InstanceConfig},
     context::Context,
@@ -125,7 +125,7 @@ use crate::{
     timer::Timer,
 };
 
-/// How many inputs pass between two looks at every state, in builds that look at all.
+/// With debug assertions, every state is checked once in this many inputs.
 const STATES_CHECKED_EVERY: u64 = 64;
 
 /// One process of any service.
@@ -140,21 +140,21 @@ pub(crate) struct AnyInstance {
     /// Sorted.
     view_types: Vec<EventType>,
     narrows_guards: bool,
-    /// Older plans run without the rules of `torn`.
+    /// These two turn off the rules of `torn`, so that older plans run as they did.
     trusts_failures: bool,
     trusts_responses: bool,
     /// See [`Machine::record_times`].
     records_times: bool,
     /// See [`Machine::behave_as_0_6`].
-    is_of_0_6: bool,
-    /// It was asked to end, and finishes its open requests.
+    behaves_as_0_6: bool,
+    /// The instance was asked to shut down, and is finishing its open requests.
     is_leaving: bool,
     panics: Panics,
     now: Now,
-    /// Counts the inputs, to tell what came first within one microsecond.
+    /// The number of inputs so far. It orders what happens within one microsecond.
     input: u64,
     outputs: VecDeque<Output>,
-    /// Who should look again whether it can go on; looking twice does no harm.
+    /// The deliveries and requests that should check again whether they can continue. Checking twice does no harm.
     runnable: VecDeque<Waiter>,
     connection: Connection,
     identity: Identity,
@@ -168,14 +168,14 @@ pub(crate) struct AnyInstance {
     deliveries: Deliveries,
     requests: Requests,
     timers: Timers,
-    /// What the service may call.
+    /// The external services that the service may call.
     outsides: Vec<ServiceName>,
     view: View,
     read_models: ReadModels,
     queues: Queues,
     rebuild: Rebuild,
     reconcile: Reconcile,
-    size_notes: SizesTold<4>,
+    reported_sizes: SizesTold<4>,
 }
 
 impl AnyInstance {
@@ -189,15 +189,15 @@ impl AnyInstance {
         assert!(config.states_max > 0, "an instance needs room for a state");
         let mut view = View::default();
         view.position = service.followed();
-        let identity = Identity::kept(service.checkpoint());
+        let identity = Identity::new(service.checkpoint());
         let sorted = |types: Vec<EventType>| types.into_iter().collect::<BTreeSet<_>>().into_iter().collect();
         Self {
             name: service.name(),
             types: sorted(service.types()),
             view_types: sorted(service.view_types()),
-            timers: Timers::of(service.timers()),
+            timers: Timers::new(service.timers()),
             outsides: service.outsides(),
-            read_models: ReadModels::of(service.read_models()),
+            read_models: ReadModels::new(service.read_models()),
             dropped: dropped::DroppedTypeCheck::new(service.known_types()),
             states: States::new(service.new_state()),
             service,
@@ -211,12 +211,12 @@ impl AnyInstance {
             runnable: VecDeque::new(),
             connection: Connection::new(),
             identity,
-            personal: forgetting::Personal { kept: view.position, ..Default::default() },
+            personal: forgetting::Personal { followed: view.position, ..Default::default() },
             questions: Questions::default(),
             fetches: Fetches::default(),
             trusts_failures: false,
             trusts_responses: false,
-            is_of_0_6: false,
+            behaves_as_0_6: false,
             is_leaving: false,
             forms: Forms::default(),
             queries: Queries::default(),
@@ -226,20 +226,20 @@ impl AnyInstance {
             queues: Queues::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
-            size_notes: SizesTold::default(),
+            reported_sizes: SizesTold::default(),
         }
     }
 
-    /// The instance without its timers, but for this one.
+    /// Removes all timers of the instance except the one named.
     pub(crate) fn with_only_timer(mut self, name: Option<&str>) -> Self {
         self.timers =
-            Timers::of(self.service.timers().into_iter().filter(|timer| Some(timer.name()) == name).collect());
+            Timers::new(self.service.timers().into_iter().filter(|timer| Some(timer.name()) == name).collect());
         self
     }
 
     fn send(&mut self, frame: impl Into<ToBus>) {
         if let Link::Up(session) = &mut self.connection.link {
-            session.said(self.now.monotonic);
+            session.record_send(self.now.monotonic);
         }
         self.outputs.push_back(Output::Send(frame.into()));
     }
@@ -262,13 +262,13 @@ impl AnyInstance {
         }
     }
 
-    /// Runs a handler or route; nothing is changed by it.
-    fn run<T>(
+    /// Runs a handler or route, without changing the instance. Returns its result, and what it read and emitted.
+    fn run_code<T>(
         &self,
         body: impl FnOnce(&dyn AnyService, &mut AnyContext<'_>) -> Result<T, Interrupt>,
     ) -> (Result<T, Interrupt>, HandlerRun) {
         let mut ran = HandlerRun::default();
-        let result = self.panics.around(|| body(&*self.service, &mut Context::new(self, &mut ran)));
+        let result = self.panics.guard(|| body(&*self.service, &mut Context::new(self, &mut ran)));
         let result = result.unwrap_or_else(|panic| {
             ran.emitted.clear();
             Err(Interrupt::Failed(panic))
@@ -280,7 +280,7 @@ impl AnyInstance {
 
     /// Folds one event into its key's state. After a panic, the state is back at version 0, and is fetched again.
     fn apply(&mut self, event: &Event, how: How) {
-        let formed = self.check_not_dropped(event).and_then(|()| self.formed(event));
+        let formed = self.check_not_dropped(event).and_then(|()| self.convert(event));
         self.begin_invocation(Kind::Fold, Some(event));
         let Self { states, service, config, panics, .. } = self;
         let folded = underway::calling(
@@ -312,53 +312,53 @@ impl AnyInstance {
         });
     }
 
-    /// A frame of the bus, sent on from here to who asked for it.
-    fn frame(&mut self, frame: FromBus) {
-        let Some(frame) = self.frame_of_session(frame) else { return };
+    /// Dispatches a frame from the bus to the part of the instance that it is for.
+    fn on_frame(&mut self, frame: FromBus) {
+        let Some(frame) = self.handle_handshake_frame(frame) else { return };
         match frame {
             FromBus::Deliver(deliver) => {
                 // The bus adds to the delivered copy of a call, so the log's event differs from it.
-                if self.connection.is_courier && !self.is_of_0_6 {
-                    self.identity.sent(&deliver.event);
+                if self.connection.is_courier && !self.behaves_as_0_6 {
+                    self.identity.record_sent(&deliver.event);
                 } else {
-                    self.identity.saw(&deliver.event);
+                    self.identity.record_seen(&deliver.event);
                 }
-                self.delivered(deliver);
+                self.on_deliver(deliver);
             }
-            FromBus::Completed(completed) => self.completed(&completed),
-            FromBus::Conflict(conflict) => self.conflict(conflict),
-            FromBus::Fenced(fenced) => self.fenced(&fenced),
-            FromBus::Rejected(rejected) => self.rejected(&rejected),
-            FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.noticed(&page),
-            FromBus::Events(page) if page.request == PAUSES_GRANTED => self.pauses_granted(),
-            FromBus::Events(page) => self.events(page),
+            FromBus::Completed(completed) => self.on_completed(&completed),
+            FromBus::Conflict(conflict) => self.on_conflict(conflict),
+            FromBus::Fenced(fenced) => self.on_fenced(&fenced),
+            FromBus::Rejected(rejected) => self.on_rejected(&rejected),
+            FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.on_notice(&page),
+            FromBus::Events(page) if page.request == PAUSES_GRANTED => self.on_pauses_granted(),
+            FromBus::Events(page) => self.on_events(page),
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {
-                Some(Purpose::View | Purpose::Probe) => self.view_met_present(rebuilt.request, rebuilt.position),
-                Some(Purpose::Rebuild) => self.rebuild_ended(rebuilt.request, rebuilt.position),
+                Some(Purpose::View | Purpose::Probe) => self.on_view_caught_up(rebuilt.request, rebuilt.position),
+                Some(Purpose::Rebuild) => self.on_rebuild_end(rebuilt.request, rebuilt.position),
                 Some(Purpose::Proof) => self.questions.end(rebuilt.request),
                 _ => {}
             },
             FromBus::Receipts(receipts) => {
                 if let Some(Purpose::Publish(id)) = self.questions.purpose(receipts.request).cloned() {
                     self.questions.end(receipts.request);
-                    self.receipts(id, &receipts.receipts);
+                    self.on_receipts(id, &receipts.receipts);
                 } else if let Some(&Purpose::Declaration(index)) = self.questions.purpose(receipts.request) {
                     self.questions.end(receipts.request);
-                    self.declared(index, &receipts.receipts);
+                    self.on_declared(index, &receipts.receipts);
                 } else if let Some(&Purpose::TickReport(timer)) = self.questions.purpose(receipts.request) {
                     self.questions.end(receipts.request);
                     self.timers.report_answered(timer, receipts.receipts.contains(&Receipt::Throttled));
                 }
             }
-            FromBus::Resume(_) => self.resumed(),
-            FromBus::Error(error) => self.error(&error),
+            FromBus::Resume(_) => self.on_throttle_lifted(),
+            FromBus::Error(error) => self.on_error_frame(&error),
             FromBus::Closing(_) => self.hang_up(false),
             FromBus::Welcome(_) | FromBus::Pong(_) => {}
         }
     }
 
-    /// A page of a stream, or the answer to a read.
-    fn events(&mut self, page: Events) {
+    /// Dispatches a page of a stream, or the reply to a read.
+    fn on_events(&mut self, page: Events) {
         let Some(purpose) = self.questions.purpose(page.request).cloned() else { return };
         match purpose {
             Purpose::Proof
@@ -370,30 +370,30 @@ impl AnyInstance {
             _ => self.questions.end(page.request),
         }
         if purpose == Purpose::Identity {
-            return self.identified(&page);
+            return self.on_witness_page(&page);
         }
         if purpose == Purpose::TakenTypes {
-            return self.taken_types_read(&page);
+            return self.on_taken_types(&page);
         }
         // Every page is in the log's order.
         if let Some(last) = page.events.last() {
-            self.identity.saw(last);
+            self.identity.record_seen(last);
         }
         match purpose {
-            Purpose::View | Purpose::Probe => self.view_page(page.request, &page),
-            Purpose::Rebuild => self.rebuild_page(page.request, &page),
-            Purpose::State(key) => self.hydrated(&key, &page),
-            Purpose::Query(key) => self.queried(&key, &page),
-            Purpose::Page { key, after, delivery } => self.page_read(&key, after, delivery, &page),
-            Purpose::Answer(id) => self.looked_up(id, &page),
-            Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
-            Purpose::ReadModel(place) => self.read_model_page(place, &page),
-            Purpose::Checkpoint(place) => self.checkpoint_read(place, &page),
-            Purpose::EndOfLog(asked_at) => self.end_of_log_read(asked_at, page.position),
-            Purpose::Heads => self.heads_page(page),
-            Purpose::Forgettings { is_first } => self.forgettings_read(Some(&page), is_first),
-            Purpose::Refolding => self.refolding_page(&page),
-            Purpose::Proof => self.proved(&page),
+            Purpose::View | Purpose::Probe => self.on_view_page(page.request, &page),
+            Purpose::Rebuild => self.on_rebuild_page(page.request, &page),
+            Purpose::State(key) => self.on_state_page(&key, &page),
+            Purpose::Query(key) => self.on_query_page(&key, &page),
+            Purpose::Page { key, after, delivery } => self.on_key_page(&key, after, delivery, &page),
+            Purpose::Answer(id) => self.on_look_up_result(id, &page),
+            Purpose::Skips(asked_at) => self.on_skips_page(asked_at, &page),
+            Purpose::ReadModel(place) => self.on_read_model_page(place, &page),
+            Purpose::Checkpoint(place) => self.on_checkpoint_read(place, &page),
+            Purpose::EndOfLog(asked_at) => self.on_end_of_log(asked_at, page.position),
+            Purpose::Heads => self.on_heads_page(page),
+            Purpose::Forgettings { is_first } => self.on_forgettings_page(Some(&page), is_first),
+            Purpose::Refolding => self.on_refolding_page(&page),
+            Purpose::Proof => self.on_proof_page(&page),
             Purpose::Identity
             | Purpose::TakenTypes
             | Purpose::Publish(_)
@@ -402,35 +402,35 @@ impl AnyInstance {
         }
     }
 
-    /// Goes on with whatever can go on.
-    fn work(&mut self) {
+    /// Runs every delivery and request that can continue, then requests the states that they lack.
+    fn run_ready_work(&mut self) {
         while let Some(waiter) = self.next_to_run() {
             match waiter {
                 Waiter::Delivery(position) => self.step_delivery(position),
                 Waiter::Request(id) => self.step_request(id),
             }
         }
-        self.ask_for_states();
+        self.send_fetches();
     }
 
-    /// What is in memory and open, against its limits, as far as it is news.
+    /// Records the sizes of what is in memory and open, with their limits, where a size has doubled or exceeds its limit.
     fn record_sizes(&mut self) {
         if !self.config.record {
             return;
         }
         let Some(credit) = self.connection.session().map(|session| u64::from(session.welcome.credit)) else { return };
         let states_max = self.config.states_max;
-        // What is needed is counted only where it counts.
+        // The needed states are counted only if the limit is exceeded.
         let states_max = if self.states.len() <= states_max { states_max } else { states_max + self.needed().len() };
         let all = [
             ("instance deliveries", self.deliveries.unanswered(), handling::OPEN_PER_CREDIT as u64 * credit),
-            ("instance reads", self.fetches.asked(), fetches::READS_OPEN_MAX as u64),
-            ("instance requests", self.requests_from_outside(), self.config.requests_max as u64),
+            ("instance reads", self.fetches.in_flight(), fetches::READS_OPEN_MAX as u64),
+            ("instance requests", self.external_request_count(), self.config.requests_max as u64),
             ("instance states", self.states.len(), states_max as u64),
         ];
         let mut sizes = Vec::new();
-        for (place, (name, size, limit)) in all.into_iter().enumerate() {
-            if self.size_notes.is_news(place, size as u64, limit) {
+        for (index, (name, size, limit)) in all.into_iter().enumerate() {
+            if self.reported_sizes.is_news(index, size as u64, limit) {
                 sizes.push((name.to_owned(), size as u64, limit));
             }
         }
@@ -440,16 +440,16 @@ impl AnyInstance {
     }
 
     fn tick(&mut self) {
-        self.tick_line();
+        self.check_link_deadlines();
         self.tick_deliveries();
-        self.tick_requests();
+        self.expire_requests();
         self.tick_view();
         self.retry_read_models();
         self.tick_reconcile();
     }
 
-    /// Forgets what is least recently used beyond the limit; what open work needs stays.
-    fn forget_surplus_states(&mut self) {
+    /// Evicts the least recently used states beyond the limit, except those that open work needs.
+    fn evict_surplus_states(&mut self) {
         if self.states.len() <= self.config.states_max {
             return;
         }
@@ -457,13 +457,13 @@ impl AnyInstance {
     }
 
     fn drop_states(&mut self, down_to: usize, except: &BTreeSet<Key>) {
-        let dropped = self.states.shrink(down_to, except);
-        self.note_dropped(dropped);
+        let dropped = self.states.evict(down_to, except);
+        self.record_dropped(dropped);
     }
 
-    fn note_dropped(&mut self, keys: Vec<Key>) {
+    fn record_dropped(&mut self, keys: Vec<Key>) {
         for key in keys {
-            self.rebuild.forget(&key);
+            self.rebuild.on_evicted(&key);
             self.record(What::Forgotten {
                 service: self.name.clone(),
                 instance: self.config.name.clone(),
@@ -473,10 +473,10 @@ impl AnyInstance {
         }
     }
 
-    /// The states that open work holds in memory.
+    /// Returns the keys whose states open work needs in memory.
     fn needed(&self) -> BTreeSet<Key> {
         let by_deliveries = self.deliveries.iter().flat_map(|(_, open)| &open.needs);
-        by_deliveries.chain(self.requests.needs()).chain(self.fetches.keys()).cloned().collect()
+        by_deliveries.chain(self.requests.needed_keys()).chain(self.fetches.keys()).cloned().collect()
     }
 }
 
@@ -495,23 +495,23 @@ impl Machine for AnyInstance {
             return;
         }
         match input {
-            Input::Started => self.started(),
-            Input::Connected => self.connected(),
-            Input::Frame(frame) => self.frame(frame),
-            Input::Disconnected => self.disconnected(),
-            Input::Request { id, request } => self.requested(id, request),
-            Input::RequestGone { id } => self.request_gone(id),
-            Input::Shutdown => self.begin_to_leave(),
+            Input::Started => self.on_start(),
+            Input::Connected => self.on_connected(),
+            Input::Frame(frame) => self.on_frame(frame),
+            Input::Disconnected => self.on_disconnected(),
+            Input::Request { id, request } => self.on_request(id, request),
+            Input::RequestGone { id } => self.on_request_gone(id),
+            Input::Shutdown => self.begin_shutdown(),
             Input::Timeout => self.tick(),
         }
-        self.work();
-        self.leave_if_done();
+        self.run_ready_work();
+        self.shut_down_if_drained();
         self.run_timers();
         self.report_read_models();
-        self.forget_surplus_states();
+        self.evict_surplus_states();
         if cfg!(debug_assertions) {
             self.check_work();
-            // Looking at every state and queue after every input would cost more than all the rest.
+            // Checking every state and queue after every input would cost more than all the rest.
             if self.input.is_multiple_of(STATES_CHECKED_EVERY) {
                 self.states.check_invariants();
                 self.check_turns();
@@ -529,12 +529,12 @@ impl Machine for AnyInstance {
         }
         let up = self.connection.is_up();
         [
-            self.connection.due(self.questions.oldest()),
+            self.connection.next_deadline(self.questions.oldest()),
             self.deliveries.due().filter(|_| up),
-            self.requests.due(),
-            self.timers.due(self.now).filter(|_| !self.is_leaving),
-            self.view.due(),
-            self.read_models.due(),
+            self.requests.next_deadline(),
+            self.timers.next_deadline(self.now).filter(|_| !self.is_leaving),
+            self.view.next_deadline(),
+            self.read_models.next_deadline(),
             self.queues.due(),
             self.reconcile.due().filter(|_| up),
         ]
@@ -596,7 +596,7 @@ impl Machine for AnyInstance {
     }
 
     fn behave_as_0_6(&mut self) {
-        self.is_of_0_6 = true;
+        self.behaves_as_0_6 = true;
     }
 
     fn allow_narrow_guards(&mut self) {
@@ -656,11 +656,11 @@ impl Machine for AnyInstance {
             digest = digest_of(digest, &(key, entry.version, entry.folded, &entry.state));
         }
         for (position, open) in self.deliveries.iter() {
-            digest = digest_of(digest, &(position, open.token, &open.decided, open.of_former_session, &open.heads));
+            digest = digest_of(digest, &(position, open.token, &open.decided, open.is_orphan, &open.heads));
         }
-        digest = digest_of(digest, &self.requests.content());
+        digest = digest_of(digest, &self.requests.digest_content());
         digest = digest_of(digest, &self.fetches.keys().collect::<Vec<_>>());
-        digest = digest_of(digest, &(self.view.content(), self.view.position, self.view.met_present));
+        digest = digest_of(digest, &(self.view.content(), self.view.position, self.view.has_caught_up));
         digest = digest_of(digest, &self.identity.position());
         digest = digest_of(digest, &(self.rebuild.position, self.rebuild.done, self.reconcile.suspects()));
         let session = self.connection.session().map(|session| (session.welcome.session, session.ready));
@@ -673,13 +673,13 @@ impl Machine for AnyInstance {
 }
 
 impl AnyInstance {
-    /// The rules of what is open, which is little.
+    /// Checks the invariants of open work. There is little of it, so this is cheap.
     fn check_work(&self) {
         self.fetches.check_invariants();
         self.deliveries.check_invariants();
         assert!(self.runnable.is_empty(), "work was left lying");
         self.requests.check_invariants();
-        assert!(self.requests_from_outside() <= self.config.requests_max, "more requests are open than may be");
+        assert!(self.external_request_count() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
         assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");
         if let Some(session) = self.connection.session() {

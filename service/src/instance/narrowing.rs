@@ -1,8 +1,8 @@
-//! Events that a service does not fold cause it no conflict.
+//! Narrows expectations and guards, so that events that a service does not fold cause it no conflict.
 //!
-//! A state depends only on the types that are folded. So the demand that follows from reading it is limited to those. A key
-//! stays whole if the run has asked for its version, has guarded it, or has named an expectation for it. All keys stay whole
-//! if the run has read events or a view, which may show other types.
+//! A state depends only on the types that are folded, so the expectation or guard that follows from reading it is limited to
+//! those. A key stays *whole*, so that every type counts, if the run has asked for its version, has guarded it, or has named an
+//! expectation for it. All keys stay whole if the run has read events or a view, which may show other types.
 
 use std::collections::BTreeSet;
 
@@ -10,19 +10,19 @@ use dacapo_core::{EventId, EventType, Expectation, Guard, Key, NewEvent, Version
 
 use super::{AnyInstance, context::HandlerRun, decision::Batch};
 
-/// What a run has said about the reach of its demands.
+/// What a run has declared about which events its expectations and guards count.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Narrowing {
-    /// Keys of which every event counts.
+    /// The keys on which events of every type count.
     pub(super) whole: BTreeSet<Key>,
-    /// The types that its states and its view are made of, if it has named them.
+    /// The types from which the run's states and view are folded, if it has named them.
     folded: Option<Vec<EventType>>,
 }
 
 impl AnyInstance {
-    /// The batch of a run, or why no bus can take it.
-    pub(super) fn batch_of(&self, ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>) -> Result<Batch, String> {
-        let batch = Batch::of(ran, ids, self.config.planted).that_fits()?;
+    /// Builds the narrowed batch of a run, or says why no bus can take it.
+    pub(super) fn to_batch(&self, ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>) -> Result<Batch, String> {
+        let batch = Batch::of(ran, ids, self.config.planted).check_limits()?;
         let may_know_other_types = !ran.queried.is_empty() || (ran.viewed && ran.narrowing.folded.is_none());
         if !self.narrows_guards || may_know_other_types || self.dropped.needs_whole_keys() {
             return Ok(batch);
@@ -36,12 +36,17 @@ impl AnyInstance {
             return Ok(batch);
         }
         let types = ran.narrowing.folded.as_deref().unwrap_or(&self.types);
-        Ok(batch.limited(&Only::new(keys, types.iter().cloned())))
+        Ok(batch.narrowed(&Only::new(keys, types.iter().cloned())))
     }
 
-    /// The bus has accepted these events at these versions. So the events that they have passed over are of other types,
-    /// and the states can pass over them too, which saves a read.
-    pub(super) fn pass_over(&mut self, events: &[NewEvent], guards: &[Guard], versions: impl Iterator<Item = Version>) {
+    /// Called when the bus has accepted `events` at `versions`. Any versions that they have jumped over are events of other
+    /// types, so the states can skip those too, which saves a read.
+    pub(super) fn skip_unfolded(
+        &mut self,
+        events: &[NewEvent],
+        guards: &[Guard],
+        versions: impl Iterator<Item = Version>,
+    ) {
         let mut keys = BTreeSet::new();
         for (event, version) in events.iter().zip(versions).filter(|(event, _)| keys.insert(&event.key)) {
             if let Expectation::Version(read) = event.expectation
@@ -55,11 +60,11 @@ impl AnyInstance {
     }
 }
 
-/// A script takes types that it does not fold.
+/// Only scripts need this, since a script may take types that it does not fold.
 #[cfg(feature = "lua")]
 impl<State: Default> super::Context<'_, State> {
-    /// Names the types that states and view are made of; none if this run has read a value that others have made.
-    pub(crate) fn folds(&mut self, types: Option<Vec<EventType>>) {
+    /// Names the types from which states and view are folded. Pass `None` if this run has read a value made from other types.
+    pub(crate) fn set_folded_types(&mut self, types: Option<Vec<EventType>>) {
         self.ran.narrowing.folded = types;
     }
 }

@@ -1,4 +1,4 @@
-//! Single pages of a delivered event's key, for a handler that reads on from a version. A page lasts for one handling.
+//! Single pages of a delivered event's key, for a handler that continues reading from a version. A page lasts for one handling.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -10,7 +10,7 @@ use dacapo_core::{
 use super::{AnyInstance, Purpose, Waiter};
 use crate::form::Unreadable;
 
-/// Events of the service's types, in today's form.
+/// A page of events of the service's types, in their current form.
 #[derive(Debug, Clone)]
 #[cfg_attr(not(feature = "lua"), expect(dead_code, reason = "only scripts read pages"))]
 pub(super) struct KeyPage {
@@ -23,9 +23,9 @@ pub(super) struct KeyPage {
 
 #[cfg(feature = "lua")]
 impl<State: Default> super::Context<'_, State> {
-    /// Gives `take` the events of the handled event's key after the version `read`, and advances that. It is interrupted for each
-    /// page, so the caller keeps both until it runs again.
-    pub(crate) fn read_on(
+    /// Passes to `take` the events of the handled event's key after the version `read`, and advances `read`. The run is
+    /// interrupted for each page, so the caller must keep `read` and what `take` has collected until it runs again.
+    pub(crate) fn read_more(
         &mut self,
         key: &Key,
         read: &mut Version,
@@ -33,7 +33,7 @@ impl<State: Default> super::Context<'_, State> {
     ) -> Result<(), crate::Interrupt> {
         let after = *read;
         let is_new = |event: &&Arc<Event>| event.version > after;
-        if self.is_of_the_past() {
+        if self.is_historical() {
             let events = self.events(key)?;
             events.iter().filter(is_new).for_each(take);
             *read = events.last().map_or(after, |last| last.version.max(after));
@@ -43,7 +43,7 @@ impl<State: Default> super::Context<'_, State> {
         if let Some(entry) = self.states.get(key)
             && let Some(page) = entry.page.as_ref().filter(|page| page.after <= after)
         {
-            self.lacks(&page.unreadable)?;
+            self.check_lacking(&page.unreadable)?;
             page.events.iter().filter(is_new).for_each(take);
             *read = page.last.max(after);
             if !page.has_more && *read >= entry.folded {
@@ -56,7 +56,7 @@ impl<State: Default> super::Context<'_, State> {
 }
 
 impl AnyInstance {
-    pub(super) fn ask_for_page(&mut self, key: Key, after: Version, delivery: Position) {
+    pub(super) fn request_page(&mut self, key: Key, after: Version, delivery: Position) {
         let purpose = Purpose::Page { key: key.clone(), after, delivery };
         if self.questions.purposes().all(|asked| *asked != purpose) {
             let request = self.questions.ask(purpose, self.now.monotonic);
@@ -64,11 +64,11 @@ impl AnyInstance {
         }
     }
 
-    pub(super) fn page_read(&mut self, key: &Key, after: Version, delivery: Position, read: &Events) {
+    pub(super) fn on_key_page(&mut self, key: &Key, after: Version, delivery: Position, read: &Events) {
         let last = read.events.last().map_or(after, |event| event.version);
         let mut page = KeyPage { after, last, has_more: read.more, events: Vec::new(), unreadable: Vec::new() };
         for event in &read.events {
-            match self.formed(event) {
+            match self.convert(event) {
                 Ok(Cow::Borrowed(_)) => page.events.push(Arc::clone(event)),
                 Ok(Cow::Owned(formed)) => page.events.push(Arc::new(formed)),
                 Err(unreadable) => unreadable.add_to(&mut page.unreadable),

@@ -1,4 +1,4 @@
-//! What becomes of a panic in a service's own code.
+//! Handles a panic in a service's own code.
 //!
 //! | it panics in | then |
 //! |---|---|
@@ -6,21 +6,21 @@
 //! | `form`, `contribute` | the event is unreadable |
 //! | `apply` | the event is unreadable. The state may be half changed, so it is folded again without the event |
 //!
-//! A panic in any other method ends the instance. Those change data of the service's own, which an instance cannot
-//! put right.
+//! A panic in any other method ends the instance. Those methods change the service's own data, which an instance cannot repair.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Panics {
-    /// A simulation or a rehearsal fails for it.
+    /// The panic propagates, so that a simulation or a rehearsal fails.
     Unwind,
+    /// The panic is turned into an error.
     Caught,
 }
 
 impl Panics {
-    /// Calls a method of the service. The error tells of its panic.
-    pub(super) fn around<T>(self, call: impl FnOnce() -> T) -> Result<T, String> {
+    /// Calls a method of the service. If panics are caught, the error describes its panic.
+    pub(super) fn guard<T>(self, call: impl FnOnce() -> T) -> Result<T, String> {
         if self == Self::Unwind {
             return Ok(call());
         }

@@ -1,4 +1,4 @@
-//! The instance as users know it: with the type of its service.
+//! The public `Instance`, which wraps the type-erased machine and knows the type of its service.
 
 use std::{
     marker::PhantomData,
@@ -17,7 +17,7 @@ pub struct Instance<S: Service> {
     service: PhantomData<S>,
 }
 
-// It holds no other service and no other states than these.
+// An instance holds only a service of type `S` and its states.
 impl<S: Service<State: UnwindSafe + RefUnwindSafe> + UnwindSafe> UnwindSafe for Instance<S> {}
 impl<S: Service<State: RefUnwindSafe> + RefUnwindSafe> RefUnwindSafe for Instance<S> {}
 
@@ -30,7 +30,7 @@ impl<S: Service> Instance<S> {
         Self { inner: AnyInstance::new(Box::new(ErasedService(service)), config), service: PhantomData }
     }
 
-    /// A new instance as a machine, of which the caller's crate compiles nothing but the calls of its service.
+    /// Creates a boxed instance. The caller's crate then compiles nothing of the machine but the calls of its service.
     #[doc(hidden)]
     pub fn boxed(service: S, config: InstanceConfig) -> Box<dyn Machine> {
         AnyInstance::boxed(Box::new(ErasedService(service)), config)
@@ -40,7 +40,7 @@ impl<S: Service> Instance<S> {
         self.inner.service.typed()
     }
 
-    /// The service, to be given what it waits for.
+    /// Returns the service, so that it can be given what it waits for.
     pub(crate) fn service_mut(&mut self) -> &mut S {
         self.inner.service.typed_mut()
     }

@@ -1,18 +1,18 @@
-//! Everything that was asked of the bus under a number and is not answered yet: the numbers and what they stand for.
+//! Tracks *questions*: the numbered requests to the bus that have no reply yet, and what each number stands for.
 //!
-//! Numbers are never used twice in an instance's life, so an answer that comes too late meets nothing. A connection's
-//! end ends all its questions; whoever asked asks again on the next.
+//! An incarnation never uses a number twice, so a reply that comes too late matches nothing. When a connection ends, all its
+//! questions end, and whoever asked them asks again on the next connection.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::{Key, Position, Timestamp, Version};
 
-/// Who asked.
+/// What a question is for.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Purpose {
     /// Whether the log is still the one that is known.
     Identity,
-    /// The event up to which a stream has told the log.
+    /// The event at the position that a stream has reached, as a new witness of the log.
     Proof,
     /// Hydration of this key.
     State(Key),
@@ -26,7 +26,7 @@ pub(super) enum Purpose {
     Publish(u64),
     /// What administrators have skipped, asked at this input.
     Skips(u64),
-    /// The service's personal fields, by the place of their rule.
+    /// A declaration of the service's personal fields, by the index of its rule.
     Declaration(usize),
     /// A page of the forgettings that were missed.
     Forgettings { is_first: bool },
@@ -34,7 +34,7 @@ pub(super) enum Purpose {
     Refolding,
     /// The types that the releases of the service have taken.
     TakenTypes,
-    /// The report of a failed tick, by the place of its timer.
+    /// The report of a failed tick, by the index of its timer.
     TickReport(usize),
     /// A page of `reconcile`.
     Heads,
@@ -42,18 +42,18 @@ pub(super) enum Purpose {
     View,
     /// The stream that asks how far the log is, for a request that wants to read its own writes.
     Probe,
-    /// The stream that plays the past at the start.
+    /// The stream that replays the past at the start.
     Rebuild,
-    /// The stream that feeds the read model at this place.
+    /// The stream that feeds the read model with this index.
     ReadModel(usize),
-    /// The event at the checkpoint of the read model at this place.
+    /// The event at the checkpoint of the read model with this index.
     Checkpoint(usize),
     /// Where the log ends, asked at this input.
     EndOfLog(u64),
 }
 
 impl Purpose {
-    /// A stream has no single answer that could be overdue.
+    /// A stream has no single reply that could be overdue.
     fn is_stream(&self) -> bool {
         matches!(self, Self::Proof | Self::View | Self::Probe | Self::Rebuild | Self::ReadModel(_))
     }
@@ -72,8 +72,8 @@ impl Questions {
         self.last
     }
 
-    /// A number for a frame whose answer is of no interest.
-    pub(super) fn unawaited(&mut self) -> u64 {
+    /// Returns a number for a frame whose reply is of no interest.
+    pub(super) fn untracked_number(&mut self) -> u64 {
         self.last += 1;
         self.last
     }
@@ -94,7 +94,7 @@ impl Questions {
         self.open.clear();
     }
 
-    /// When the longest open question that has a single answer was asked.
+    /// Returns when the oldest open question that is not a stream was asked.
     pub(super) fn oldest(&self) -> Option<Timestamp> {
         self.open.values().find(|(purpose, _)| !purpose.is_stream()).map(|(_, asked_at)| *asked_at)
     }

@@ -1,7 +1,7 @@
-//! Who writes which key, and who waits for it. `turns` has the reasons.
+//! Per-key queues: which run writes a key, and which runs wait for it. The module `turns` explains why they take turns.
 //!
-//! A run waits at all of its keys at once, and every queue is in the order in which deliveries and requests came. So the
-//! oldest waits only for batches under way, and none waits in a circle. Only keys that have changed are looked at.
+//! A run waits at all of its keys at once, and every queue is in the order in which deliveries and requests arrived. So the
+//! oldest run waits only for batches in flight, and there is no deadlock. Only keys that have changed are checked.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -13,7 +13,7 @@ use dacapo_core::{Event, EventType, Expectation, Key, NewEvent, Position, Timest
 use super::Waiter;
 use crate::service::Method;
 
-/// After so many commits a busy instance pauses, also if it knows of no other that waits.
+/// A busy instance pauses on a key once in this many commits, even if it knows of no other instance that waits.
 const PAUSE_EVERY: u64 = 24;
 
 /// A pause lasts as long as this many commits: a request that was refused reads twice before it tries again.
@@ -36,44 +36,46 @@ pub(super) enum Handler {
     Route(Method, &'static str),
 }
 
-/// A waiter, after the input at which it came.
+/// A waiter, with the number of the input at which it arrived. Tickets sort in order of arrival.
 pub(super) type Ticket = (u64, Waiter);
 
-/// Each open delivery or request has one place or one batch at most.
+/// Each open delivery or request has at most one place in the queues, or one batch in flight.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Queues {
     /// The keys that are being written or waited for.
     by_key: BTreeMap<Key, Queue>,
     places: BTreeMap<Waiter, Place>,
-    /// The keys of the events of each batch under way.
+    /// The keys of the events of each batch in flight.
     batches: BTreeMap<Waiter, Vec<Key>>,
+    /// The keys that this instance leaves to others for now, each with the end of its pause.
     paused: BTreeMap<Key, Timestamp>,
-    /// Keys at which a waiter may be able to go on.
+    /// The keys at which a waiter may be able to continue.
     changed: Vec<Key>,
 }
 
+/// A waiter's entry in the queues of its keys.
 #[derive(Debug, Clone)]
 pub(super) struct Place {
-    came: u64,
+    arrived: u64,
     pub(super) claims: Claims,
-    /// It waits to be woken from here. Otherwise it keeps its place while it waits for a read.
+    /// Whether it waits to be woken by the queues. Otherwise it keeps its place while it waits for a read.
     is_asleep: bool,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Queue {
     waiters: BTreeSet<Ticket>,
-    /// Those of them that only guard the key, and have found it being written.
+    /// The waiters that only guard the key, and have found it being written.
     readers: BTreeSet<Waiter>,
-    /// Events under way.
+    /// The number of events in flight on the key.
     writes: usize,
-    /// What last wrote the key with an expectation, and when.
+    /// The handler that last wrote the key with an expectation. `began` is when the key's last write was sent.
     pub(super) handler: Option<Handler>,
     began: Timestamp,
-    /// How often this instance wrote the key, and the latest version that it made.
+    /// How often this instance has written the key, and the latest version that it has written.
     commits: u64,
     pub(super) written: Version,
-    /// Its waiters read values of the view, which also tells them at once when another instance has written.
+    /// Whether the waiters read values of the view, which also tells them at once when another instance has written.
     pub(super) is_viewed: bool,
     /// The latest of this instance's events that the view takes.
     pub(super) viewed_at: Position,
@@ -92,7 +94,7 @@ impl Queues {
         self.paused.values().min().copied()
     }
 
-    /// A guard moves no version, so it need not wait for other waiters or for a pause.
+    /// Whether `ticket` must wait. A guard changes no version, so it need not wait for other waiters or for a pause.
     pub(super) fn blocks(&self, ticket: Ticket, claims: &Claims) -> bool {
         claims.iter().any(|(key, claim)| {
             let Some(queue) = self.by_key.get(key) else { return false };
@@ -101,20 +103,20 @@ impl Queues {
         })
     }
 
-    /// Gives a waiter its place at these keys, instead of a former one.
-    pub(super) fn enter(&mut self, (came, waiter): Ticket, claims: Claims, is_viewed: bool) {
+    /// Queues a waiter at the keys of `claims`, replacing its previous place.
+    pub(super) fn enter(&mut self, (arrived, waiter): Ticket, claims: Claims, is_viewed: bool) {
         self.leave(waiter);
         for (key, claim) in &claims {
             let queue = self.by_key.entry(key.clone()).or_default();
-            queue.waiters.insert((came, waiter));
+            queue.waiters.insert((arrived, waiter));
             queue.is_viewed |= is_viewed && *claim == Claim::Writes;
         }
-        self.places.insert(waiter, Place { came, claims, is_asleep: false });
+        self.places.insert(waiter, Place { arrived, claims, is_asleep: false });
     }
 
-    /// Whether a waiter that has a place is blocked. If so, it is woken when it is not any more.
-    pub(super) fn sleeps(&mut self, waiter: Waiter) -> bool {
-        let is_blocked = self.place(waiter).is_some_and(|place| self.blocks((place.came, waiter), &place.claims));
+    /// Puts a queued waiter to sleep if it is blocked, and returns whether it is. It is woken when it is no longer blocked.
+    pub(super) fn sleep_if_blocked(&mut self, waiter: Waiter) -> bool {
+        let is_blocked = self.place(waiter).is_some_and(|place| self.blocks((place.arrived, waiter), &place.claims));
         let Some(place) = self.places.get_mut(&waiter) else { return false };
         place.is_asleep = is_blocked;
         for (key, _) in place.claims.iter().filter(|(_, claim)| **claim == Claim::Guards) {
@@ -129,15 +131,15 @@ impl Queues {
         let Some(place) = self.places.remove(&waiter) else { return };
         for key in place.claims.into_keys() {
             if let Some(queue) = self.by_key.get_mut(&key) {
-                queue.waiters.remove(&(place.came, waiter));
+                queue.waiters.remove(&(place.arrived, waiter));
                 queue.readers.remove(&waiter);
             }
             self.changed.push(key);
         }
     }
 
-    /// These events are under way, until [`release`](Self::release).
-    pub(super) fn write(&mut self, waiter: Waiter, handler: &Handler, events: &[NewEvent], now: Timestamp) {
+    /// Marks `events` as in flight, until [`release`](Self::release).
+    pub(super) fn begin_write(&mut self, waiter: Waiter, handler: &Handler, events: &[NewEvent], now: Timestamp) {
         for event in events {
             let queue = self.by_key.entry(event.key.clone()).or_default();
             queue.writes += 1;
@@ -149,7 +151,7 @@ impl Queues {
         }
     }
 
-    /// A waiter neither waits nor has a batch under way any more.
+    /// Removes a waiter's place and its batch in flight.
     pub(super) fn release(&mut self, waiter: Waiter) {
         self.leave(waiter);
         for key in self.batches.remove(&waiter).unwrap_or_default() {
@@ -160,9 +162,9 @@ impl Queues {
         }
     }
 
-    /// A batch was refused because these keys have moved. Its waiter keeps its place there while it reads them, since
-    /// the next would be refused too. Its other keys are free meanwhile.
-    pub(super) fn refused(&mut self, ticket: Ticket, moved: impl IntoIterator<Item = Key>) {
+    /// Called when a batch was refused because the keys in `moved` have changed. Its waiter keeps its place at those while it
+    /// reads them, since the next waiter would be refused too. Its other keys are free meanwhile.
+    pub(super) fn on_refused(&mut self, ticket: Ticket, moved: impl IntoIterator<Item = Key>) {
         let written = self.batches.get(&ticket.1).map_or(&[][..], Vec::as_slice);
         let claim = |key: &Key| if written.contains(key) { Claim::Writes } else { Claim::Guards };
         let claims = moved.into_iter().map(|key| (key.clone(), claim(&key))).collect();
@@ -170,15 +172,15 @@ impl Queues {
         self.enter(ticket, claims, false);
     }
 
-    /// An event of this instance is in the log.
-    pub(super) fn wrote(&mut self, event: &Event, view_takes_it: bool, now: Timestamp) {
+    /// Called when an event of this instance is in the log. It may pause the key, to let other instances write.
+    pub(super) fn on_written(&mut self, event: &Event, view_takes_it: bool, now: Timestamp) {
         let Some(queue) = self.by_key.get_mut(&event.key).filter(|queue| queue.written < event.version) else { return };
         let another_wrote = queue.commits > 0 && queue.written.next() != event.version;
         (queue.commits, queue.written) = (queue.commits + 1, event.version);
         if view_takes_it {
             queue.viewed_at = event.position;
         }
-        // Without the view, each change of hands costs a conflict and a read.
+        // Without the view, each handover to another instance costs a conflict and a read.
         let yields = (another_wrote && queue.is_viewed) || queue.commits.is_multiple_of(PAUSE_EVERY);
         if yields && !queue.waiters.is_empty() {
             let commit = Duration::from_micros(now.0.saturating_sub(queue.began.0));
@@ -186,8 +188,8 @@ impl Queues {
         }
     }
 
-    /// Another's event ends a pause, but for the regular one: two must not shut out a third.
-    pub(super) fn followed(&mut self, event: &Event) {
+    /// Another instance's event ends a pause, except for the periodic one, so that two instances cannot starve a third.
+    pub(super) fn on_followed(&mut self, event: &Event) {
         if let Some(queue) = self.by_key.get(&event.key)
             && event.version > queue.written
             && !queue.commits.is_multiple_of(PAUSE_EVERY)
@@ -196,7 +198,7 @@ impl Queues {
         }
     }
 
-    /// Wakes those whose turn has come. Readers go first: the bus judges their guards before the next write.
+    /// Wakes the waiters whose turn has come. Readers go first, so that the bus checks their guards before the next write.
     pub(super) fn wake(&mut self, now: Timestamp, runnable: &mut VecDeque<Waiter>) {
         self.paused.retain(|key, until| {
             self.changed.extend((*until <= now).then(|| key.clone()));
@@ -210,7 +212,7 @@ impl Queues {
                 continue;
             };
             for waiter in std::mem::take(&mut queue.readers).into_iter().chain([first]) {
-                if self.place(waiter).is_some_and(|place| place.is_asleep) && !self.sleeps(waiter) {
+                if self.place(waiter).is_some_and(|place| place.is_asleep) && !self.sleep_if_blocked(waiter) {
                     runnable.push_back(waiter);
                 }
             }

@@ -1,8 +1,8 @@
-//! Playing the whole past at the start, for a service that wants its states in memory before its first delivery.
+//! Replays the whole past at the start, for a service that wants its states in memory before its first delivery.
 //!
-//! A key may only be taken up at its first event, and only a state that has had every event played so far may have the
-//! next. So once a state was left out or forgotten for want of room, no new key is taken up; and a state that a request
-//! hydrates meanwhile is left to its hydration. The rest is hydrated when it is needed.
+//! A key may be added only at its first event, and only a state that has had every event replayed so far may get the next.
+//! So once a state was left out or evicted for lack of room, no new key is added. A state that a request hydrates
+//! meanwhile is left to its hydration. All other states are hydrated when they are needed.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +17,15 @@ use super::{AnyInstance, Purpose, views::PAGES_AHEAD};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Rebuild {
-    /// The stream under way.
+    /// The request number of the stream in flight.
     request: Option<u64>,
-    /// The past up to here is played.
+    /// The position up to which the past is replayed.
     pub(super) position: Position,
     pub(super) done: bool,
-    /// The keys whose states have had every event played so far.
-    played: BTreeSet<Key>,
-    /// There was no room for a state: new keys are not taken up any more.
-    full: bool,
+    /// The keys whose states have had every event replayed so far.
+    replayed: BTreeSet<Key>,
+    /// Whether there was no room for a state, so that no new keys are added.
+    is_full: bool,
 }
 
 impl Rebuild {
@@ -33,21 +33,21 @@ impl Rebuild {
         self.request = None;
     }
 
-    /// A state lacks events that were played, and is left to its hydration.
+    /// Leaves a state to its hydration, because it lacks events that were replayed.
     pub(super) fn leave_out(&mut self, key: &Key) {
-        self.played.remove(key);
+        self.replayed.remove(key);
     }
 
-    /// A state was dropped for want of room.
-    pub(super) fn forget(&mut self, key: &Key) {
-        self.full = true;
-        self.played.remove(key);
+    /// Called when a state was evicted for lack of room.
+    pub(super) fn on_evicted(&mut self, key: &Key) {
+        self.is_full = true;
+        self.replayed.remove(key);
     }
 }
 
 impl AnyInstance {
-    /// Whether a rebuild goes before `ready`.
-    pub(super) fn rebuild_begins(&mut self) -> bool {
+    /// Starts or resumes the rebuild if one is needed. Returns whether it did, so that `ready` must wait.
+    pub(super) fn start_rebuild(&mut self) -> bool {
         let is_wanted = self.config.rebuild_at_start && !self.dropped.needs_whole_keys();
         if !is_wanted || self.rebuild.done || !self.connection.is_up() {
             return false;
@@ -63,19 +63,21 @@ impl AnyInstance {
         true
     }
 
-    pub(super) fn rebuild_page(&mut self, request: u64, page: &Events) {
+    pub(super) fn on_rebuild_page(&mut self, request: u64, page: &Events) {
         for event in &page.events {
             if event.position <= self.rebuild.position {
                 continue;
             }
             self.rebuild.position = event.position;
             match self.states.version(&event.key) {
-                None if self.rebuild.full || self.states.len() >= self.config.states_max => self.rebuild.full = true,
+                None if self.rebuild.is_full || self.states.len() >= self.config.states_max => {
+                    self.rebuild.is_full = true;
+                }
                 None => {
-                    self.rebuild.played.insert(event.key.clone());
+                    self.rebuild.replayed.insert(event.key.clone());
                     self.apply(event, How::Rebuilt);
                 }
-                Some(version) if version < event.version && self.rebuild.played.contains(&event.key) => {
+                Some(version) if version < event.version && self.rebuild.replayed.contains(&event.key) => {
                     self.apply(event, How::Rebuilt);
                 }
                 Some(_) => {}
@@ -85,12 +87,12 @@ impl AnyInstance {
         self.send(Credit { request: Some(request), credit: 1 });
     }
 
-    pub(super) fn rebuild_ended(&mut self, request: u64, position: Position) {
+    pub(super) fn on_rebuild_end(&mut self, request: u64, position: Position) {
         self.questions.end(request);
         self.rebuild.request = None;
         self.rebuild.done = true;
-        self.rebuild.played.clear();
+        self.rebuild.replayed.clear();
         self.record(What::RebuildEnded { instance: self.config.name.clone(), request, position });
-        self.ready();
+        self.send_ready();
     }
 }

@@ -1,7 +1,7 @@
-//! `reconcile`: walks all keys' heads and finds what no delivery told of, even a lost last event.
+//! Reconciliation: periodically walks the heads of all keys, to find events that no delivery has brought, even a lost last one.
 //!
-//! A state that is behind on one walk may only be waiting for its delivery. It is hydrated when on the next walk it
-//! still lacks what the first one saw.
+//! A state that is behind on one walk may only be waiting for its delivery. It is hydrated if, on the next walk, it
+//! still lacks what the first walk saw.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,17 @@ use super::{AnyInstance, Purpose};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reconcile {
-    /// When the next walk begins; none while one is under way, or if there is none to come.
+    /// When the next walk begins. It is `None` during a walk, or if there will be none.
     walk_at: Option<Timestamp>,
-    /// Keys in memory that were behind on the former walk, with the head that it saw.
+    /// The keys in memory that were behind on the previous walk, each with the head that it saw.
     suspects: BTreeMap<Key, Version>,
-    /// Keys in memory that are behind on the walk that is under way.
+    /// The keys in memory that are behind on the current walk.
     found: BTreeMap<Key, Version>,
 }
 
 impl Reconcile {
     pub(super) fn lose_session(&mut self) {
-        // A walk that was cut short begins anew; one that is due is not put off.
+        // A walk that was cut short starts again. One that is due is not postponed.
         self.found.clear();
     }
 
@@ -41,7 +41,7 @@ impl Reconcile {
 
 impl AnyInstance {
     /// Sets the time of the next walk, if it is not set.
-    pub(super) fn reconcile_later(&mut self) {
+    pub(super) fn schedule_reconcile(&mut self) {
         let every = self.config.reconcile_every.filter(|_| !self.config.planted.is(Bug::LastEventLost));
         let walk_at = every.map(|every| self.now.monotonic + every);
         self.reconcile.walk_at = self.reconcile.walk_at.or(walk_at);
@@ -50,16 +50,16 @@ impl AnyInstance {
     pub(super) fn tick_reconcile(&mut self) {
         if self.connection.is_up() && self.reconcile.walk_at.is_some_and(|at| at <= self.now.monotonic) {
             self.reconcile.walk_at = None;
-            self.ask_for_heads(None);
+            self.request_heads(None);
         }
     }
 
-    fn ask_for_heads(&mut self, after: Option<Key>) {
+    fn request_heads(&mut self, after: Option<Key>) {
         let request = self.questions.ask(Purpose::Heads, self.now.monotonic);
         self.send(Read { request, what: ReadWhat::Keys { after } });
     }
 
-    pub(super) fn heads_page(&mut self, page: Events) {
+    pub(super) fn on_heads_page(&mut self, page: Events) {
         let last = page.heads.last().map(|head| head.key.clone());
         for Head { key, version: head } in page.heads {
             let Some(version) = self.states.version(&key).filter(|version| *version < head) else { continue };
@@ -71,9 +71,9 @@ impl AnyInstance {
             }
         }
         if let Some(last) = last.filter(|_| page.more) {
-            return self.ask_for_heads(Some(last));
+            return self.request_heads(Some(last));
         }
         self.reconcile.suspects = std::mem::take(&mut self.reconcile.found);
-        self.reconcile_later();
+        self.schedule_reconcile();
     }
 }

@@ -1,4 +1,4 @@
-//! What is put on record of a request, beside its answer: what it asked, without secrets, and what its route read.
+//! What the log records of a request, beside its response: its content without secrets, and what its route has read.
 
 use dacapo_core::{
     Data, json,
@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::{AnyInstance, context::HandlerRun, former_numbers, ids};
 use crate::service::{Request, Response};
 
-/// A larger body is left out: the log keeps it for ever, also of a request that was refused.
+/// A larger body is left out, since the log keeps it for ever, even for a request that was refused.
 const BODY_BYTES_MAX: usize = 16 << 10;
 
 /// A field is secret if its name contains one of these, whatever its case and punctuation.
@@ -34,21 +34,22 @@ const SECRET_PARTS: [&str; 13] = [
 /// A field is secret if a whole word of its name is one of these: `card_pin`, but not `shipping`.
 const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"];
 
-/// What stands in the place of a secret.
-const STAND_IN: &str = "(secret)";
+/// The text that replaces a secret.
+const PLACEHOLDER: &str = "(secret)";
 
 impl AnyInstance {
-    /// The digest of what a request asks, without its secrets: who reads the log could try them against it.
+    /// Returns the digest of a request without its secrets, since a reader of the log could otherwise test guesses against it.
     pub(super) fn digest_without_secrets(&self, request: &Request) -> String {
         self.digest_with(request, former_numbers::parse)
     }
 
-    /// Whether a kept digest is of this request. A program that has enabled `float_roundtrip` by itself has always read numbers exactly.
+    /// Whether a stored digest is that of `request`. Exact numbers are tried too: a program that enables `float_roundtrip`
+    /// itself has always parsed them exactly.
     pub(super) fn is_digest_of(&self, request: &Request, digest: &str) -> bool {
         digest == self.digest_without_secrets(request) || digest == self.digest_with(request, |_| None)
     }
 
-    /// A body with secrets is read again by `reread`. If that returns none, its numbers are exact.
+    /// A body with secrets is parsed again by `reread`. If that returns `None`, its numbers are taken exactly.
     fn digest_with(&self, request: &Request, reread: fn(&str) -> Option<Value>) -> String {
         let (mut secrets, mut request) =
             (Secrets { declared: self.service.secrets(), found: Vec::new() }, request.clone());
@@ -63,33 +64,33 @@ impl AnyInstance {
                     request.body = body.to_string();
                 }
             }
-            // Its secrets cannot be told from the rest.
+            // In a body that is not JSON, secrets cannot be separated from the rest, so all of it is replaced.
             Err(_)
                 if request
                     .body
                     .split(|it: char| !it.is_alphanumeric() && !"_-".contains(it))
-                    .any(|it| secrets.takes(it)) =>
+                    .any(|it| secrets.detect(it)) =>
             {
-                STAND_IN.clone_into(&mut request.body);
+                PLACEHOLDER.clone_into(&mut request.body);
             }
             Err(_) => {}
         }
         ids::content(&request)
     }
 
-    /// Tells the trace what a record would tell the log.
+    /// For a request that leaves no record in the log, adds its route and time to the trace.
     pub(super) fn trace_unrecorded(&mut self, id: u64) {
         let request = self.request_of(id).filter(|_| self.records_times && self.config.record);
         if let Some(request) = request
             && let Some(idempotency_key) = &request.idempotency_key
         {
-            let (idempotency_key, route) = (idempotency_key.clone(), request.routed().template().to_owned());
+            let (idempotency_key, route) = (idempotency_key.clone(), request.matched_route().template().to_owned());
             self.record(What::RouteRan { idempotency_key, route, time: self.now.wall });
         }
     }
 
-    /// None if the answer leaves no room for it in an event.
-    pub(super) fn on_record(
+    /// Builds the record of a request. Returns `None` if the response leaves no room for it in an event.
+    pub(super) fn build_record(
         &self,
         request: &Request,
         ran: &HandlerRun,
@@ -98,11 +99,11 @@ impl AnyInstance {
     ) -> Option<Recorded> {
         let mut secrets = Secrets { declared: self.service.secrets(), found: Vec::new() };
         let mut record = Recorded::default();
-        record.method = request.routed().method_name().into();
-        record.route = request.routed().template().into();
+        record.method = request.matched_route().method_name().into();
+        record.route = request.matched_route().template().into();
         record.parameters.clone_from(&request.parameters);
         secrets.remove_from_parameters(&mut record.parameters);
-        match body_of(&request.body) {
+        match parse_body(&request.body) {
             Some(body) => record.body = body,
             None => secrets.found.push(Recorded::BODY.to_owned()),
         }
@@ -121,15 +122,15 @@ impl AnyInstance {
     }
 }
 
-/// None if it cannot be kept as it is. In what is not JSON, secrets could not be found.
-fn body_of(text: &str) -> Option<Value> {
+/// Parses a body. Returns `None` if it cannot be stored unchanged, or is not JSON, in which secrets could not be found.
+fn parse_body(text: &str) -> Option<Value> {
     if text.trim().is_empty() {
         return Some(Value::Null);
     }
     let body: Value = (text.len() <= BODY_BYTES_MAX).then(|| serde_json::from_str(text).ok())??;
-    let kept = Data::of(&body);
-    // It will stand two levels down.
-    (json::same(kept.as_str(), text) && !kept.is_deeper_than(DATA_DEPTH_MAX - 2)).then_some(body)
+    let encoded = Data::of(&body);
+    // In the event, the body is nested two levels deep.
+    (json::same(encoded.as_str(), text) && !encoded.is_deeper_than(DATA_DEPTH_MAX - 2)).then_some(body)
 }
 
 struct Secrets {
@@ -138,8 +139,8 @@ struct Secrets {
 }
 
 impl Secrets {
-    /// Whether a field is secret; then it is noted.
-    fn takes(&mut self, name: &str) -> bool {
+    /// Returns whether a field is secret, and if so adds it to `found`.
+    fn detect(&mut self, name: &str) -> bool {
         let words = words_of(name);
         let joined = words.replace(' ', "");
         let is_secret = self.declared.iter().any(|declared| declared.eq_ignore_ascii_case(name))
@@ -152,8 +153,8 @@ impl Secrets {
     }
 
     fn remove_from_parameters(&mut self, parameters: &mut std::collections::BTreeMap<String, String>) {
-        for (_, value) in parameters.iter_mut().filter(|(name, _)| self.takes(name)) {
-            *value = STAND_IN.into();
+        for (_, value) in parameters.iter_mut().filter(|(name, _)| self.detect(name)) {
+            *value = PLACEHOLDER.into();
         }
     }
 
@@ -161,8 +162,8 @@ impl Secrets {
         match value {
             Value::Object(fields) => {
                 for (name, value) in fields {
-                    if self.takes(name) {
-                        *value = STAND_IN.into();
+                    if self.detect(name) {
+                        *value = PLACEHOLDER.into();
                     } else {
                         self.remove_from(value);
                     }
@@ -174,7 +175,7 @@ impl Secrets {
     }
 }
 
-/// `cardPin` and `CARD_PIN` are `card pin`.
+/// Splits a name into lower-case words: `cardPin` and `CARD_PIN` become `card pin`.
 fn words_of(name: &str) -> String {
     let (mut words, mut after_lower) = (String::new(), false);
     for letter in name.chars() {

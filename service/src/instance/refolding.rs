@@ -1,8 +1,8 @@
-//! Folding single keys of the view again, after a forgetting.
+//! Rebuilds the view's data for single keys, after a person's data was erased from their events (a *forgetting*).
 //!
-//! * The view's stream stops meanwhile, and whoever needs the view waits. So nobody sees it half changed.
+//! * Meanwhile the view's stream stops, and handlers that need the view wait, so none sees it half changed.
 //! * Each key is read up to the view's position. Its later events come with the stream.
-//! * If the service cannot do that, or an event cannot be read any more, the whole log is followed again.
+//! * If the service cannot refold single keys, or an event is unreadable, the view is rebuilt from the whole log.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +13,20 @@ use dacapo_core::{
 
 use super::{AnyInstance, Purpose};
 
-/// Keys that are read at once.
-const READS_OPEN_MAX: usize = 16;
+/// At most this many keys are read at once.
+const READS_IN_FLIGHT_MAX: usize = 16;
 
 /// The keys that are being folded again.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Refolding {
-    /// All of them, for beginning again in the next session.
+    /// Includes the keys that are done, so that the next session can start over.
     keys: BTreeSet<Key>,
-    unread: Vec<Key>,
-    reads_open: usize,
+    unread_keys: Vec<Key>,
+    reads_in_flight: usize,
 }
 
 impl Refolding {
-    pub(super) fn is_under_way(&self) -> bool {
+    pub(super) fn is_in_progress(&self) -> bool {
         !self.keys.is_empty()
     }
 }
@@ -45,33 +45,33 @@ impl AnyInstance {
 
     pub(super) fn begin_refolding(&mut self) {
         let keys = &self.view.refolding.keys;
-        if !self.view.is_whole() || !self.service.begin_refolding(keys) {
-            return self.forget_view();
+        if !self.view.is_complete() || !self.service.begin_refolding(keys) {
+            return self.rebuild_view();
         }
-        let unread: Vec<Key> = keys.iter().cloned().collect();
-        for key in &unread {
+        let unread_keys: Vec<Key> = keys.iter().cloned().collect();
+        for key in &unread_keys {
             self.view.remove(key);
         }
-        (self.view.refolding.unread, self.view.refolding.reads_open) = (unread, 0);
+        (self.view.refolding.unread_keys, self.view.refolding.reads_in_flight) = (unread_keys, 0);
         self.refold_next_keys();
     }
 
     fn refold_next_keys(&mut self) {
-        while self.view.refolding.reads_open < READS_OPEN_MAX
-            && let Some(key) = self.view.refolding.unread.pop()
+        while self.view.refolding.reads_in_flight < READS_IN_FLIGHT_MAX
+            && let Some(key) = self.view.refolding.unread_keys.pop()
         {
-            self.view.refolding.reads_open += 1;
+            self.view.refolding.reads_in_flight += 1;
             self.read_for_refolding(key, Version::ZERO);
         }
-        if self.view.refolding.reads_open > 0 {
+        if self.view.refolding.reads_in_flight > 0 {
             return;
         }
         if !self.service.end_refolding() {
-            return self.forget_view();
+            return self.rebuild_view();
         }
         self.view.refolding = Refolding::default();
         self.follow_view();
-        self.view_reached(self.view.position);
+        self.advance_view(self.view.position);
     }
 
     fn read_for_refolding(&mut self, key: Key, after: Version) {
@@ -79,22 +79,22 @@ impl AnyInstance {
         self.send(Read { request, what: ReadWhat::Key { key, after, types: self.view_types.clone() } });
     }
 
-    pub(super) fn refolding_page(&mut self, page: &Events) {
-        let end = self.view.position;
-        if !page.events.iter().take_while(|event| event.position <= end).all(|event| self.refold(event)) {
-            return self.forget_view();
+    pub(super) fn on_refolding_page(&mut self, page: &Events) {
+        let view_end = self.view.position;
+        if !page.events.iter().take_while(|event| event.position <= view_end).all(|event| self.refold_event(event)) {
+            return self.rebuild_view();
         }
-        if let Some(last) = page.events.last().filter(|last| page.more && last.position < end) {
+        if let Some(last) = page.events.last().filter(|last| page.more && last.position < view_end) {
             return self.read_for_refolding(last.key.clone(), last.version);
         }
-        self.view.refolding.reads_open -= 1;
+        self.view.refolding.reads_in_flight -= 1;
         self.refold_next_keys();
     }
 
-    /// Returns whether that has worked.
-    fn refold(&mut self, stored: &Event) -> bool {
-        let Ok(event) = self.formed(stored) else { return false };
+    /// Folds one event into the view again. Returns whether that succeeded.
+    fn refold_event(&mut self, stored: &Event) -> bool {
+        let Ok(event) = self.convert(stored) else { return false };
         self.place_in_view(&event);
-        self.view.is_whole() && self.service.refold(&event, stored)
+        self.view.is_complete() && self.service.refold(&event, stored)
     }
 }

@@ -1,12 +1,12 @@
-//! The connection to the bus: connect, `hello`, `welcome`, heartbeats, and coming back.
+//! Manages the connection to the bus: connecting, `hello` and `welcome`, heartbeats, and reconnecting.
 //!
-//! Between `welcome` and everything else it is asked whether the log is still the one that is known (`identity`).
+//! After `welcome`, the instance first checks that the bus still has the log that the instance knows (see `identity`).
 //!
-//! An instance never ends because the bus went away. Whatever goes wrong with a connection (refused, silent, an error
-//! frame, an overdue answer) has one cure: close it, wait, connect again, and resume what is unfinished.
+//! An instance never exits because the bus went away. Every failure of a connection (refusal, silence, an error frame,
+//! an overdue answer) is handled alike: close it, wait, connect again, and resume the unfinished work.
 //!
-//! An instance that is asked to end takes no more requests, and finishes those that are open. Each has its deadline, so that is
-//! bounded. Without a bus it waits only for those whose events may be in the log.
+//! An instance that is asked to exit accepts no more requests, and finishes the open ones. Their deadlines bound that time.
+//! Without a bus, it waits only for the requests whose events may be in the log.
 
 use std::time::Duration;
 
@@ -29,11 +29,11 @@ pub(super) const SHUTTING_DOWN: &str = "the instance is shutting down; repeat th
 pub(super) enum Link {
     /// Not started.
     Idle,
-    /// There is none; the next attempt is due.
+    /// There is no connection. The next attempt is at `until`.
     Down { until: Timestamp },
-    /// The driver opens one.
+    /// The driver is opening a connection.
     Connecting,
-    /// `hello` is said.
+    /// `hello` was sent, and `welcome` must arrive by `until`.
     Greeting { until: Timestamp },
     /// The bus said `welcome`.
     Up(Session),
@@ -46,13 +46,13 @@ pub(super) enum Link {
 pub(super) struct Session {
     pub(super) welcome: Welcome,
     received_at: Timestamp,
-    said_at: Timestamp,
-    /// When it is asked next whether both sides have said enough lately.
+    sent_at: Timestamp,
+    /// When to check next whether a ping is needed.
     ping_at: Timestamp,
-    /// It is known which log this is: what the instance knows and has under way counts again.
+    /// The log has been identified, so the instance's cached knowledge and unfinished work are valid again.
     pub(super) resumed: bool,
     pub(super) ready: bool,
-    /// The bus has said that it takes pauses.
+    /// The bus has announced that it supports pauses.
     pub(super) may_pause: bool,
 }
 
@@ -61,18 +61,17 @@ impl Session {
         Duration::from_millis(self.welcome.heartbeat_deadline_ms.max(1))
     }
 
-    /// Something was sent.
-    pub(super) fn said(&mut self, now: Timestamp) {
-        self.said_at = now;
+    pub(super) fn record_send(&mut self, now: Timestamp) {
+        self.sent_at = now;
     }
 
-    /// Whether a ping is due: for a third of the deadline, one of the two sides has said nothing. Other frames that
-    /// went both ways meanwhile are as good as a ping and its answer; then it is asked again when they are that old.
+    /// Whether a ping is due, because one side has sent nothing for a third of the deadline. Other frames in both
+    /// directions are as good as a ping and its answer; in that case the next check is when they are that old.
     fn needs_ping(&mut self, now: Timestamp) -> bool {
-        let third = self.heartbeat_deadline() / 3;
-        let quiet_at = self.said_at.min(self.received_at) + third;
+        let interval = self.heartbeat_deadline() / 3;
+        let quiet_at = self.sent_at.min(self.received_at) + interval;
         let needed = quiet_at <= now;
-        self.ping_at = if needed { now + third } else { quiet_at };
+        self.ping_at = if needed { now + interval } else { quiet_at };
         needed
     }
 
@@ -81,7 +80,7 @@ impl Session {
     }
 }
 
-/// The link, and how often in a row it could not be made.
+/// The link to the bus, with the number of consecutive failed attempts to connect.
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
     /// Its `hello` asks for early deliveries.
@@ -107,18 +106,18 @@ impl Connection {
         }
     }
 
-    /// Whether there is a session on a log that is known.
+    /// Whether there is a session whose log has been identified.
     pub(super) fn is_up(&self) -> bool {
         self.session().is_some_and(|session| session.resumed)
     }
 
-    /// Whether there is a session, and it is not known yet on which log.
+    /// Whether there is a session whose log has not been identified yet.
     pub(super) fn is_identifying(&self) -> bool {
         self.session().is_some_and(|session| !session.resumed)
     }
 
-    /// When the link itself wants to be woken; `asked_at` is the oldest open question.
-    pub(super) fn due(&self, asked_at: Option<Timestamp>) -> Option<Timestamp> {
+    /// Returns when the link must be checked next. `asked_at` is when the oldest unanswered question was sent to the bus.
+    pub(super) fn next_deadline(&self, asked_at: Option<Timestamp>) -> Option<Timestamp> {
         match &self.link {
             Link::Idle | Link::Connecting | Link::Ended => None,
             Link::Down { until } | Link::Greeting { until } => Some(*until),
@@ -132,7 +131,7 @@ impl Connection {
 }
 
 impl AnyInstance {
-    pub(super) fn started(&mut self) {
+    pub(super) fn on_start(&mut self) {
         assert!(matches!(self.connection.link, Link::Idle), "an instance starts once");
         self.connect();
     }
@@ -142,7 +141,7 @@ impl AnyInstance {
         self.outputs.push_back(Output::Connect);
     }
 
-    pub(super) fn connected(&mut self) {
+    pub(super) fn on_connected(&mut self) {
         if !matches!(self.connection.link, Link::Connecting | Link::Down { .. }) {
             return;
         }
@@ -152,42 +151,42 @@ impl AnyInstance {
             instance: self.config.name.clone(),
             incarnation: self.config.incarnation,
             types: self.types.iter().cloned().chain(self.service.instead().iter().map(Instead::entry)).collect(),
-            start: self.noted_start(),
+            start: self.traced_start(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
         };
         let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
         let hello = hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked());
-        self.send(hello.with_list_types(self.dropped.known.has_enums && !self.is_of_0_6));
+        self.send(hello.with_list_types(self.dropped.known.has_enums && !self.behaves_as_0_6));
     }
 
-    pub(super) fn disconnected(&mut self) {
+    pub(super) fn on_disconnected(&mut self) {
         if matches!(self.connection.link, Link::Connecting | Link::Greeting { .. } | Link::Up(_)) {
             self.lose_session();
             self.back_off(false);
         }
     }
 
-    /// Gives this connection up and comes back later; `longest` when coming back soon is pointless.
-    pub(super) fn hang_up(&mut self, longest: bool) {
+    /// Closes the connection and reconnects later. `wait_longest` is set when reconnecting soon is pointless.
+    pub(super) fn hang_up(&mut self, wait_longest: bool) {
         self.outputs.push_back(Output::Close);
         self.lose_session();
-        self.back_off(longest);
+        self.back_off(wait_longest);
     }
 
-    /// Doubles from `reconnect_first` to `reconnect_max`; the second half of each wait is jitter, which depends on seed
-    /// and attempt alone.
-    fn back_off(&mut self, longest: bool) {
+    /// Schedules the next attempt. The wait doubles from `reconnect_first` to `reconnect_max`. Its second half is jitter,
+    /// which depends only on the seed and the attempt.
+    fn back_off(&mut self, wait_longest: bool) {
         let max = self.config.reconnect_max.max(Duration::from_millis(1));
         let doubled = self.config.reconnect_first.saturating_mul(1 << self.connection.attempts.min(20));
-        let wait = if longest { max } else { doubled.clamp(Duration::from_millis(1), max) };
+        let wait = if wait_longest { max } else { doubled.clamp(Duration::from_millis(1), max) };
         self.connection.attempts = self.connection.attempts.saturating_add(1);
         let half_us = u64::try_from(wait.as_micros() / 2).unwrap_or(u64::MAX);
         let jitter_us = digest_of(self.config.seed, &self.connection.attempts) % (half_us + 1);
         self.connection.link = Link::Down { until: self.now.monotonic + Duration::from_micros(half_us + jitter_us) };
     }
 
-    /// What rested on the connection ends with it.
+    /// Resets everything that depended on the connection.
     fn lose_session(&mut self) {
         self.questions.clear();
         self.deliveries.lose_session();
@@ -200,19 +199,19 @@ impl AnyInstance {
         self.reconcile.lose_session();
     }
 
-    /// Only for frames that matter before `welcome`; returns the frame if a session must take it.
-    pub(super) fn frame_of_session(&mut self, frame: FromBus) -> Option<FromBus> {
+    /// Handles the frames that arrive before `welcome`. Returns the frame instead if a session is already established.
+    pub(super) fn handle_handshake_frame(&mut self, frame: FromBus) -> Option<FromBus> {
         match (&mut self.connection.link, frame) {
             (Link::Up(session), frame) => {
                 session.received_at = self.now.monotonic;
                 Some(frame)
             }
             (Link::Greeting { .. }, FromBus::Welcome(welcome)) => {
-                self.welcomed(welcome);
+                self.on_welcome(welcome);
                 None
             }
             (Link::Greeting { .. }, FromBus::Error(error)) => {
-                self.hang_up(is_lasting(error.code));
+                self.hang_up(is_permanent(error.code));
                 None
             }
             (Link::Greeting { .. }, FromBus::Closing(_)) => {
@@ -223,19 +222,19 @@ impl AnyInstance {
         }
     }
 
-    fn welcomed(&mut self, welcome: Welcome) {
+    fn on_welcome(&mut self, welcome: Welcome) {
         let now = self.now.monotonic;
         let (resumed, ready, may_pause) = (false, false, false);
-        let mut session = Session { welcome, received_at: now, said_at: now, ping_at: now, resumed, ready, may_pause };
+        let mut session = Session { welcome, received_at: now, sent_at: now, ping_at: now, resumed, ready, may_pause };
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;
         self.declare(0);
     }
 
-    /// Goes on with everything: the log is known.
+    /// Resumes all work, once the log has been identified.
     pub(super) fn resume(&mut self) {
-        if self.reads_missed_forgettings() {
+        if self.start_reading_missed() {
             return;
         }
         if let Link::Up(session) = &mut self.connection.link {
@@ -243,17 +242,17 @@ impl AnyInstance {
         }
         self.follow_view();
         self.start_read_models();
-        self.ask_completions_again();
+        self.resend_completions();
         self.resume_requests();
-        self.reconcile_later();
-        // What was decided and asked before goes out ahead of `ready`, so that the bus knows it when it delivers.
-        self.work();
-        if !self.rebuild_begins() {
-            self.ready();
+        self.schedule_reconcile();
+        // Pending work is sent ahead of `ready`, so that the bus knows of it before it delivers.
+        self.run_ready_work();
+        if !self.start_rebuild() {
+            self.send_ready();
         }
     }
 
-    pub(super) fn ready(&mut self) {
+    pub(super) fn send_ready(&mut self) {
         if let Link::Up(session) = &mut self.connection.link
             && !session.ready
         {
@@ -262,30 +261,30 @@ impl AnyInstance {
         }
     }
 
-    /// An `error` frame on a session. One that names a question which nobody asks any more is old news.
-    pub(super) fn error(&mut self, error: &wire::Error) {
-        let passing = matches!(error.code, ErrorCode::Unavailable | ErrorCode::LimitReached);
+    /// Handles an `error` frame within a session. An error about a question that is no longer open is ignored.
+    pub(super) fn on_error_frame(&mut self, error: &wire::Error) {
+        let is_transient = matches!(error.code, ErrorCode::Unavailable | ErrorCode::LimitReached);
         match error.request.map(|number| (number, self.questions.purpose(number).cloned())) {
             Some((_, None)) => {}
             Some((number, Some(super::Purpose::TickReport(timer)))) => {
                 self.questions.end(number);
-                self.timers.report_answered(timer, passing);
+                self.timers.report_answered(timer, is_transient);
             }
-            Some((number, Some(super::Purpose::Forgettings { is_first }))) if !passing => {
+            Some((number, Some(super::Purpose::Forgettings { is_first }))) if !is_transient => {
                 self.questions.end(number);
-                self.forgettings_read(None, is_first);
+                self.on_forgettings_page(None, is_first);
             }
-            Some((_, Some(super::Purpose::Refolding))) if !passing => self.forget_view(),
-            Some((number, Some(super::Purpose::Publish(id)))) if !passing => {
+            Some((_, Some(super::Purpose::Refolding))) if !is_transient => self.rebuild_view(),
+            Some((number, Some(super::Purpose::Publish(id)))) if !is_transient => {
                 self.questions.end(number);
                 self.answer_refusal(id, &format!("the bus did not take the events: {}; {}", error.message, error.help));
             }
             _ if error.code == ErrorCode::NotFound => {}
-            _ => self.hang_up(is_lasting(error.code)),
+            _ => self.hang_up(is_permanent(error.code)),
         }
     }
 
-    pub(super) fn tick_line(&mut self) {
+    pub(super) fn check_link_deadlines(&mut self) {
         let now = self.now.monotonic;
         let overdue = |session: &Session, asked_at: Timestamp| asked_at + session.delivery_deadline() <= now;
         match &mut self.connection.link {
@@ -309,8 +308,8 @@ impl AnyInstance {
         }
     }
 
-    pub(super) fn begin_to_leave(&mut self) {
-        if std::mem::replace(&mut self.is_leaving, true) || self.is_of_0_6 {
+    pub(super) fn begin_shutdown(&mut self) {
+        if std::mem::replace(&mut self.is_leaving, true) || self.behaves_as_0_6 {
             return self.shut_down();
         }
         if !self.connection.is_up() {
@@ -318,10 +317,10 @@ impl AnyInstance {
         }
     }
 
-    pub(super) fn leave_if_done(&mut self) {
-        if self.is_leaving && self.requests_from_outside() == 0 {
+    pub(super) fn shut_down_if_drained(&mut self) {
+        if self.is_leaving && self.external_request_count() == 0 {
             self.shut_down();
-            self.work();
+            self.run_ready_work();
         }
     }
 
@@ -342,8 +341,8 @@ impl AnyInstance {
     }
 }
 
-/// Whether coming back soon is pointless: somebody must change something first.
-pub(crate) fn is_lasting(code: ErrorCode) -> bool {
+/// Whether reconnecting soon is pointless, because somebody must change something first.
+pub(crate) fn is_permanent(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::TypesDiffer

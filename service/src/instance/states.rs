@@ -1,7 +1,7 @@
-//! The states of keys in memory: a bounded cache of folds over the log.
+//! A bounded in-memory cache of the states of keys, each folded from the key's events.
 //!
-//! An entry's `version` counts every event of its key, also those of types that the service does not take; `folded` is
-//! the last one that went into the state. Nothing here knows how an event came, nor asks for one.
+//! An entry's `version` counts every event of its key, including types that the service does not consume. `folded` is the
+//! last event that was applied to the state. This module neither fetches events nor knows how they arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::form::{UNREADABLE_MAX, Unreadable};
 
-/// A moment of an instance's life: of two in the same microsecond, the input's number tells which was first.
+/// A point in an instance's run. The number of the input orders two moments within the same microsecond.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Moment {
     pub(super) input: u64,
@@ -25,27 +25,27 @@ pub(super) struct Moment {
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) state: Box<dyn AnyState>,
-    /// Everything of the key up to here is in the state or passed over.
+    /// Every event of the key up to this version was applied or skipped.
     pub(super) version: Version,
     /// The last event that went into the state.
     pub(super) folded: Version,
-    /// The events that it lacks, because no form reads them, or because `apply` panics.
+    /// The events that the state lacks, because no known form of their type can decode them, or because `apply` panics.
     pub(super) unreadable: Vec<Unreadable>,
     /// The events at which `apply` has panicked. They are left out when the state is folded again.
     panicked: Vec<Unreadable>,
-    /// When the question was asked whose answer last showed the key's head; none if none ever did.
+    /// When the last read that showed the key's head was sent to the bus. `None` if there was no such read.
     pub(super) compared: Option<Moment>,
-    /// Where the log ended when the head was last reported: what is known of it beyond the folded events rests on that.
+    /// The end of the log when the head was last reported. Versions beyond the folded events are valid only with that log.
     reported_at: Position,
     /// The head that was reported then.
-    reported: Version,
-    /// What the handler of its open delivery has asked for.
+    reported_head: Version,
+    /// The page of events that the handler of the key's open delivery has asked for.
     pub(super) page: Option<Box<KeyPage>>,
-    used: u64,
+    last_use: u64,
 }
 
 impl Entry {
-    fn empty(new_state: NewState, used: u64) -> Self {
+    fn empty(new_state: NewState, last_use: u64) -> Self {
         Self {
             state: new_state(),
             version: Version::ZERO,
@@ -54,17 +54,17 @@ impl Entry {
             panicked: Vec::new(),
             compared: None,
             reported_at: Position::ZERO,
-            reported: Version::ZERO,
+            reported_head: Version::ZERO,
             page: None,
-            used,
+            last_use,
         }
     }
 
     /// Drops a state that a panic may have left half changed.
-    fn begin_again_without(&mut self, event: Unreadable, new_state: NewState) {
+    fn reset_after_panic(&mut self, event: Unreadable, new_state: NewState) {
         let mut panicked = std::mem::take(&mut self.panicked);
         panicked.push(event);
-        *self = Self { panicked, ..Self::empty(new_state, self.used) };
+        *self = Self { panicked, ..Self::empty(new_state, self.last_use) };
     }
 }
 
@@ -73,14 +73,14 @@ impl Entry {
 pub(super) struct States {
     new_state: NewState,
     entries: BTreeMap<Key, Entry>,
-    /// Least recently used first.
-    order: BTreeMap<u64, Key>,
-    uses: u64,
+    /// The keys by `last_use`, least recently used first.
+    lru_order: BTreeMap<u64, Key>,
+    use_count: u64,
 }
 
 impl States {
     pub(super) fn new(new_state: NewState) -> Self {
-        Self { new_state, entries: BTreeMap::new(), order: BTreeMap::new(), uses: 0 }
+        Self { new_state, entries: BTreeMap::new(), lru_order: BTreeMap::new(), use_count: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -95,15 +95,15 @@ impl States {
         self.entries.get(key).map(|entry| entry.version)
     }
 
-    /// Where the log ended when the bus told the version that this state has; none if it came another way.
+    /// Returns the end of the log at the time when the bus reported this state's version. `None` if it was not reported.
     pub(super) fn head_reported_at(&self, key: &Key) -> Option<Position> {
         self.get(key)
-            .filter(|entry| entry.compared.is_some() && entry.reported == entry.version)
+            .filter(|entry| entry.compared.is_some() && entry.reported_head == entry.version)
             .map(|entry| entry.reported_at)
     }
 
-    /// Whether the bus has told the versions of all these states when the log ended at the same position.
-    pub(super) fn are_of_one_position<'a>(&self, keys: impl Iterator<Item = &'a Key>) -> bool {
+    /// Whether the bus reported the versions of all these states at the same end of the log.
+    pub(super) fn share_reported_position<'a>(&self, keys: impl Iterator<Item = &'a Key>) -> bool {
         let positions: BTreeSet<Option<Position>> = keys.map(|key| self.head_reported_at(key)).collect();
         positions.len() == 1 && !positions.contains(&None)
     }
@@ -115,19 +115,19 @@ impl States {
     /// Marks a state as the most recently used.
     pub(super) fn touch(&mut self, key: &Key) {
         if let Some(entry) = self.entries.get_mut(key)
-            && entry.used < self.uses
+            && entry.last_use < self.use_count
         {
-            self.order.remove(&entry.used);
-            self.uses += 1;
-            entry.used = self.uses;
-            self.order.insert(self.uses, key.clone());
+            self.lru_order.remove(&entry.last_use);
+            self.use_count += 1;
+            entry.last_use = self.use_count;
+            self.lru_order.insert(self.use_count, key.clone());
         }
     }
 
-    /// The key's entry; a fresh one if there is none.
-    pub(super) fn ensure(&mut self, key: &Key) -> &mut Entry {
-        let uses = &mut self.uses;
-        let order = &mut self.order;
+    /// Returns the key's entry, and creates an empty one if there is none.
+    pub(super) fn get_or_create(&mut self, key: &Key) -> &mut Entry {
+        let uses = &mut self.use_count;
+        let order = &mut self.lru_order;
         self.entries.entry(key.clone()).or_insert_with(|| {
             *uses += 1;
             order.insert(*uses, key.clone());
@@ -142,9 +142,9 @@ impl States {
     }
 
     /// Puts an entry back that was copied earlier.
-    pub(super) fn put(&mut self, key: &Key, copy: Entry) {
-        let entry = self.ensure(key);
-        *entry = Entry { used: entry.used, ..copy };
+    pub(super) fn restore(&mut self, key: &Key, copy: Entry) {
+        let entry = self.get_or_create(key);
+        *entry = Entry { last_use: entry.last_use, ..copy };
     }
 
     /// Folds one event into its key's state; returns the version that was folded before it, or none after a panic.
@@ -155,16 +155,15 @@ impl States {
         formed: Result<&Event, &Unreadable>,
         panics: Panics,
     ) -> Option<Version> {
-        let entry = self.ensure(&event.key);
+        let entry = self.get_or_create(&event.key);
         assert!(event.version > entry.version, "an event goes into a state once: {} {}", event.key, event.version);
         let panicked = entry.panicked.iter().find(|panicked| panicked.position == Some(event.position));
         match panicked.map_or(formed, Err) {
             // Nothing can read this state any more, and each further panic would cost a fold of the whole key.
             Ok(_) if !entry.panicked.is_empty() && entry.unreadable.len() > UNREADABLE_MAX => {}
             Ok(formed) => {
-                if let Err(panic) = panics.around(|| service.apply(&event.key, &mut *entry.state, formed)) {
-                    entry
-                        .begin_again_without(Unreadable::by_panic(&service.name(), event, &panic), service.new_state());
+                if let Err(panic) = panics.guard(|| service.apply(&event.key, &mut *entry.state, formed)) {
+                    entry.reset_after_panic(Unreadable::by_panic(&service.name(), event, &panic), service.new_state());
                     return None;
                 }
             }
@@ -174,21 +173,21 @@ impl States {
         Some(std::mem::replace(&mut entry.folded, event.version))
     }
 
-    /// The state is known to hold everything up to `head`, whose last events may be of other types.
+    /// Records that the state is complete up to `head`. The key's last events may be of types that are not applied.
     pub(super) fn advance(&mut self, key: &Key, head: Version) {
-        let entry = self.ensure(key);
+        let entry = self.get_or_create(key);
         entry.version = entry.version.max(head);
     }
 
-    /// The key's head was read when the log ended at `position`, by a question that was asked at `moment`.
-    pub(super) fn compared(&mut self, key: &Key, head: Version, position: Position, moment: Moment) {
+    /// Records that a read, sent at `moment`, showed the key's `head` when the log ended at `position`.
+    pub(super) fn record_head(&mut self, key: &Key, head: Version, position: Position, moment: Moment) {
         self.advance(key, head);
-        let entry = self.ensure(key);
-        (entry.compared, entry.reported_at, entry.reported) = (Some(moment), position, head);
+        let entry = self.get_or_create(key);
+        (entry.compared, entry.reported_at, entry.reported_head) = (Some(moment), position, head);
     }
 
-    /// Forgets which heads were told when the log went beyond `position`. What was folded stays.
-    pub(super) fn take_back(&mut self, position: Position) {
+    /// Forgets the heads that were reported when the log had grown beyond `position`. What was folded stays.
+    pub(super) fn forget_heads_after(&mut self, position: Position) {
         for entry in self.entries.values_mut().filter(|entry| entry.reported_at > position) {
             (entry.version, entry.compared, entry.reported_at) = (entry.folded, None, Position::ZERO);
         }
@@ -196,23 +195,23 @@ impl States {
 
     /// Returns whether there was such a state.
     pub(super) fn remove(&mut self, key: &Key) -> bool {
-        self.entries.remove(key).and_then(|entry| self.order.remove(&entry.used)).is_some()
+        self.entries.remove(key).and_then(|entry| self.lru_order.remove(&entry.last_use)).is_some()
     }
 
     /// Drops the least recently used states that nobody needs until `states_max` are left; returns their keys.
-    pub(super) fn shrink(&mut self, states_max: usize, needed: &BTreeSet<Key>) -> Vec<Key> {
+    pub(super) fn evict(&mut self, states_max: usize, needed: &BTreeSet<Key>) -> Vec<Key> {
         let surplus = self.entries.len().saturating_sub(states_max);
-        let chosen: Vec<(u64, Key)> = self
-            .order
+        let evicted: Vec<(u64, Key)> = self
+            .lru_order
             .iter()
             .filter(|(_, key)| !needed.contains(*key))
             .take(surplus)
             .map(|(used, key)| (*used, key.clone()))
             .collect();
-        chosen
+        evicted
             .into_iter()
             .map(|(used, key)| {
-                self.order.remove(&used);
+                self.lru_order.remove(&used);
                 self.entries.remove(&key);
                 key
             })
@@ -220,10 +219,10 @@ impl States {
     }
 
     pub(super) fn check_invariants(&self) {
-        assert_eq!(self.order.len(), self.entries.len(), "every state has one place in the order of use");
+        assert_eq!(self.lru_order.len(), self.entries.len(), "every state has one place in the order of use");
         for (key, entry) in &self.entries {
             assert!(entry.folded <= entry.version, "{key}: folded up to {} of {}", entry.folded, entry.version);
-            assert_eq!(self.order.get(&entry.used), Some(key), "{key} stands in the order of use");
+            assert_eq!(self.lru_order.get(&entry.last_use), Some(key), "{key} stands in the order of use");
         }
     }
 }

@@ -1,20 +1,20 @@
-//! Whether the ticks of a timer get their work done, and when the bus is told that they do not.
+//! Tracks whether the ticks of a timer succeed, and decides when a failure is reported to the bus.
 
 use std::time::Duration;
 
 use dacapo_core::{Timestamp, tick::Cause};
 
-/// A tick that has started again so often counts as failing, although it goes on.
+/// A tick that has restarted this many times counts as failing, although it continues.
 const RESTARTS_MAX: u32 = 8;
 
-/// Each report stays in the log, and a timer may fail a hundred times a second.
+/// The minimum time between reports. Each one stays in the log, and a timer may fail a hundred times a second.
 const REPORT_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct TickHealth {
-    /// It lasts until a tick succeeds.
+    /// The latest failure. It is cleared when a tick succeeds.
     pub(super) failure: Option<Cause>,
-    /// Since the last tick that succeeded, in whichever intervals.
+    /// The number of restarts since the last successful tick, across intervals.
     restarts: u32,
     /// The bus has not answered a report of the latest failure.
     pub(super) is_unreported: bool,
@@ -22,15 +22,15 @@ pub(super) struct TickHealth {
 }
 
 impl TickHealth {
-    pub(super) fn succeeded(&mut self) {
+    pub(super) fn record_success(&mut self) {
         *self = Self { reported_at: self.reported_at, ..Self::default() };
     }
 
-    pub(super) fn failed(&mut self, cause: Cause) {
+    pub(super) fn record_failure(&mut self, cause: Cause) {
         (self.failure, self.is_unreported) = (Some(cause), true);
     }
 
-    pub(super) fn started_again(&mut self, timer: &str, cause: Cause) {
+    pub(super) fn record_restart(&mut self, timer: &str, cause: Cause) {
         self.restarts = self.restarts.saturating_add(1);
         if self.restarts == RESTARTS_MAX {
             tracing::warn!(
@@ -39,12 +39,12 @@ impl TickHealth {
             );
         }
         if self.restarts >= RESTARTS_MAX {
-            // A tick that conflicts until its time is over has not failed in another way.
-            self.failed(if self.failure == Some(Cause::Conflicts) { Cause::Conflicts } else { cause });
+            // A tick that conflicts until its time is over still counts as a conflict.
+            self.record_failure(if self.failure == Some(Cause::Conflicts) { Cause::Conflicts } else { cause });
         }
     }
 
-    /// The failure that is to be reported now.
+    /// Returns the failure that is to be reported now, if any.
     pub(super) fn take_report(&mut self, now: Timestamp) -> Option<Cause> {
         if !self.is_unreported || self.reported_at.is_some_and(|at| now < at + REPORT_EVERY) {
             return None;

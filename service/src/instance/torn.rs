@@ -1,8 +1,8 @@
-//! A run that reads several states may have seen them at different times: one before a commit, and one after it.
+//! Guards against *torn reads*: a run that reads several states may see one before a commit, and another after it.
 //!
-//! * A run that commits is judged by the bus, through its guards. A failure commits nothing, and neither does a GET.
-//! * So such a run counts only when the bus has confirmed all those states after it. Then they were all current at once.
-//! * If one has changed, the run is made again. After a few such rounds it counts as it is, or a busy key would hold it up for ever.
+//! * The bus checks a run that commits, through its guards. But a failure commits nothing, and neither does a GET.
+//! * Such a run counts only once the bus has confirmed all its states afterwards. Then they were all current at once.
+//! * If a state has changed, the run is repeated. After a few rounds it counts as it is, or a busy key would block it for ever.
 //! * A response needs no confirmation if the bus has read all its states at one position of the log.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,20 +11,20 @@ use dacapo_core::{Key, Version};
 
 use super::states::States;
 
-/// How often the failure or the response of one request or delivery is doubted.
+/// The failure or response of one request or delivery waits for confirmation at most this many times.
 const ROUNDS_MAX: u32 = 4;
 
-/// What the last doubted run of a request or a delivery has read.
+/// The versions read by the last unconfirmed run of a request or a delivery.
 #[derive(Debug, Clone, Default)]
 pub(super) struct LastReads {
     versions: BTreeMap<Key, Version>,
-    /// The input at which it first ran on these.
+    /// The number of the input at which the handler first ran on these versions.
     since_input: u64,
     rounds: u32,
 }
 
 impl LastReads {
-    /// Takes a failure at this input. Returns the keys that the bus has yet to confirm.
+    /// Records that a run on `versions` failed at `input`. Returns the keys that the bus has yet to confirm.
     pub(super) fn unconfirmed(
         &mut self,
         versions: BTreeMap<Key, Version>,
@@ -37,27 +37,27 @@ impl LastReads {
         if self.versions.len() < 2 || self.rounds > ROUNDS_MAX {
             return BTreeSet::new();
         }
-        self.awaited(states)
+        self.awaited_keys(states)
     }
 
-    /// Takes a run that has a response at this input. Returns the keys that the bus has yet to confirm.
+    /// Records that a run on `versions` produced a response at `input`. Returns the keys that the bus has yet to confirm.
     pub(super) fn unconfirmed_for_response(
         &mut self,
         versions: BTreeMap<Key, Version>,
         input: u64,
         states: &States,
     ) -> BTreeSet<Key> {
-        if versions.len() < 2 || states.are_of_one_position(versions.keys()) {
+        if versions.len() < 2 || states.share_reported_position(versions.keys()) {
             return BTreeSet::new();
         }
         // Each state that arrives makes the route run again, so one round would otherwise count once for each changed key.
-        let mut awaited = self.awaited(states);
+        let mut awaited = self.awaited_keys(states);
         awaited.retain(|key| versions.contains_key(key));
         if awaited.is_empty() { self.unconfirmed(versions, input, states) } else { awaited }
     }
 
     /// The keys that the bus was not asked about since the run.
-    fn awaited(&self, states: &States) -> BTreeSet<Key> {
+    fn awaited_keys(&self, states: &States) -> BTreeSet<Key> {
         let compared_at = |key: &Key| Some(states.get(key)?.compared?.input);
         self.versions.keys().filter(|key| compared_at(key) < Some(self.since_input)).cloned().collect()
     }

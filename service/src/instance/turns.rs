@@ -1,10 +1,10 @@
-//! Taking turns on a key that many handlers and routes write, such as a shelf or a counter.
+//! Lets handlers and routes take turns on a key that many of them write, such as a stock level or a counter.
 //!
-//! Of all batches that expect one version of a key, the bus takes one. So a run that demands the version of a key which
-//! this instance is writing is not sent. It waits in `queues`, and is made again in its turn. A run that demands no
-//! version of such a key does not wait. Turns only save work: it is the bus that judges versions.
+//! Of all batches that expect the same version of a key, the bus accepts one. So if a run expects a version of a key that
+//! this instance is already writing, its batch is not sent. It waits in `queues`, and runs again in its turn. A run that
+//! expects no version of such a key does not wait. Turns only save work: the bus still checks the versions.
 //!
-//! The instance that wrote last learns of it first, and would win for as long as it has work. So it pauses for the others.
+//! The instance that wrote last learns the result first, and would keep winning while it has work. So it pauses for the others.
 
 use std::collections::BTreeSet;
 
@@ -19,16 +19,16 @@ use super::{
 use crate::service::Interrupt;
 
 impl AnyInstance {
-    /// Whether it is known beforehand that a run would be void. If so, the waiter is woken later.
-    pub(super) fn waits_to_run(&mut self, waiter: Waiter) -> bool {
-        // Events that were listed for a run would grow old while it waits, so it is made, and drops them.
+    /// Whether it is known in advance that a run would be discarded. If so, the waiter is woken later.
+    pub(super) fn must_wait_to_run(&mut self, waiter: Waiter) -> bool {
+        // Events that were fetched for a run's query would become stale while it waits. So that run goes ahead, and drops them.
         if !self.queries.has_answers() {
-            self.guess_place(waiter);
-            if self.queues.sleeps(waiter) {
+            self.enqueue_by_guess(waiter);
+            if self.queues.sleep_if_blocked(waiter) {
                 return true;
             }
         }
-        // The turn before it must have reached the states and the view.
+        // The writes of the previous turn must have reached the states and the view.
         let mut viewed_at = None;
         for key in self.queues.place(waiter).into_iter().flat_map(|place| place.claims.keys()) {
             let Some(queue) = self.queues.get(key) else { continue };
@@ -41,14 +41,14 @@ impl AnyInstance {
         viewed_at.is_some_and(|position| !self.view_suffices(waiter, position))
     }
 
-    /// A run ends its waiter's turn, unless it lacks only a read. Anything else may depend on those behind it.
+    /// Ends the waiter's turn after a run, unless the run only lacks a read. Any other wait may depend on the waiters behind it.
     pub(super) fn end_turn(&mut self, waiter: Waiter, interrupt: Option<&Interrupt>) {
         if !matches!(interrupt, Some(Interrupt::Missing(_) | Interrupt::Unread(_))) {
             self.queues.leave(waiter);
         }
     }
 
-    /// Whether this run is void, and made again when it is its turn. Only one that `is_to_be_sent` demands what it read.
+    /// Whether this run is discarded, to be repeated in its turn. Only a run that `is_to_be_sent` claims the keys that it read.
     pub(super) fn waits_its_turn(&mut self, waiter: Waiter, ran: &HandlerRun, is_to_be_sent: bool) -> bool {
         if ran.turns.is_empty() && ran.reads.keys().all(|key| self.queues.get(key).is_none()) {
             return false;
@@ -63,16 +63,16 @@ impl AnyInstance {
         if !is_view_behind && !self.queues.blocks(ticket, &claims) {
             return false;
         }
-        self.requests.note_wait(waiter);
+        self.requests.record_wait(waiter);
         self.queries.forget(ran.listed.keys());
         self.queues.enter(ticket, claims, ran.viewed_values || !ran.turns.is_empty());
-        if !self.queues.sleeps(waiter) {
-            self.view_moves(waiter);
+        if !self.queues.sleep_if_blocked(waiter) {
+            self.await_view_advance(waiter);
         }
         true
     }
 
-    /// Who runs next.
+    /// Returns the request or delivery that runs next.
     pub(super) fn next_to_run(&mut self) -> Option<Waiter> {
         for waiter in self.deliveries.released.drain(..).chain(self.requests.released.drain(..)) {
             self.queues.release(waiter);
@@ -85,31 +85,31 @@ impl AnyInstance {
         self.queues.check_invariants(|waiter| self.work_of(waiter).is_some());
     }
 
-    /// A run that was interrupted has told what it reads, but not what it writes. If the same handler is writing one of
-    /// those keys, this one is taken to do so too, which saves the run that would find it out.
-    fn guess_place(&mut self, waiter: Waiter) {
+    /// Queues a waiter on a guess. An interrupted run has shown what it reads, but not what it writes. If the same handler is
+    /// already writing one of those keys, this run is assumed to write it too, which saves the run that would find that out.
+    fn enqueue_by_guess(&mut self, waiter: Waiter) {
         let Some((ticket, handler, needs)) = self.work_of(waiter) else { return };
         let is_written = |key: &&Key| self.queues.get(key).is_some_and(|it| it.handler.as_ref() == Some(&handler));
         let claims: Claims = needs.iter().filter(is_written).map(|key| (key.clone(), Claim::Writes)).collect();
         if self.queues.blocks(ticket, &claims) && self.queues.place(waiter).is_none() {
-            self.requests.note_wait(waiter);
+            self.requests.record_wait(waiter);
             self.queues.enter(ticket, claims, false);
         }
     }
 
-    /// When an open delivery or request came, what it runs, and which states it has needed.
+    /// Returns the ticket (order of arrival) of an open delivery or request, its handler, and the keys that it has needed.
     pub(super) fn work_of(&self, waiter: Waiter) -> Option<(Ticket, Handler, &BTreeSet<Key>)> {
         match waiter {
             Waiter::Request(id) => self.requests.work_of(id),
             Waiter::Delivery(position) => {
                 let open = self.deliveries.get(position)?;
-                Some(((open.came.input, waiter), Handler::Event(open.event.event_type.clone()), &open.needs))
+                Some(((open.arrived.input, waiter), Handler::Event(open.event.event_type.clone()), &open.needs))
             }
         }
     }
 }
 
-/// What the host of scripts needs beyond other services.
+/// The methods that only the host of Lua scripts needs.
 #[cfg(feature = "lua")]
 mod of_scripts {
     use dacapo_core::{Key, Version};
@@ -117,33 +117,33 @@ mod of_scripts {
     use crate::service::{Context, Interrupt};
 
     impl<State: Default> Context<'_, State> {
-        /// The version of a key whose events the view has `followed` so far. Waits if a later one is known.
-        pub(crate) fn followed(&mut self, key: &Key, followed: Version) -> Result<Version, Interrupt> {
+        /// Returns the version of a key whose events the view has seen up to `followed`. Waits if a later version is known.
+        pub(crate) fn followed_version(&mut self, key: &Key, followed: Version) -> Result<Version, Interrupt> {
             self.viewing();
             let (known, _) = self.version(key)?;
-            // An event of a type that the view does not take is passed without being followed.
+            // The view skips events of types that it does not consume, so `followed` does not count them.
             if known > followed && self.states.head_reported_at(key).is_none_or(|at| at > self.view.position) {
                 return Err(Interrupt::Behind);
             }
             Ok(known.max(followed))
         }
 
-        /// The version of a key for a run that writes it: the run counts only when it is its turn.
-        pub(crate) fn in_turn(&mut self, key: &Key, followed: Version) -> Result<Version, Interrupt> {
+        /// Returns the version of a key for a run that writes it. The run counts only when it is its turn.
+        pub(crate) fn version_in_turn(&mut self, key: &Key, followed: Version) -> Result<Version, Interrupt> {
             self.state(key)?;
-            let version = self.followed(key, followed);
+            let version = self.followed_version(key, followed);
             self.ran.turns.insert(key.clone(), version.clone().ok());
             version.inspect(|version| _ = self.ran.reads.insert(key.clone(), *version))
         }
 
-        /// Whether states are those of a recorded moment, and must not be brought up to date.
-        pub(crate) fn is_of_the_past(&self) -> bool {
-            self.view.is_of_the_past
+        /// Whether the states belong to a recorded moment, and must not be brought up to date.
+        pub(crate) fn is_historical(&self) -> bool {
+            self.view.is_historical
         }
 
-        /// What this route emits is published also beside a status of 400 or more.
-        pub(crate) fn despite_the_status(&mut self) {
-            self.ran.despite_the_status = true;
+        /// Publishes what this route emits even if its status is 400 or more.
+        pub(crate) fn publish_despite_status(&mut self) {
+            self.ran.emits_on_refusal = true;
         }
     }
 }

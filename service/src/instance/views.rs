@@ -1,7 +1,7 @@
-//! The view: source key → contribution, gathered under other keys, fed by following the log outside the lanes.
+//! Maintains the view: each *source key* contributes one value, which is gathered under another key.
 //!
-//! Every instance feeds its own. A view is an index over all source keys and has no limit but their number; what a
-//! service contributes should be small. Views carry no guard: what must hold is decided on states.
+//! Every instance feeds its own view, by following the log outside the lanes. A view holds a value for every source key,
+//! without limit, so contributions should be small. Views have no guards: what must hold is decided on states.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,36 +19,37 @@ use dacapo_core::{
 use super::{AnyInstance, CatchingUp, Purpose, Waiter, refolding::Refolding};
 use crate::form::Unreadable;
 
-/// Pages that the bus may send ahead: one is worked on while others are under way.
+/// The bus may send this many pages ahead, so that one is processed while others are in transit.
 pub(super) const PAGES_AHEAD: u32 = 4;
 
-/// How often somebody who waits for a position asks how far the log is: a bus need not send pages without events, and
-/// what is waited for may be an event of another type.
+/// How often the bus is *probed* for the end of the log while a handler waits for a position. A bus need not send pages
+/// without events, and the awaited position may hold an event of another type.
 const PROBE_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct View {
+    /// The contributions, by the key that they are gathered under, and then by source key.
     gathered: BTreeMap<Key, BTreeMap<Key, String>>,
     /// Under which key each source key is gathered.
-    placed: BTreeMap<Key, Key>,
-    /// The events that it lacks, by where their key was gathered then. Of a new key nobody knows where it belongs.
+    gather_keys: BTreeMap<Key, Key>,
+    /// The events that the view lacks, by the key that their source key was then gathered under (`None` for a new source key).
     unreadable: BTreeMap<Option<Key>, Vec<Unreadable>>,
-    /// It is made from a recorded log, beside states that may be older on purpose.
-    pub(super) is_of_the_past: bool,
+    /// The view is built from a recorded log, beside states that may be older on purpose.
+    pub(super) is_historical: bool,
     /// Everything up to here is in the view.
     pub(super) position: Position,
-    /// The view has met the present at least once in this life.
-    pub(super) met_present: bool,
-    /// It replaces a view of the same log that had met the present.
+    /// The view has reached the end of the log at least once in this incarnation.
+    pub(super) has_caught_up: bool,
+    /// The view replaces one of the same log that had caught up.
     is_repeat: bool,
-    /// The probe that is under way, and the input at which it was asked.
+    /// The probe in flight: its request number, and the input at which it was sent.
     probe: Option<(u64, u64)>,
-    /// When the next probe is due, while somebody waits.
+    /// When the next probe is due, while there are waiters.
     probe_at: Option<Timestamp>,
-    /// Who waits for which position.
+    /// The waiters, each with the position that it waits for.
     waiters: BTreeSet<(Position, Waiter)>,
-    /// Pages whose credit has not been given back.
-    taken: u32,
+    /// The number of pages whose credit has not been returned.
+    credit_owed: u32,
     pub(super) refolding: Refolding,
 }
 
@@ -58,41 +59,41 @@ impl View {
         sources.into_iter().flatten().map(|(source, value)| (source.clone(), value.clone())).collect()
     }
 
-    pub(super) fn lacking_under(&self, gather: &Key) -> impl Iterator<Item = &Unreadable> {
-        [None, Some(gather.clone())].into_iter().filter_map(|place| self.unreadable.get(&place)).flatten()
+    pub(super) fn unreadable_under(&self, gather: &Key) -> impl Iterator<Item = &Unreadable> {
+        [None, Some(gather.clone())].into_iter().filter_map(|under| self.unreadable.get(&under)).flatten()
     }
 
-    pub(super) fn place(&mut self, source: &Key, gather: Key, value: String) {
-        if self.placed.get(source) != Some(&gather) {
+    pub(super) fn insert(&mut self, source: &Key, gather: Key, value: String) {
+        if self.gather_keys.get(source) != Some(&gather) {
             self.remove(source);
-            self.placed.insert(source.clone(), gather.clone());
+            self.gather_keys.insert(source.clone(), gather.clone());
         }
         self.gathered.entry(gather).or_default().insert(source.clone(), value);
     }
 
     pub(super) fn remove(&mut self, source: &Key) {
-        if let Some(former) = self.placed.remove(source)
-            && let Some(sources) = self.gathered.get_mut(&former)
+        if let Some(previous) = self.gather_keys.remove(source)
+            && let Some(sources) = self.gathered.get_mut(&previous)
         {
             sources.remove(source);
             if sources.is_empty() {
-                self.gathered.remove(&former);
+                self.gathered.remove(&previous);
             }
         }
     }
 
-    /// Whether it lacks no event.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Whether the view lacks no event.
+    pub(super) fn is_complete(&self) -> bool {
         self.unreadable.is_empty()
     }
 
     fn is_usable(&self) -> bool {
-        self.met_present && !self.refolding.is_under_way()
+        self.has_caught_up && !self.refolding.is_in_progress()
     }
 
     fn leave_out(&mut self, event: Unreadable) {
-        let place = self.placed.get(&event.key).cloned();
-        event.add_to(self.unreadable.entry(place).or_default());
+        let gather = self.gather_keys.get(&event.key).cloned();
+        event.add_to(self.unreadable.entry(gather).or_default());
     }
 
     pub(super) fn lose_session(&mut self) {
@@ -100,7 +101,7 @@ impl View {
         self.waiters.retain(|(_, waiter)| matches!(waiter, Waiter::Request(_)));
     }
 
-    pub(super) fn due(&self) -> Option<Timestamp> {
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         self.probe_at
     }
 
@@ -110,14 +111,14 @@ impl View {
 
     pub(super) fn check_invariants(&self) {
         let sources: usize = self.gathered.values().map(BTreeMap::len).sum();
-        assert_eq!(sources, self.placed.len(), "every source key contributes under one key");
+        assert_eq!(sources, self.gather_keys.len(), "every source key contributes under one key");
     }
 }
 
 impl AnyInstance {
-    /// None once the view has reached the end of the log.
+    /// Returns how far the view has caught up, or `None` once it has reached the end of the log.
     pub(super) fn view_progress(&self) -> Option<CatchingUp> {
-        if self.view_types.is_empty() || self.view.met_present {
+        if self.view_types.is_empty() || self.view.has_caught_up {
             return None;
         }
         let position = self.view.position;
@@ -125,19 +126,19 @@ impl AnyInstance {
         Some(CatchingUp { position, end, is_repeat: self.view.is_repeat })
     }
 
-    /// Opens the stream, after what was seen last.
+    /// Opens the view's stream, starting after the last position seen.
     pub(super) fn follow_view(&mut self) {
-        if self.view.refolding.is_under_way() {
+        if self.view.refolding.is_in_progress() {
             self.begin_refolding();
         } else if !self.view_types.is_empty() {
-            self.ask_for_view(Purpose::View);
+            self.request_view_pages(Purpose::View);
         }
     }
 
-    /// Empties the view after a forgetting, and follows the log again. Whoever waits goes on waiting.
-    pub(super) fn forget_view(&mut self) {
+    /// Empties the view after a forgetting, and follows the log again. The waiters keep waiting.
+    pub(super) fn rebuild_view(&mut self) {
         self.service.values_forgotten();
-        let is_repeat = self.view.is_repeat || self.view.met_present;
+        let is_repeat = self.view.is_repeat || self.view.has_caught_up;
         let View { waiters, probe_at, .. } = std::mem::take(&mut self.view);
         self.view = View { position: self.service.followed(), is_repeat, waiters, probe_at, ..View::default() };
         self.stop_following();
@@ -158,30 +159,30 @@ impl AnyInstance {
         }
     }
 
-    fn ask_for_view(&mut self, purpose: Purpose) -> u64 {
+    fn request_view_pages(&mut self, purpose: Purpose) -> u64 {
         let follow = purpose == Purpose::View;
         let request = self.questions.ask(purpose, self.now.monotonic);
         let (after, types) = (self.view.position, self.view_types.clone());
         if follow {
-            self.view.taken = 0;
+            self.view.credit_owed = 0;
         }
         self.send(Rebuild { request, after, types, follow, credit: PAGES_AHEAD });
         request
     }
 
-    /// A page of the stream or of a probe. Each of them is without gap from where it began, so whichever is ahead has
-    /// brought everything before it: the rest of the other is known by its positions.
-    pub(super) fn view_page(&mut self, request: u64, page: &Events) {
+    /// Handles a page of the stream or of a probe. Neither has gaps, so whichever is ahead has delivered all earlier events.
+    /// The other one's duplicates are recognised by their positions.
+    pub(super) fn on_view_page(&mut self, request: u64, page: &Events) {
         for event in &page.events {
             if event.position > self.view.position {
                 self.view.position = event.position;
-                self.queues.followed(event);
+                self.queues.on_followed(event);
                 self.contribute(event);
                 self.apply_followed(event);
             }
         }
-        self.give_credit(request);
-        self.view_reached(page.position);
+        self.return_credit(request);
+        self.advance_view(page.position);
     }
 
     fn apply_followed(&mut self, event: &Event) {
@@ -193,23 +194,23 @@ impl AnyInstance {
         }
     }
 
-    /// Gives a page's credit back. A followed log comes commit by commit, for as long as the session lasts: there the
-    /// credit of several pages goes back at once, while the bus still has enough to go on.
-    fn give_credit(&mut self, request: u64) {
+    /// Returns a page's credit to the bus. The stream arrives commit by commit for the whole session, so it returns the credit
+    /// of several pages at once, while the bus still has enough to continue.
+    fn return_credit(&mut self, request: u64) {
         let mut credit = 1;
         if self.questions.purpose(request) == Some(&Purpose::View) {
-            self.view.taken += 1;
-            if self.view.taken < PAGES_AHEAD / 2 {
+            self.view.credit_owed += 1;
+            if self.view.credit_owed < PAGES_AHEAD / 2 {
                 return;
             }
-            credit = std::mem::take(&mut self.view.taken);
+            credit = std::mem::take(&mut self.view.credit_owed);
         }
         self.send(Credit { request: Some(request), credit });
     }
 
     pub(super) fn contribute(&mut self, event: &Event) {
         let stored = event;
-        let event = &*match self.formed(event) {
+        let event = &*match self.convert(event) {
             Ok(formed) => formed,
             Err(unreadable) => {
                 self.service.cannot_follow(event, &unreadable);
@@ -227,13 +228,13 @@ impl AnyInstance {
 
     /// Returns the key under which the event's contribution is gathered, if it makes one.
     pub(super) fn place_in_view(&mut self, event: &Event) -> Option<Key> {
-        let doing = || Doing::of(&self.config.name, "views", event);
-        let made = self.panics.around(|| underway::calling(doing, || self.service.contribute(event)));
-        let contribution = made.unwrap_or_else(|panic| {
+        let activity = || Doing::of(&self.config.name, "views", event);
+        let result = self.panics.guard(|| underway::calling(activity, || self.service.contribute(event)));
+        let contribution = result.unwrap_or_else(|panic| {
             self.view.leave_out(Unreadable::by_panic(&self.name, event, &panic));
             None
         })?;
-        self.view.place(&event.key, contribution.gather.clone(), contribution.value);
+        self.view.insert(&event.key, contribution.gather.clone(), contribution.value);
         Some(contribution.gather)
     }
 
@@ -247,9 +248,9 @@ impl AnyInstance {
         });
     }
 
-    pub(super) fn view_reached(&mut self, position: Position) {
+    pub(super) fn advance_view(&mut self, position: Position) {
         self.view.position = self.view.position.max(position);
-        self.prove(self.view.position);
+        self.renew_witness(self.view.position);
         while self.view.is_usable()
             && let Some((at_least, _)) = self.view.waiters.first()
             && *at_least <= self.view.position
@@ -258,20 +259,20 @@ impl AnyInstance {
         }
     }
 
-    /// The stream, or a probe, has played the past.
-    pub(super) fn view_met_present(&mut self, request: u64, position: Position) {
-        if !std::mem::replace(&mut self.view.met_present, true) {
+    /// Handles the news that the stream or a probe has delivered all events up to the end of the log.
+    pub(super) fn on_view_caught_up(&mut self, request: u64, position: Position) {
+        if !std::mem::replace(&mut self.view.has_caught_up, true) {
             self.service.caught_up(position);
         }
         if let Some((_, input)) = self.view.probe.take_if(|(probe, _)| *probe == request) {
             self.questions.end(request);
             self.refuse_beyond(position, input);
         }
-        self.view_reached(position);
+        self.advance_view(position);
     }
 
-    /// The log ended here when it was asked at this input. A position that somebody was told is in it, so whoever came
-    /// before with a greater one has it from another log.
+    /// Refuses the waiting requests that demand a position beyond `end`, where the log ended at `input`. Any position that a
+    /// client was given is in the log, so a request that arrived earlier with a greater position has it from another log.
     fn refuse_beyond(&mut self, end: Position, input: u64) {
         let waiting = self.view.waiters.iter().filter_map(|(at_least, waiter)| match waiter {
             Waiter::Request(id) if *at_least > end => Some(*id),
@@ -282,7 +283,7 @@ impl AnyInstance {
         }
     }
 
-    /// Whether the view is good for somebody who has read it and wants `at_least`; if not, they are woken later.
+    /// Whether the view is usable and has reached `at_least`. If not, the waiter is woken later.
     pub(super) fn view_suffices(&mut self, waiter: Waiter, at_least: Position) -> bool {
         if self.view_types.is_empty() || (self.view.is_usable() && self.view.position >= at_least) {
             return true;
@@ -292,8 +293,8 @@ impl AnyInstance {
         false
     }
 
-    /// Wakes somebody when the view has gone on, whatever it sees then.
-    pub(super) fn view_moves(&mut self, waiter: Waiter) {
+    /// Wakes the waiter as soon as the view has advanced at all.
+    pub(super) fn await_view_advance(&mut self, waiter: Waiter) {
         self.view.waiters.insert((self.view.position.next(), waiter));
         self.view.probe_at.get_or_insert(self.now.monotonic + PROBE_EVERY);
     }
@@ -307,10 +308,10 @@ impl AnyInstance {
             Waiter::Request(id) => requests.contains(*id),
             Waiter::Delivery(position) => deliveries.get(*position).is_some(),
         });
-        let wanted = !self.view.waiters.is_empty();
-        self.view.probe_at = wanted.then(|| self.now.monotonic + PROBE_EVERY);
-        if wanted && self.view.is_usable() && self.view.probe.is_none() && self.connection.is_up() {
-            self.view.probe = Some((self.ask_for_view(Purpose::Probe), self.input));
+        let has_waiters = !self.view.waiters.is_empty();
+        self.view.probe_at = has_waiters.then(|| self.now.monotonic + PROBE_EVERY);
+        if has_waiters && self.view.is_usable() && self.view.probe.is_none() && self.connection.is_up() {
+            self.view.probe = Some((self.request_view_pages(Purpose::Probe), self.input));
         }
     }
 }

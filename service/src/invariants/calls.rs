@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::forgotten;
 use crate::outside::Effect;
 
-/// A call to an external service, with what the caller was told.
+/// A call to an external service, with the response that the caller received.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Answered {
@@ -33,6 +33,7 @@ pub struct Answered {
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenCall {
+    /// The type of the event that will carry the response.
     pub(super) answer: EventType,
     /// The forgotten fields of its event.
     pub(super) forgotten: Vec<String>,
@@ -44,8 +45,8 @@ pub struct OpenCall {
 }
 
 impl OpenCall {
-    /// Reads an event that asks for a call. Any part of the request may have been forgotten.
-    pub(super) fn asked_by(event: &Event) -> Option<Self> {
+    /// Parses an event that requests a call. Any part of the request may have been forgotten.
+    pub(super) fn from_event(event: &Event) -> Option<Self> {
         event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
         let data: Value = event.data.to().ok()?;
         let request = &data["call"]["request"];
@@ -62,7 +63,7 @@ impl OpenCall {
         })
     }
 
-    pub(super) fn answered_by(self, outcome: &Value) -> Answered {
+    pub(super) fn with_outcome(self, outcome: &Value) -> Answered {
         let Self { to, method, path, idempotency_key, body: sent, .. } = self;
         let status = outcome["status"].as_u64().and_then(|status| status.try_into().ok());
         let effect = Effect::of(status, outcome["in_doubt"] == true);

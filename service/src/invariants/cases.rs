@@ -1,6 +1,6 @@
-//! The cases of a workflow's id, each with its steps in order. Campaigns and real logs count their variants by these paths.
+//! Splits the steps of a workflow's id into cases. Campaigns and real logs count variants by each case's *path* of steps.
 //!
-//! A step belongs to the oldest open case, or else to the last one. Only a beginning of a repeated workflow makes a further case.
+//! A step belongs to the oldest open case, or else to the last one. A further case starts only when a repeating workflow begins.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Entry, Steps};
 
-/// A longer path keeps its first steps and its last one.
+/// The most steps in a path. A longer path keeps its first steps and its last one.
 const STEPS_MAX: usize = 64;
 
 #[doc(hidden)]
@@ -17,7 +17,7 @@ const STEPS_MAX: usize = 64;
 #[non_exhaustive]
 pub struct Path {
     pub steps: Vec<EventType>,
-    /// Steps before the last one are left out.
+    /// Whether some steps before the last one are left out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut: bool,
 }
@@ -35,18 +35,18 @@ pub struct Case {
     pub is_violated: bool,
 }
 
-/// The cases of an id from the one that had the last step, or from the oldest open one.
+/// The cases of an id, starting with the one that had the last step, or with the oldest open one.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Cases {
     list: VecDeque<Case>,
-    /// So many at the end of the list are open.
+    /// The number of open cases. They are at the end of the list.
     open: usize,
     /// The index of the case that had the last step.
     touched: usize,
 }
 
-/// A path that a campaign has reached, as `variants.json` has it.
+/// A path that a campaign has reached, as stored in `variants.json`.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SimulatedPath {
@@ -86,17 +86,17 @@ impl Cases {
         index + self.open >= self.list.len()
     }
 
-    /// Takes an event that `entry` has just taken. Returns the cases that can change no more, and drops them.
+    /// Adds an event that was just applied to `entry`. Removes and returns the cases that can no longer change.
     pub fn take(&mut self, steps: &Steps, entry: &Entry, event: &Event) -> Vec<Case> {
-        // If `by` has objected, the entry has not taken it.
+        // If `by` has objected, the event was not applied to the entry.
         if entry.position != event.position {
             return Vec::new();
         }
         let step = steps.step_of(event);
         let begins_again = steps.repeats && steps.begins.contains(&step) && entry.not_judged.is_none();
         let is_new = begins_again || self.list.is_empty();
-        let kept = if is_new { self.open } else { self.open.max(1) };
-        let ended = self.list.drain(..self.list.len().saturating_sub(kept)).collect();
+        let retained = if is_new { self.open } else { self.open.max(1) };
+        let ended = self.list.drain(..self.list.len().saturating_sub(retained)).collect();
         if is_new {
             self.list.push_back(Case { first: event.position, began: entry.time, ..Case::default() });
         }

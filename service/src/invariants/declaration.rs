@@ -1,4 +1,4 @@
-//! A workflow or an invariant as the evaluator takes it, whichever language it was written in.
+//! A workflow or an invariant in the form that the evaluator uses, whichever language it was written in.
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
@@ -12,16 +12,16 @@ use super::{
     state::Live,
 };
 
-/// Says which ids an event belongs to.
+/// A function that returns the ids which an event belongs to.
 pub(crate) type By = Arc<dyn Fn(&Observed<'_>) -> Result<Vec<String>, Objection> + Send + Sync>;
 
-/// Does so for the events of one enum, and returns none for others.
+/// A `By` for the events of one enum. It returns `None` for other events.
 pub(super) type ByEnum = Arc<dyn Fn(&Observed<'_>) -> Result<Option<Vec<String>>, Objection> + Send + Sync>;
 
-/// Turns the data of an event into today's form.
+/// A function that converts the data of an event into the current form.
 pub(crate) type Form = Arc<dyn Fn(&Observed<'_>, &Value) -> Result<Value, Objection> + Send + Sync>;
 
-/// Says what the functions of a script have read, given the calls that reached its mocks.
+/// A function that reports what a script's functions have read, given the calls that reached its mocks.
 type Audit = Arc<dyn Fn(&[Called]) -> Reading + Send + Sync>;
 
 /// Workflows and invariants together. Each of them converts into this.
@@ -51,7 +51,7 @@ impl Declarations {
         self.list.iter().flat_map(|declaration| &declaration.rules)
     }
 
-    /// What their functions have read so far. Only scripts can tell.
+    /// Returns what the declarations' functions have read so far. Only scripts can report that.
     #[doc(hidden)]
     pub fn reading(&self, calls_of_mocks: &[Called]) -> Reading {
         self.audit.as_ref().map(|audit| audit(calls_of_mocks)).unwrap_or_default()
@@ -78,19 +78,19 @@ pub struct Declaration {
     pub name: String,
     /// Where it was declared, as in `invariants.lua:12`.
     pub line: String,
-    /// The types that it names. It sees no others, but for their [aliases](Self::aliases).
+    /// The event types that it names. It sees no others, except for their [aliases](Self::aliases).
     pub types: BTreeSet<EventType>,
     /// For how long an id of a real log may be unsatisfied.
     pub within: Option<Duration>,
-    /// Only a fold has any. Their types are not among `types`.
+    /// Only a fold has rules. Their types are not among `types`.
     pub rules: Vec<Rule>,
-    /// Without it, the id is the key.
+    /// Finds the ids of an event. Without this function, the id is the event's key.
     pub(crate) by: Option<By>,
     pub(crate) logic: Logic,
     pub(crate) names: Arc<Names>,
-    /// The form of its script, with the types that have one. All declarations of a script share it.
+    /// The script's form function, with the types that have a form. All declarations of a script share it.
     pub(crate) form: Option<(Form, Arc<BTreeSet<EventType>>)>,
-    /// The personal fields that its closures get, and do not use.
+    /// The personal fields that its closures receive but do not use.
     pub(crate) ignored: Vec<String>,
 }
 
@@ -103,7 +103,7 @@ pub(crate) enum Logic {
 /// The functions of an invariant.
 pub(crate) trait Fold: Send + Sync {
     fn start(&self) -> Value;
-    /// What the function has changed before it objects stays changed. If `live` has the state, `state` is older.
+    /// Applies an event. Changes made before an objection stay. If `live` holds the state, `state` is out of date.
     fn step(
         &self,
         state: &mut Value,
@@ -112,7 +112,7 @@ pub(crate) trait Fold: Send + Sync {
         id: &str,
     ) -> Result<(), Objection>;
     fn has_at_rest(&self) -> bool;
-    /// It leaves the state as it was. `time` is that of the id's last event.
+    /// Checks whether an id may stay as it is, without changing the state. `time` is that of the id's last event.
     fn at_rest(&self, state: &mut Value, live: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection>;
 }
 
@@ -127,7 +127,7 @@ impl Declaration {
         if let Logic::Steps(steps) = &self.logic { Some(steps) } else { None }
     }
 
-    /// Which of its types an event counts as, if it takes the event.
+    /// Returns which of its types an event counts as, or `None` if it ignores the event.
     pub fn type_of(&self, event: &Event) -> Option<&EventType> {
         if self.names.is_empty() { self.types.get(&event.event_type) } else { Some(&self.names.find(event)?.name) }
     }
@@ -157,20 +157,20 @@ impl fmt::Debug for Declaration {
     }
 }
 
-/// What the builders of both forms have in common.
+/// What the builders of workflows and of invariants have in common.
 #[derive(Clone)]
-pub(super) struct Heading {
+pub(super) struct Common {
     pub(super) name: String,
     line: String,
     pub(super) within: Option<Duration>,
     by: Option<By>,
-    /// Each has the prefix of its enum. The last one that knows an event decides, and else `by`.
+    /// The id functions of enums, each with its enum's key prefix. The last one that knows an event decides, or else `by`.
     pub(super) by_enum: Vec<(&'static str, ByEnum)>,
     pub(super) ignored: Vec<String>,
     pub(super) rules: Vec<Rule>,
 }
 
-impl Heading {
+impl Common {
     #[track_caller]
     pub(super) fn new(name: &str) -> Self {
         let (name, line) = (name.to_owned(), line_of_caller());
@@ -183,29 +183,29 @@ impl Heading {
     ) {
         self.by_enum.clear();
         self.by = Some(Arc::new(move |event| {
-            event.note_call_given();
-            let ids = Objection::catching(|| by(event))?;
+            event.record_call_access();
+            let ids = Objection::catch_panic(|| by(event))?;
             Ok(ids.into_iter().map(|id| id.to_string()).collect())
         }));
     }
 
     pub(super) fn names(&self, named: Vec<NamedType>) -> Arc<Names> {
-        let of_rules = self.rules.iter().flat_map(Rule::named).filter_map(NamedType::prefix);
-        Arc::new(Names::new(named, self.by_enum.iter().map(|(prefix, _)| *prefix).chain(of_rules)))
+        let rule_prefixes = self.rules.iter().flat_map(Rule::named).filter_map(NamedType::prefix);
+        Arc::new(Names::new(named, self.by_enum.iter().map(|(prefix, _)| *prefix).chain(rule_prefixes)))
     }
 
     pub(super) fn declare(mut self, names: Arc<Names>, logic: Logic) -> Declarations {
         if !self.by_enum.is_empty() {
-            let (by_enum, other, names) = (std::mem::take(&mut self.by_enum), self.by.take(), Arc::clone(&names));
+            let (by_enum, fallback, names) = (std::mem::take(&mut self.by_enum), self.by.take(), Arc::clone(&names));
             let by_enums = move |event: &Observed<'_>| {
-                for (_, by) in by_enum.iter().rev().filter(|(prefix, _)| names.owns(prefix, &event.key)) {
+                for (_, by) in by_enum.iter().rev().filter(|(prefix, _)| names.owns_key(prefix, &event.key)) {
                     if let Some(ids) = by(event)? {
                         return Ok(ids);
                     }
                 }
-                other.as_ref().map_or(Ok(Vec::new()), |by| by(event))
+                fallback.as_ref().map_or(Ok(Vec::new()), |by| by(event))
             };
-            self.by = Some(Arc::new(move |event| Objection::catching(|| by_enums(event))));
+            self.by = Some(Arc::new(move |event| Objection::catch_panic(|| by_enums(event))));
         }
         let Self { name, line, within, by, ignored, rules, .. } = self;
         let types = names.types();

@@ -1,4 +1,4 @@
-//! What the evaluator keeps of one id.
+//! What the evaluator stores for one id.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -27,16 +27,16 @@ pub struct Entry {
     pub position: Position,
     /// The time of its last event.
     pub time: WallTime,
-    /// This is as of the last [`settle`](super::Evaluator::settle).
+    /// Why the id may not stay as it is, as of the last [`settle`](super::Evaluator::settle).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unsatisfied: Option<Unsatisfied>,
     /// It was unsatisfied for longer than `within`, and has recovered.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_late: bool,
-    /// It is this from one of its events on, for ever.
+    /// Set once the id can no longer be judged. That lasts for ever.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_judged: Option<Box<NotJudged>>,
-    /// So many events may come before its state is measured again.
+    /// The number of events that may come before the size of the state is measured again.
     #[serde(skip_serializing_if = "is_zero")]
     pub(super) measure_in: usize,
 }
@@ -55,7 +55,7 @@ pub struct NotJudged {
     pub position: Position,
 }
 
-/// What a function has done with an event of an id that is not judged.
+/// What a function did with an event, so that its id is no longer judged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Cause {
@@ -72,7 +72,7 @@ pub enum Cause {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Unsatisfied {
-    /// When it became so, or when its oldest open case began, if that is later.
+    /// When the id became unsatisfied, or when its oldest open case began, if that is later.
     pub since: WallTime,
     pub message: String,
     pub line: Option<String>,
@@ -91,23 +91,24 @@ impl Entry {
         self.not_judged.as_ref().is_some_and(|it| it.cause == Cause::Forgotten)
     }
 
-    /// Ends the judging. The first reason stays. After a mistake the state stays too, since messages show it.
-    pub(super) fn give_up(&mut self, why: NotJudged) {
-        if why.cause == Cause::Forgotten {
+    /// Stops judging the id. The first reason is kept. After a mistake the state is kept too, since messages show it.
+    pub(super) fn stop_judging(&mut self, reason: NotJudged) {
+        if reason.cause == Cause::Forgotten {
             self.state = Value::Null;
         }
         self.unsatisfied = None;
         self.cases.clear();
-        self.not_judged.get_or_insert_with(|| Box::new(why));
+        self.not_judged.get_or_insert_with(|| Box::new(reason));
     }
 
-    pub(super) fn note_rest(&mut self, objection: Option<Objection>, within: Option<Duration>) {
-        let former = self.unsatisfied.take();
-        let since = former.as_ref().map_or(self.time, |former| former.since);
+    /// Records the result of checking the id at rest, and whether it has recovered late.
+    pub(super) fn record_at_rest(&mut self, objection: Option<Objection>, within: Option<Duration>) {
+        let previous = self.unsatisfied.take();
+        let since = previous.as_ref().map_or(self.time, |previous| previous.since);
         let since = since.max(self.cases.front().copied().unwrap_or(since));
-        if let Some(former) = former {
-            let has_recovered = objection.is_none() || since > former.since;
-            self.is_late |= has_recovered && former.is_overdue(within, self.time);
+        if let Some(previous) = previous {
+            let has_recovered = objection.is_none() || since > previous.since;
+            self.is_late |= has_recovered && previous.is_overdue(within, self.time);
         }
         self.unsatisfied = objection.map(|Objection { message, line, .. }| Unsatisfied { since, message, line });
     }

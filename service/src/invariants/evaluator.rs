@@ -1,14 +1,15 @@
 //! Judges a log by its declarations. It does no IO and reads no clock, so simulations and real logs get the same verdicts.
 //!
-//! * Events come in the order of the log, as they are stored, or in the form that their script gives them. A declaration sees only the types that it names.
-//! * A violation belongs to one id, whose fold goes on. No declaration affects another.
+//! * Events come in log order, as stored or in the form that their script gives them. A declaration sees only the types it names.
+//! * A violation belongs to one id, whose fold continues. No declaration affects another.
 //! * An imported event counts by its own time.
-//! * An id is *not judged* from the event on at which a function reads a forgotten value, or fails. The other ids go on.
-//! * If `by` does that, this holds for the ids that it has returned all the same. Without any, the event's key stands for them.
-//! * An id is *unsatisfied* while it fails at rest. The caller says when to look, and decides whether that id is stuck.
-//! * [Rules](super::rules) run before the steps of their fold. A record stands behind the events of its request, so the caller
-//!   [announces](Evaluator::announce) it before those.
-//! * All that lasts is in the caller's [`Memory`], but for the former states of a run. After [`put_away`](Evaluator::put_away), a new evaluator can go on with that.
+//! * An id is *not judged* from the event at which a function reads a forgotten value, or fails. The other ids continue.
+//! * If `by` does that, the ids that it still returned are not judged. If it returned none, the event's key stands for them.
+//! * An id is *unsatisfied* while it fails at rest. The caller decides when to check that, and whether the id is stuck.
+//! * [Rules](super::rules) run before the steps of their fold. The record of a request follows the request's events in the
+//!   log, so the caller [announces](Evaluator::announce) it before those events.
+//! * All lasting data is in the caller's [`Memory`], except for a simulated run's earlier states. After
+//!   [`put_away`](Evaluator::put_away), a new evaluator can continue with that memory.
 
 use std::{
     cell::OnceCell,
@@ -32,7 +33,7 @@ use super::{
 
 const ID_BYTES_MAX: usize = 1_024;
 
-/// Ends the reason of a key that stands for an unknown id.
+/// Appended to the reason why a key is not judged, if the key stands for an unknown id.
 const UNKNOWN_ID: &str = "; so `by` names no id, and one that misses this event may be accused wrongly";
 
 /// When an event happened: its attribute `time`, which imports and CloudEvents have, or else when the bus accepted it.
@@ -42,30 +43,30 @@ pub fn happened(event: &Event) -> WallTime {
     event.attributes.get("time").and_then(calendar::parse).map_or(event.time, |own| own.time.min(event.time))
 }
 
-/// Keeps the entries and the open calls. A declaration is known by its place in the list.
+/// Stores the entries and the open calls. A declaration is identified by its index in the list.
 #[doc(hidden)]
 pub trait Memory {
-    /// Returns the entry to be changed. That of a new id is the default.
+    /// Returns an entry for changing it. A new id gets the default entry.
     fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry;
-    /// Returns an entry to be read. It makes no new one.
+    /// Returns an entry for reading it, without creating one.
     fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry>;
     fn put_call(&mut self, request: &EventId, call: OpenCall);
     fn take_call(&mut self, request: &EventId) -> Option<OpenCall>;
 
-    /// Is asked before the functions of a declaration run. If it returns false, they do not.
+    /// Called before the functions of a declaration run. If it returns false, they are skipped.
     fn gives_turn(&mut self, _declaration: usize) -> bool {
         true
     }
 
-    /// Where large states may stay in their own types. Without that, each is JSON after each event.
+    /// Where large states may stay in their own types. Without it, each state is converted to JSON after each event.
     fn live_states(&mut self) -> Option<&mut LiveStates> {
         None
     }
 
-    /// Gets the data of each event that a function has needed.
+    /// Called with the data of each event that a function has needed.
     fn note_data(&mut self, _event: &Event, _data: &Value) {}
 
-    /// Gets each absent field that a closure has asked for.
+    /// Called with each absent field that a closure has asked for.
     fn note_missed(&mut self, _declaration: usize, _field: &str) {}
 }
 
@@ -96,7 +97,7 @@ impl Memory for InMemory {
     }
 }
 
-/// A declaration has looked at an id.
+/// The result of giving one event to one declaration, for one id.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -117,17 +118,17 @@ impl Notice {
     }
 }
 
-/// Why the functions of a declaration have not agreed with an event.
+/// Why the functions of a declaration have not accepted an event.
 #[derive(Clone)]
 enum Failure {
     Objection(Objection),
-    /// One has read a forgotten value, so its result means nothing.
+    /// A function has read a forgotten value, so its result means nothing.
     Forgotten(String),
 }
 
-/// One declaration with one event.
+/// The application of one declaration to one event.
 struct Turn<'a, 'e> {
-    place: usize,
+    index: usize,
     declaration: &'a Declaration,
     event: &'a Observed<'e>,
     /// The event has a forgotten value, and that alone keeps its ids from being judged.
@@ -138,13 +139,14 @@ struct Turn<'a, 'e> {
 #[derive(Debug)]
 pub struct Evaluator {
     declarations: Declarations,
-    /// The declarations that name each type.
+    /// For each event type, the indices of the declarations that name it.
     by_type: BTreeMap<EventType, Vec<usize>>,
+    /// The ids that have changed since the last `settle`, each with the index of its declaration.
     unsettled: BTreeSet<(usize, String)>,
     spares_forgotten: bool,
-    /// Only a run with rules has one.
+    /// The earlier states of ids. Only a simulated run with rules has them.
     history: Option<History>,
-    /// The records whose positions are not reached yet, in their order.
+    /// The announced records of requests whose positions are not reached yet, in order.
     announced: VecDeque<RecordedRequest>,
     rulings: Vec<Ruling>,
 }
@@ -152,19 +154,19 @@ pub struct Evaluator {
 impl Evaluator {
     pub fn new(declarations: Declarations) -> Self {
         let mut by_type: BTreeMap<EventType, Vec<usize>> = BTreeMap::new();
-        for (place, declaration) in declarations.list.iter().enumerate() {
+        for (index, declaration) in declarations.list.iter().enumerate() {
             let of_rules = declaration.rules.iter().flat_map(Rule::types);
             let types: BTreeSet<_> = declaration.types.iter().chain(declaration.aliases()).chain(of_rules).collect();
             for event_type in types {
-                by_type.entry(event_type.clone()).or_default().push(place);
+                by_type.entry(event_type.clone()).or_default().push(index);
             }
         }
         let (unsettled, announced, rulings) = Default::default();
         Self { declarations, by_type, unsettled, spares_forgotten: false, history: None, announced, rulings }
     }
 
-    /// An evaluator that judges no id from an event with a forgotten value on, whatever its functions read. Runs need that,
-    /// since forgetting is one of their faults: a service need not end an order whose address is gone.
+    /// Creates an evaluator for a simulated run. It stops judging an id at an event with a forgotten value, whatever its
+    /// functions read. Forgetting is one of a run's faults, and a service need not end an order whose address is gone.
     pub fn of_run(declarations: Declarations) -> Self {
         let history = declarations.rules().next().map(|_| History::default());
         Self { spares_forgotten: true, history, ..Self::new(declarations) }
@@ -174,7 +176,7 @@ impl Evaluator {
         &self.declarations
     }
 
-    /// Tells it of a record before its first event is folded. One that it knows already is passed over.
+    /// Announces the record of a request before its first event is folded. A record that is already known is ignored.
     pub fn announce(&mut self, record: RecordedRequest) {
         if self.announced.back().is_none_or(|known| known.last < record.last) {
             self.announced.push_back(record);
@@ -184,10 +186,10 @@ impl Evaluator {
     /// Judges a request by the rules of its route. Each must hold for one of the ways in which the request may have gone.
     pub fn judge_request(&self, memory: &mut dyn Memory, ways: &[Arc<AnsweredRequest>]) -> Vec<Ruling> {
         let mut rulings = Vec::new();
-        for (place, declaration) in self.declarations.list.iter().enumerate() {
-            let runner = RuleRunner { place, declaration, history: self.history.as_ref() };
+        for (index, declaration) in self.declarations.list.iter().enumerate() {
+            let runner = RuleRunner { index, declaration, history: self.history.as_ref() };
             if let Some(rule) = ways.first().and_then(|way| runner.rule_for(way))
-                && memory.gives_turn(place)
+                && memory.gives_turn(index)
             {
                 rulings.extend(runner.judge_request(memory, rule, ways));
             }
@@ -195,22 +197,22 @@ impl Evaluator {
         rulings
     }
 
-    /// Returns what the rules have said of the events so far, and of the requests that begin with those.
+    /// Returns the rules' verdicts on the events so far, and on the requests that begin with those events.
     pub fn take_rulings(&mut self) -> Vec<Ruling> {
         std::mem::take(&mut self.rulings)
     }
 
-    /// Judges the request that begins with this event. Returns the time that the event's route or handler saw.
-    fn reach(&mut self, memory: &mut dyn Memory, event: &Event) -> Option<WallTime> {
-        let of_cause = self.history.as_mut().and_then(|history| {
-            history.note_time(event);
+    /// Judges the request that begins with this event, if any. Returns the time that the event's route or handler saw.
+    fn advance_to(&mut self, memory: &mut dyn Memory, event: &Event) -> Option<WallTime> {
+        let cause_time = self.history.as_mut().and_then(|history| {
+            history.record_time(event);
             history.time_of_cause(event)
         });
         while self.announced.front().is_some_and(|record| record.last < event.position) {
             self.announced.pop_front();
         }
         let Some(record) = self.announced.front_mut().filter(|record| record.first <= event.position) else {
-            return of_cause;
+            return cause_time;
         };
         let (time, request) = (record.time, record.request.take());
         if let Some(request) = request.filter(|_| record.first == event.position) {
@@ -221,43 +223,43 @@ impl Evaluator {
 
     /// Folds the next event of the log. Returns a notice for each declaration and id that it belongs to.
     pub fn observe(&mut self, memory: &mut dyn Memory, event: &Event) -> Vec<Notice> {
-        let time = self.reach(memory, event);
-        if let Some(call) = OpenCall::asked_by(event).filter(|call| self.by_type.contains_key(&call.answer)) {
+        let time = self.advance_to(memory, event);
+        if let Some(call) = OpenCall::from_event(event).filter(|call| self.by_type.contains_key(&call.answer)) {
             memory.put_call(&event.id, call);
         }
         let mut notices = Vec::new();
-        let Some(places) = self.by_type.get(&event.event_type) else { return notices };
+        let Some(indices) = self.by_type.get(&event.event_type) else { return notices };
         let call = call_answered_by(memory, event);
         let has_forgotten =
             event.attributes.get(FORGOTTEN).is_some() || call.as_ref().is_some_and(|it| !it.forgotten.is_empty());
         let is_spared = self.spares_forgotten && has_forgotten;
-        let (mut stored, formed) = (Observed::whole(event, call), OnceCell::new());
+        let (mut stored, formed) = (Observed::with_context(event, call), OnceCell::new());
         if is_spared {
             stored.forgotten.clear();
         }
 
-        for &place in places {
-            let declaration = &self.declarations.list[place];
+        for &index in indices {
+            let declaration = &self.declarations.list[index];
             let (is_folded, rules) = (declaration.type_of(event).is_some(), declaration.rules_for(event));
-            if (!is_folded && rules.is_empty()) || !memory.gives_turn(place) {
+            if (!is_folded && rules.is_empty()) || !memory.gives_turn(index) {
                 continue;
             }
             let formed = declaration.formed(&stored, &formed);
-            let turn = Turn { place, declaration, event: formed.as_ref().copied().unwrap_or(&stored), is_spared };
-            let runner = RuleRunner { place, declaration, history: self.history.as_ref() };
-            let judge = |rule| turn.judge(memory, &runner, rule, formed.as_ref().err(), time);
+            let turn = Turn { index, declaration, event: formed.as_ref().copied().unwrap_or(&stored), is_spared };
+            let runner = RuleRunner { index, declaration, history: self.history.as_ref() };
+            let judge = |rule| turn.run_rule(memory, &runner, rule, formed.as_ref().err(), time);
             let mut rulings: Vec<Ruling> = rules.into_iter().map(judge).collect();
 
-            let first = notices.len();
+            let first_new = notices.len();
             if is_folded {
-                turn.take(memory, formed.and_then(|observed| ids_of(declaration, observed)), &mut notices);
+                turn.apply(memory, formed.and_then(|observed| ids_of(declaration, observed)), &mut notices);
             }
-            let own = &notices[first..];
+            let own = &notices[first_new..];
             if declaration.demands_rest() {
-                self.unsettled.extend(own.iter().map(|notice| (place, notice.id.clone())));
+                self.unsettled.extend(own.iter().map(|notice| (index, notice.id.clone())));
             }
             if let Some(history) = self.history.as_mut().filter(|_| !declaration.rules.is_empty()) {
-                note_states(history, memory, own, event.position);
+                record_states(history, memory, own, event.position);
             }
             for outcome in &mut rulings {
                 outcome.id = own.first().map_or(&outcome.id, |notice| &notice.id).clone();
@@ -274,13 +276,13 @@ impl Evaluator {
     /// Finds out which of the ids that have changed are unsatisfied. Call it between commits. Returns the mistakes of `at_rest`.
     pub fn settle(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
         let mut mistakes = Vec::new();
-        for whose in std::mem::take(&mut self.unsettled) {
-            let (place, id) = (whose.0, whose.1.as_str());
-            if !memory.gives_turn(place) {
+        for slot in std::mem::take(&mut self.unsettled) {
+            let (index, id) = (slot.0, slot.1.as_str());
+            if !memory.gives_turn(index) {
                 continue;
             }
-            let live = memory.live_states().and_then(|all| all.0.remove(&whose));
-            let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, id));
+            let live = memory.live_states().and_then(|all| all.0.remove(&slot));
+            let (declaration, entry) = (&self.declarations.list[index], memory.entry(index, id));
             let verdict = match &declaration.logic {
                 _ if entry.not_judged.is_some() || entry.position == Position::ZERO => continue,
                 Logic::Steps(steps) => steps.at_rest(entry),
@@ -289,18 +291,18 @@ impl Evaluator {
             match verdict {
                 Err(mistake) if mistake.is_mistake => {
                     let objection = Failure::Objection(mistake).apply_to(entry, entry.position);
-                    mistakes.push(Notice::new(place, id.to_owned(), objection));
+                    mistakes.push(Notice::new(index, id.to_owned(), objection));
                 }
-                verdict => entry.note_rest(verdict.err(), declaration.within),
+                verdict => entry.record_at_rest(verdict.err(), declaration.within),
             }
             if let (Some(live), Some(all)) = (live, memory.live_states()) {
-                all.0.insert(whose, live);
+                all.0.insert(slot, live);
             }
         }
         mistakes
     }
 
-    /// Settles, and writes the live states into their entries. Returns the mistakes of both.
+    /// Calls `settle`, and writes the live states into their entries. Returns the mistakes of both steps.
     pub fn put_away(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
         let mut mistakes = self.settle(memory);
         for ((declaration, id), live) in memory.live_states().map(std::mem::take).unwrap_or_default().0 {
@@ -318,7 +320,7 @@ impl Evaluator {
 }
 
 impl Declaration {
-    /// The ids that an event belongs to, as far as the event alone tells.
+    /// Returns the ids that an event belongs to, as far as the event alone shows.
     pub fn ids_of(&self, event: &Event) -> BTreeSet<String> {
         if self.type_of(event).is_none() {
             return BTreeSet::new();
@@ -327,12 +329,12 @@ impl Declaration {
         self.formed(&stored, &formed).and_then(|observed| ids_of(self, observed)).unwrap_or_default()
     }
 
-    /// The places of the rules that judge an event.
+    /// Returns the indices of the rules that judge an event.
     fn rules_for(&self, event: &Event) -> Vec<usize> {
-        (0..self.rules.len()).filter(|place| self.rules[*place].takes(&self.names, event)).collect()
+        (0..self.rules.len()).filter(|index| self.rules[*index].applies_to(&self.names, event)).collect()
     }
 
-    /// The event as its functions get it. `formed` keeps the result of a form for the other declarations.
+    /// Returns the event as the declaration's functions get it. `formed` caches a form's result for the other declarations.
     fn formed<'a, 'e>(
         &self,
         stored: &'a Observed<'e>,
@@ -345,7 +347,7 @@ impl Declaration {
 
 impl Turn<'_, '_> {
     /// Runs a rule, unless the event's form has failed.
-    fn judge(
+    fn run_rule(
         &self,
         memory: &mut dyn Memory,
         runner: &RuleRunner<'_>,
@@ -370,8 +372,8 @@ impl Turn<'_, '_> {
     }
 
     /// Folds the event into the ids that `by` has just returned.
-    fn take(&self, memory: &mut dyn Memory, ids: Result<BTreeSet<String>, Objection>, notices: &mut Vec<Notice>) {
-        let (declaration, key) = (self.place, self.event.key.as_str());
+    fn apply(&self, memory: &mut dyn Memory, ids: Result<BTreeSet<String>, Objection>, notices: &mut Vec<Notice>) {
+        let (declaration, key) = (self.index, self.event.key.as_str());
         let (mut ids, verdict) = ids.map_or_else(|objection| (BTreeSet::new(), Err(objection)), |ids| (ids, Ok(())));
         match self.unless_forgotten(memory, verdict) {
             Ok(()) => {}
@@ -382,7 +384,7 @@ impl Turn<'_, '_> {
             Err(failure) => {
                 ids.retain(|id| !id.to_lowercase().contains(STAND_IN));
                 if ids.is_empty() {
-                    return notices.push(self.give_up_key(memory, failure));
+                    return notices.push(self.abandon_key(memory, failure));
                 }
                 for id in &ids {
                     failure.clone().apply_to(memory.entry(declaration, id), self.event.position);
@@ -390,29 +392,28 @@ impl Turn<'_, '_> {
             }
         }
         for id in ids {
-            let whose = (declaration, id);
-            let mut live = memory.live_states().and_then(|all| all.0.remove(&whose));
-            let may_stay = memory.live_states().is_some();
-            let verdict = self.fold(memory.entry(declaration, &whose.1), &mut live, may_stay, &whose.1);
+            let slot = (declaration, id);
+            let mut live = memory.live_states().and_then(|all| all.0.remove(&slot));
+            let keep_live = memory.live_states().is_some();
+            let verdict = self.fold(memory.entry(declaration, &slot.1), &mut live, keep_live, &slot.1);
             let failure = self.unless_forgotten(memory, verdict).err();
-            let objection =
-                failure.and_then(|it| it.apply_to(memory.entry(declaration, &whose.1), self.event.position));
-            let live = live.filter(|_| memory.entry(declaration, &whose.1).not_judged.is_none());
+            let objection = failure.and_then(|it| it.apply_to(memory.entry(declaration, &slot.1), self.event.position));
+            let live = live.filter(|_| memory.entry(declaration, &slot.1).not_judged.is_none());
             if let (Some(live), Some(all)) = (live, memory.live_states()) {
-                all.0.insert(whose.clone(), live);
+                all.0.insert(slot.clone(), live);
             }
-            notices.push(Notice::new(declaration, whose.1, objection));
+            notices.push(Notice::new(declaration, slot.1, objection));
         }
     }
 
-    /// Lets the event's key stand for the id that `by` could not tell.
-    fn give_up_key(&self, memory: &mut dyn Memory, failure: Failure) -> Notice {
-        let (declaration, id) = (self.place, self.event.key.to_string());
+    /// Stops judging the event's key, which stands for the id that `by` could not return.
+    fn abandon_key(&self, memory: &mut dyn Memory, failure: Failure) -> Notice {
+        let (declaration, id) = (self.index, self.event.key.to_string());
         let entry = memory.entry(declaration, &id);
         let is_guess = self.declaration.by.is_some() && entry.not_judged.is_none();
         let objection = failure.apply_to(entry, self.event.position);
-        if let Some(why) = entry.not_judged.as_mut().filter(|_| is_guess) {
-            why.message.push_str(UNKNOWN_ID);
+        if let Some(reason) = entry.not_judged.as_mut().filter(|_| is_guess) {
+            reason.message.push_str(UNKNOWN_ID);
         }
         let is_lost = self.declaration.by.is_some() && objection.is_some();
         Notice { declaration, id, objection, is_lost, is_missed: self.declaration.by.is_some() }
@@ -422,7 +423,7 @@ impl Turn<'_, '_> {
         &self,
         entry: &mut Entry,
         live: &mut Option<Box<dyn Live>>,
-        may_stay: bool,
+        keep_live: bool,
         id: &str,
     ) -> Result<(), Objection> {
         let (event, is_first) = (self.event, entry.position == Position::ZERO);
@@ -432,25 +433,25 @@ impl Turn<'_, '_> {
         }
         match &self.declaration.logic {
             _ if entry.not_judged.is_some() => Ok(()),
-            Logic::Steps(steps) => steps.take(entry, &steps.step_of(event.event), event.happened),
+            Logic::Steps(steps) => steps.apply(entry, &steps.step_of(event.event), event.happened),
             Logic::Fold(fold) => {
                 if is_first {
                     entry.state = fold.start();
                 }
                 let verdict = fold.step(&mut entry.state, live, event, id);
-                entry.keep_state(live, may_stay).and(verdict)
+                entry.store_state(live, keep_live).and(verdict)
             }
         }
     }
 
-    /// Takes what a function has just returned. An ignored value counts too if the function has failed, as decoding may.
+    /// Replaces a function's result if it read a forgotten value. An ignored one counts if the function failed, as decoding may.
     fn unless_forgotten<T>(&self, memory: &mut dyn Memory, result: Result<T, Objection>) -> Result<T, Failure> {
         let reads = self.event.take_reads();
         for field in &reads.missed {
-            memory.note_missed(self.place, field);
+            memory.note_missed(self.index, field);
         }
-        if let Some(why) = self.event.forgotten_among(&reads, &self.declaration.ignored) {
-            return Err(Failure::Forgotten(why));
+        if let Some(reason) = self.event.forgotten_among(&reads, &self.declaration.ignored) {
+            return Err(Failure::Forgotten(reason));
         }
         match result {
             Err(mistake) if mistake.is_mistake && self.event.forgotten_among(&reads, &[]).is_some() => {
@@ -462,18 +463,18 @@ impl Turn<'_, '_> {
 }
 
 impl Failure {
-    /// Ends the judging of the id, unless this is a violation. Returns what the caller is told.
+    /// Stops judging the id, unless this is a violation. Returns the objection to report to the caller.
     fn apply_to(self, entry: &mut Entry, position: Position) -> Option<Objection> {
         match self {
             Self::Forgotten(message) => {
-                entry.give_up(NotJudged { cause: Cause::Forgotten, message, line: None, position });
+                entry.stop_judging(NotJudged { cause: Cause::Forgotten, message, line: None, position });
                 None
             }
             Self::Objection(objection) => {
                 if objection.is_mistake {
                     let Objection { message, line, is_endless, .. } = objection.clone();
                     let cause = if is_endless { Cause::Endless } else { Cause::Mistake };
-                    entry.give_up(NotJudged { cause, message, line, position });
+                    entry.stop_judging(NotJudged { cause, message, line, position });
                 }
                 Some(objection)
             }
@@ -481,15 +482,16 @@ impl Failure {
     }
 }
 
-/// Keeps the states that an event has made.
-fn note_states(history: &mut History, memory: &mut dyn Memory, notices: &[Notice], position: Position) {
+/// Records in the history the states that an event has produced.
+fn record_states(history: &mut History, memory: &mut dyn Memory, notices: &[Notice], position: Position) {
     for Notice { declaration, id, .. } in notices {
         if let Some(entry) = memory.find(*declaration, id).filter(|entry| entry.position == position) {
-            history.note_state((*declaration, id.clone()), position, &entry.state);
+            history.record_state((*declaration, id.clone()), position, &entry.state);
         }
     }
 }
 
+/// Removes and returns the open call that this event is the response to, if any.
 fn call_answered_by(memory: &mut dyn Memory, event: &Event) -> Option<OpenCall> {
     let cause = event.causation.as_ref()?;
     let call = memory.take_call(cause)?;

@@ -1,6 +1,6 @@
-//! Where the forgotten values of an event stand, as its functions see it.
+//! Locates the forgotten (erased personal) values in an event, as the functions of a declaration see it.
 //!
-//! A path begins at the event, as in `data.customer.name` or `call.sent`. All below its end is forgotten.
+//! A path begins at the event, as in `data.customer.name` or `call.sent`. Everything below its end is forgotten.
 
 use dacapo_core::{
     Event,
@@ -13,8 +13,8 @@ pub(super) const CALL: &str = "call";
 /// As the end of a path, it stands for each field that is absent there.
 pub(crate) const ANY_ABSENT: &str = "\0";
 
-/// Each field of a call, and where the event of its request has that.
-const OF_REQUEST: [(&str, &str); 5] = [
+/// Each field of a call, with its path in the event of the call's request.
+const REQUEST_PATHS: [(&str, &str); 5] = [
     ("to", "call.to"),
     ("method", "call.request.method"),
     ("path", "call.request.path"),
@@ -22,8 +22,8 @@ const OF_REQUEST: [(&str, &str); 5] = [
     ("sent", "call.request.body"),
 ];
 
-/// Each field of a call, and where the event of its response has that.
-const OF_RESPONSE: [(&str, &str); 4] =
+/// Each field of a call, with its path in the event of the call's response.
+const RESPONSE_PATHS: [(&str, &str); 4] =
     [("status", "status"), ("body", "body"), ("effect", "status"), ("effect", "in_doubt")];
 
 /// One forgotten value.
@@ -41,7 +41,7 @@ pub(super) fn fields_of(event: &Event) -> Vec<String> {
 }
 
 impl Forgotten {
-    /// Follows a declared field as far as objects lead.
+    /// Locates a declared field in an event's data, following its dotted name as far as there are objects.
     pub(super) fn in_data(field: &str, mut data: &Value) -> Self {
         let (mut path, mut rest) = (vec![DATA.to_owned()], field);
         while let Value::Object(members) = data {
@@ -55,10 +55,10 @@ impl Forgotten {
         Self { field: field.to_owned(), path }
     }
 
-    /// The fields of a call that rest on the forgotten fields of its two events.
+    /// Returns the fields of a call that depend on the forgotten fields of its request and response events.
     pub(super) fn in_call(of_request: &[String], of_response: &[String]) -> Vec<Self> {
         let mut found = Vec::new();
-        for (fields, places) in [(of_request, &OF_REQUEST[..]), (of_response, &OF_RESPONSE[..])] {
+        for (fields, places) in [(of_request, &REQUEST_PATHS[..]), (of_response, &RESPONSE_PATHS[..])] {
             for field in fields {
                 for (name, _) in places.iter().filter(|(_, place)| overlap(field, place)) {
                     found.push(Self { field: field.clone(), path: vec![CALL.to_owned(), (*name).to_owned()] });
@@ -68,7 +68,7 @@ impl Forgotten {
         found
     }
 
-    /// Finds the placeholders in the data that a form has returned. A list with one counts whole.
+    /// Finds the placeholders in the data that a form has returned. A list that contains one counts as forgotten as a whole.
     pub(super) fn in_formed(data: &Value) -> Vec<Self> {
         let (mut found, mut open) = (Vec::new(), vec![(vec![DATA.to_owned()], data)]);
         while let Some((path, value)) = open.pop() {
@@ -83,24 +83,24 @@ impl Forgotten {
         found
     }
 
-    /// A form has read it, and so may have made or removed any field because of it.
+    /// Marks all absent fields as forgotten: a form has read this value, and may have added or removed any field because of it.
     pub(super) fn as_all_absent_fields(&self) -> Self {
         Self { field: self.field.clone(), path: vec![DATA.to_owned(), ANY_ABSENT.to_owned()] }
     }
 
-    /// Taking the event counts as reading it.
+    /// Marks the whole event as forgotten, so that any use of the event counts as reading this value.
     pub(super) fn as_whole_event(&self) -> Self {
         Self { field: self.field.clone(), path: Vec::new() }
     }
 
-    /// Puts the placeholder of texts in its place, whatever its type was. So it can be found after a form has moved it.
+    /// Replaces the value with the text placeholder, whatever its type. That way it can be found after a form has moved it.
     pub(super) fn mark_in(&self, data: &mut Value) {
         if let Some(value) = self.path[1..].iter().try_fold(data, |value, name| value.get_mut(name)) {
             *value = STAND_IN.into();
         }
     }
 
-    /// Whether one gets it, or a part of it, by taking this path.
+    /// Whether reading this path yields the value or a part of it.
     pub(super) fn is_reached_by(&self, path: &[&str]) -> bool {
         self.path.iter().zip(path).all(|(own, other)| own == other)
     }

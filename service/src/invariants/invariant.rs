@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     Declarations, Objection, Observed,
-    declaration::{Fold, Heading, Logic},
+    declaration::{Common, Fold, Logic},
     names::{NamedType, Names},
     state::Live,
 };
@@ -25,7 +25,7 @@ type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
 #[derive(Clone)]
 #[must_use = "nothing is judged before it is declared"]
 pub struct Invariant<S> {
-    pub(super) heading: Heading,
+    pub(super) common: Common,
     start: Value,
     pub(super) on: Vec<(NamedType, Step<S>)>,
     /// It is filled when the invariant is declared.
@@ -41,7 +41,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     #[track_caller]
     pub fn new(name: &str, start: S) -> Self {
         let start = serde_json::to_value(start).expect("the state of an invariant can be written as JSON");
-        Self { heading: Heading::new(name), start, on: Vec::new(), names: Arc::default(), at_rest: None }
+        Self { common: Common::new(name), start, on: Vec::new(), names: Arc::default(), at_rest: None }
     }
 
     /// Says which ids an event belongs to: none, one or several, as an `Option` or a list. By default the id is the key.
@@ -49,7 +49,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         mut self,
         by: impl Fn(&Observed<'_>) -> Result<I, Objection> + Send + Sync + 'static,
     ) -> Self {
-        self.heading.set_by(by);
+        self.common.set_by(by);
         self
     }
 
@@ -74,7 +74,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
         self.on_without_call(event_type, move |state, event, id| {
-            event.note_call_given();
+            event.record_call_access();
             step(state, event, id)
         })
     }
@@ -86,9 +86,9 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         event_type: &str,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
-        let named = NamedType::of(event_type);
+        let named = NamedType::parse(event_type);
         let is_first = !self.on.iter().any(|(other, _)| other.is_same(&named));
-        assert!(is_first, "{} has two closures for {event_type}; combine them", self.heading.name);
+        assert!(is_first, "{} has two closures for {event_type}; combine them", self.common.name);
         self.on.push((named, Arc::new(step)));
         self
     }
@@ -98,7 +98,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     /// Closures that read by [`field`](Observed::field) need not say so. But nobody sees what a closure uses of
     /// [an enum](Self::on_events), of `event.data` or of `event.call`. The reason of an id that is not judged names the field.
     pub fn ignoring<'a>(mut self, fields: impl IntoIterator<Item = &'a str>) -> Self {
-        self.heading.ignored.extend(fields.into_iter().map(str::to_owned));
+        self.common.ignored.extend(fields.into_iter().map(str::to_owned));
         self
     }
 
@@ -109,7 +109,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
 
     /// On a real log, an id is stuck once [`at_rest`](Self::at_rest) has failed for so long. A simulation judges at its end instead.
     pub fn within(mut self, limit: Duration) -> Self {
-        self.heading.within = Some(limit);
+        self.common.within = Some(limit);
         self
     }
 }
@@ -117,12 +117,12 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
 impl<S: Serialize + DeserializeOwned + 'static> From<Invariant<S>> for Declarations {
     /// Panics if the invariant has neither a type nor a rule, or has `within` without `at_rest`.
     fn from(invariant: Invariant<S>) -> Self {
-        let Heading { name, within, rules, .. } = &invariant.heading;
+        let Common { name, within, rules, .. } = &invariant.common;
         assert!(!invariant.on.is_empty() || !rules.is_empty(), "{name} names no type; add `.on(…)`");
         assert!(within.is_none() || invariant.at_rest.is_some(), "{name} has `within`; add `.at_rest(…)`");
-        let heading = invariant.heading.clone();
-        let names = heading.names(invariant.on.iter().map(|(named, _)| named.clone()).collect());
-        heading.declare(Arc::clone(&names), Logic::Fold(Arc::new(Invariant { names, ..invariant })))
+        let common = invariant.common.clone();
+        let names = common.names(invariant.on.iter().map(|(named, _)| named.clone()).collect());
+        common.declare(Arc::clone(&names), Logic::Fold(Arc::new(Invariant { names, ..invariant })))
     }
 }
 
@@ -144,7 +144,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Fold for Invariant<S> {
         };
         let typed = typed.downcast_mut::<S>().expect("this invariant has made it");
         let mut closures = self.on.iter().filter(|(named, _)| self.names.covers(named, event.event));
-        Objection::catching(|| closures.try_for_each(|(_, step)| step(typed, event, id)))
+        Objection::catch_panic(|| closures.try_for_each(|(_, step)| step(typed, event, id)))
     }
 
     fn has_at_rest(&self) -> bool {
@@ -154,7 +154,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Fold for Invariant<S> {
     fn at_rest(&self, state: &mut Value, live: Option<&dyn Live>, id: &str, _: WallTime) -> Result<(), Objection> {
         let Some(check) = &self.at_rest else { return Ok(()) };
         let typed = live.and_then(|typed| (typed as &dyn Any).downcast_ref::<S>());
-        Objection::catching(|| match typed {
+        Objection::catch_panic(|| match typed {
             Some(typed) => check(typed, id),
             None => check(&S::deserialize(&*state)?, id),
         })

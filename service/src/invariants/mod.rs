@@ -68,7 +68,7 @@ pub(crate) use self::{
     state::Live,
 };
 
-/// What a file of invariants begins with: `use dacapo_service::invariants::prelude::*`. It includes the prelude of typed services.
+/// The imports for a file of invariants: `use dacapo_service::invariants::prelude::*`. Includes the prelude of typed services.
 pub mod prelude {
     #[doc(no_inline)]
     pub use serde_json::json;

@@ -1,9 +1,9 @@
-//! Which events a declaration in Rust takes.
+//! Decides which events a declaration in Rust receives. It names their types by plain strings or by variants of enums.
 //!
-//! * A plain text names its type on all keys.
-//! * A variant names its type and its aliases, and only on the keys of its enum. An alias that is also named as a plain text
-//!   counts as that text.
-//! * Among the enums of a declaration, a key belongs to those with the longest prefix. One without a prefix has all keys.
+//! * A plain string names its type on all keys.
+//! * A variant names its type and its aliases, but only on the keys of its enum. An alias that is also named by a plain
+//!   string counts as that string.
+//! * Among the enums of a declaration, a key belongs to those with the longest prefix. An enum without a prefix owns all keys.
 //! * If a workflow names variants of several prefixes that share a type, each is a step of its own.
 
 use std::collections::BTreeSet;
@@ -12,11 +12,11 @@ use dacapo_core::{Event, EventType, Key};
 
 use crate::typed::{Events, naming, origin::Origin};
 
-/// A type, as a declaration has named it.
+/// An event type, as a declaration has named it.
 #[derive(Debug, Clone)]
 pub(super) struct NamedType {
     pub(super) name: EventType,
-    /// Only a variant has one.
+    /// The key prefix of the enum, if the type was named by a variant.
     prefix: Option<&'static str>,
     /// The stored types that count as this one.
     types: Vec<EventType>,
@@ -24,7 +24,7 @@ pub(super) struct NamedType {
 
 impl NamedType {
     #[track_caller]
-    pub(super) fn of(text: &str) -> Self {
+    pub(super) fn parse(text: &str) -> Self {
         let name = EventType::of(text.to_owned());
         match Origin::of(text) {
             Some(origin) => Self { name, prefix: Some(origin.prefix), types: origin.types() },
@@ -53,8 +53,8 @@ impl NamedType {
         self.name == other.name && self.shares_keys_with(other)
     }
 
-    /// Leaves out what another names. Returns whether its own name is left.
-    pub(super) fn leave_out(&mut self, other: &Self) -> bool {
+    /// Removes the stored types that `other` covers. Returns whether this type's own name remains.
+    pub(super) fn subtract(&mut self, other: &Self) -> bool {
         if self.shares_keys_with(other) {
             self.types.retain(|event_type| !other.types.contains(event_type));
         }
@@ -66,7 +66,7 @@ impl NamedType {
     }
 }
 
-/// All that a declaration has named. That of a script is empty.
+/// All types that a declaration has named. It is empty for a declaration in a script.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Names {
     named: Vec<NamedType>,
@@ -91,7 +91,7 @@ impl Names {
         self.named.iter().flat_map(|named| named.types.iter().filter(|event_type| **event_type != named.name))
     }
 
-    /// What an event counts as.
+    /// Returns the named type that an event counts as.
     pub(super) fn find(&self, event: &Event) -> Option<&NamedType> {
         self.named.iter().find(|named| self.covers(named, event))
     }
@@ -102,26 +102,26 @@ impl Names {
         }
         let Some(prefix) = named.prefix else { return true };
         let is_own_name = named.name == event.event_type;
-        self.owns(prefix, &event.key) && (is_own_name || !self.has_as_text(&event.event_type))
+        self.owns_key(prefix, &event.key) && (is_own_name || !self.has_plain_name(&event.event_type))
     }
 
-    pub(super) fn owns(&self, prefix: &str, key: &Key) -> bool {
+    pub(super) fn owns_key(&self, prefix: &str, key: &Key) -> bool {
         let is_longer = |other: &&str| other.len() > prefix.len() && key.as_str().starts_with(other);
         prefix.is_empty() || (key.as_str().starts_with(prefix) && !self.prefixes.iter().any(is_longer))
     }
 
-    /// Its name as a step of a workflow, such as `Cancelled`, or `Cancelled (order-)` beside a namesake.
-    pub(super) fn step(&self, named: &NamedType) -> EventType {
+    /// Returns a type's name as a step of a workflow: `Cancelled`, or `Cancelled (order-)` if another enum has that name too.
+    pub(super) fn step_name(&self, named: &NamedType) -> EventType {
         let is_namesake = |other: &NamedType| other.name == named.name && other.prefix != named.prefix;
         match named.prefix {
-            Some(prefix) if !self.has_as_text(&named.name) && self.named.iter().any(is_namesake) => {
+            Some(prefix) if !self.has_plain_name(&named.name) && self.named.iter().any(is_namesake) => {
                 EventType::new(format!("{} ({prefix})", named.name)).unwrap_or_else(|_| named.name.clone())
             }
             _ => named.name.clone(),
         }
     }
 
-    fn has_as_text(&self, event_type: &EventType) -> bool {
+    fn has_plain_name(&self, event_type: &EventType) -> bool {
         self.named.iter().any(|named| named.prefix.is_none() && named.name == *event_type)
     }
 }

@@ -1,4 +1,4 @@
-//! What the function of an invariant gets, and what it returns.
+//! The argument (`Observed`) and the error (`Objection`) of an invariant's functions. Tracks reads of forgotten values.
 
 use std::{
     collections::BTreeMap,
@@ -25,9 +25,9 @@ use super::{
 pub struct Observed<'a> {
     /// The call, if the event is its response.
     pub call: Option<Answered>,
-    /// The own time of an imported event, and else `time`.
+    /// The original time of an imported event, and otherwise `time`.
     pub happened: WallTime,
-    /// Its place in the log.
+    /// Its position in the log.
     pub position: Position,
     /// Its id.
     pub id: EventId,
@@ -35,7 +35,7 @@ pub struct Observed<'a> {
     pub event_type: EventType,
     /// Its key.
     pub key: Key,
-    /// Its place on its key.
+    /// Its version within its key.
     pub version: Version,
     /// Its correlation.
     pub correlation: CorrelationId,
@@ -45,18 +45,18 @@ pub struct Observed<'a> {
     pub time: WallTime,
     /// Who published it.
     pub source: Source,
-    /// Taking it from here counts as no read.
+    /// The stored event. Access through this field does not count as a read.
     pub(crate) event: &'a Event,
     pub(crate) forgotten: Vec<Forgotten>,
-    /// All invariants share one parse.
-    parse: OnceLock<Value>,
+    /// The parsed data, shared by all invariants.
+    json: OnceLock<Value>,
     reads: Mutex<Reads>,
 }
 
 /// What the running function has read.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    /// The index of each forgotten value, and whether the function has surely used it.
+    /// The index of each forgotten value that was reached, and whether the function has certainly used it.
     forgotten: Vec<(usize, bool)>,
     /// The absent fields that a closure has asked for.
     pub(super) missed: Vec<String>,
@@ -78,18 +78,18 @@ impl<'a> Observed<'a> {
             source: event.source.clone(),
             event,
             forgotten: Vec::new(),
-            parse: OnceLock::new(),
+            json: OnceLock::new(),
             reads: Mutex::default(),
         }
     }
 
-    /// The event with its forgotten values, and with the call that it responds to.
-    pub(super) fn whole(event: &'a Event, call: Option<OpenCall>) -> Self {
+    /// Wraps an event together with its forgotten values, and with the call that it responds to.
+    pub(super) fn with_context(event: &'a Event, call: Option<OpenCall>) -> Self {
         let (mut observed, fields) = (Self::new(event), forgotten::fields_of(event));
         observed.forgotten = fields.iter().map(|field| Forgotten::in_data(field, observed.parsed())).collect();
         if let Some(call) = call {
             observed.forgotten.extend(Forgotten::in_call(&call.forgotten, &fields));
-            observed.call = Some(call.answered_by(observed.parsed()));
+            observed.call = Some(call.with_outcome(observed.parsed()));
         }
         observed
     }
@@ -97,12 +97,12 @@ impl<'a> Observed<'a> {
     /// Reads a field of the data. If it is missing or no `T`, the invariant has a mistake; read an `Option` where it may be missing.
     pub fn field<T: DeserializeOwned>(&self, name: &str) -> Result<T, Objection> {
         let (value, event_type) = (self.parsed().get(name), &self.event_type);
-        self.note_taking(&[DATA, name]);
+        self.record_access(&[DATA, name]);
         if value.is_none_or(Value::is_null) {
             self.reads().missed.push(name.to_owned());
         }
         T::deserialize(value.unwrap_or(&Value::Null)).or_else(|error| {
-            self.field_from_digits(name).ok_or_else(|| {
+            self.field_from_raw(name).ok_or_else(|| {
                 Objection::mistake(match value {
                     None => format!("{event_type} has no field `{name}`"),
                     Some(_) => format!("the field `{name}` of {event_type} cannot be read: {error}"),
@@ -111,25 +111,25 @@ impl<'a> Observed<'a> {
         })
     }
 
-    /// The parse has no whole number beyond 64 bits.
-    fn field_from_digits<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+    /// Parses a field from the raw text, because a `Value` cannot hold integers beyond 64 bits.
+    fn field_from_raw<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         let fields: BTreeMap<String, &RawValue> = serde_json::from_str(self.event.data.as_str()).ok()?;
         serde_json::from_str(fields.get(name)?.get()).ok()
     }
 
     pub(crate) fn parsed(&self) -> &Value {
-        self.parse.get_or_init(|| self.event.data.to().unwrap_or(Value::Null))
+        self.json.get_or_init(|| self.event.data.to().unwrap_or(Value::Null))
     }
 
-    /// The data, if a function has needed it.
+    /// Returns the data, if a function has already needed it.
     pub(super) fn parsed_so_far(&self) -> Option<&Value> {
-        self.parse.get()
+        self.json.get()
     }
 
-    /// This event with the data that a form makes of it.
+    /// Returns this event with its data converted by a form.
     ///
-    /// If the form has read a forgotten value, only the fields that it has left alone are known. If it has failed on one,
-    /// nothing is known, and the stored data serves only to name the ids.
+    /// If the form has read a forgotten value, only the fields that it left unchanged are known. If it has failed on one,
+    /// nothing is known, and the stored data serves only to find the ids.
     pub(super) fn formed(&self, form: impl FnOnce(&Value) -> Result<Value, Objection>) -> Result<Self, Objection> {
         let (in_data, mut forgotten): (Vec<_>, Vec<_>) =
             self.forgotten.iter().cloned().partition(|it| it.is_reached_by(&[DATA]));
@@ -157,22 +157,22 @@ impl<'a> Observed<'a> {
                 marked
             }
         };
-        Ok(Self { call: self.call.clone(), forgotten, parse: data.into(), ..Self::new(self.event) })
+        Ok(Self { call: self.call.clone(), forgotten, json: data.into(), ..Self::new(self.event) })
     }
 
-    /// A script has read the forgotten value at this index.
+    /// Records that a script has read the forgotten value at this index.
     #[cfg(feature = "lua")]
-    pub(crate) fn note_read(&self, index: usize) {
+    pub(crate) fn record_read(&self, index: usize) {
         self.reads().forgotten.push((index, true));
     }
 
-    /// A closure gets the call, and nobody sees what it reads of that.
-    pub(super) fn note_call_given(&self) {
-        self.note_taking(&[CALL]);
+    /// Records that a closure gets the call. What it reads of the call cannot be observed.
+    pub(super) fn record_call_access(&self) {
+        self.record_access(&[CALL]);
     }
 
-    /// A closure has taken all below this path.
-    fn note_taking(&self, path: &[&str]) {
+    /// Records that a closure has obtained everything below this path.
+    fn record_access(&self, path: &[&str]) {
         for (index, value) in self.forgotten.iter().enumerate().filter(|(_, it)| it.is_reached_by(path)) {
             self.reads().forgotten.push((index, value.path.len() <= path.len()));
         }
@@ -183,7 +183,7 @@ impl<'a> Observed<'a> {
         std::mem::take(&mut *self.reads())
     }
 
-    /// Names a forgotten value among these reads, unless all of them are ignored.
+    /// Describes a forgotten value among these reads, unless all of them are ignored.
     pub(super) fn forgotten_among(&self, reads: &Reads, ignored: &[String]) -> Option<String> {
         let mut values = reads.forgotten.iter().map(|(index, is_sure)| (&self.forgotten[*index].field, *is_sure));
         let (field, is_sure) = values.find(|(field, is_sure)| *is_sure || !ignored.contains(field))?;
@@ -206,12 +206,12 @@ impl Deref for Observed<'_> {
     type Target = Event;
 
     fn deref(&self) -> &Event {
-        self.note_taking(&[DATA]);
+        self.record_access(&[DATA]);
         self.event
     }
 }
 
-/// Why a function of an invariant has not agreed. A text converts into a violation, and an error of serde into a mistake.
+/// Why a function of an invariant has not accepted something. A text converts into a violation, a serde error into a mistake.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 #[non_exhaustive]
@@ -227,7 +227,7 @@ pub struct Objection {
     /// The function was ended, since it took too long.
     #[doc(hidden)]
     pub is_endless: bool,
-    /// It is a need of a rule, so a refusal makes it harmless.
+    /// Set if the objection is an unmet need of a rule. That is harmless if the request was refused.
     pub(crate) unmet: Option<Unmet>,
 }
 
@@ -236,8 +236,8 @@ impl Objection {
         Self { is_mistake: true, ..message.into() }
     }
 
-    /// Calls a closure of a user. A panic, as by `assert!`, is a violation.
-    pub(super) fn catching<T>(call: impl FnOnce() -> Result<T, Self>) -> Result<T, Self> {
+    /// Calls a user's closure. A panic, as by `assert!`, is a violation.
+    pub(super) fn catch_panic<T>(call: impl FnOnce() -> Result<T, Self>) -> Result<T, Self> {
         catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
             let formatted = panic.downcast_ref::<String>().map(String::as_str);
             Err(formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("the invariant panics").into())

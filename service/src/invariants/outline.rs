@@ -1,4 +1,4 @@
-//! A declaration without its functions. With that, one program can show the verdicts that another has reached.
+//! A serialisable declaration without its functions. It lets one program show the verdicts that another has reached.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -47,10 +47,10 @@ impl From<&Rule> for RuleOutline {
 impl From<RuleOutline> for Rule {
     fn from(RuleOutline { name, line, route, types }: RuleOutline) -> Self {
         if let Some(route) = route {
-            return Self::of_route(route, line, Arc::new(|_, _| Err(absent())));
+            return Self::for_route(route, line, Arc::new(|_, _| Err(stub_error())));
         }
-        let named = types.iter().map(|event_type| NamedType::of(event_type.as_str())).collect();
-        Self::of_events(name, line, named, Arc::new(|_, _| Err(absent())))
+        let named = types.iter().map(|event_type| NamedType::parse(event_type.as_str())).collect();
+        Self::for_events(name, line, named, Arc::new(|_, _| Err(stub_error())))
     }
 }
 
@@ -66,13 +66,13 @@ impl From<&Declaration> for Outline {
 impl From<Outline> for Declarations {
     fn from(Outline { name, line, types, within, steps, has_by, demands_rest, rules }: Outline) -> Self {
         let logic = steps.map_or_else(|| Logic::Fold(Arc::new(FoldStub { demands_rest })), Logic::Steps);
-        let by = has_by.then(|| -> By { Arc::new(|_| Err(absent())) });
+        let by = has_by.then(|| -> By { Arc::new(|_| Err(stub_error())) });
         let rules = rules.into_iter().map(Rule::from).collect();
         Declaration { within, rules, by, ..Declaration::new(name, line, types, logic) }.into()
     }
 }
 
-/// Stands for the functions of a fold.
+/// A placeholder for the functions of a fold.
 struct FoldStub {
     demands_rest: bool,
 }
@@ -83,7 +83,7 @@ impl Fold for FoldStub {
     }
 
     fn step(&self, _: &mut Value, _: &mut Option<Box<dyn Live>>, _: &Observed<'_>, _: &str) -> Result<(), Objection> {
-        Err(absent())
+        Err(stub_error())
     }
 
     fn has_at_rest(&self) -> bool {
@@ -91,10 +91,10 @@ impl Fold for FoldStub {
     }
 
     fn at_rest(&self, _: &mut Value, _: Option<&dyn Live>, _: &str, _: WallTime) -> Result<(), Objection> {
-        Err(absent())
+        Err(stub_error())
     }
 }
 
-fn absent() -> Objection {
+fn stub_error() -> Objection {
     Objection::mistake("its functions are in another program".to_owned())
 }

@@ -1,4 +1,4 @@
-//! What invariants have read. One that reads what is never there passes whatever happens.
+//! Tracks which fields and variables invariants have read. An invariant that reads a field which is never there always passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 pub struct Reading {
     /// The types that each invariant names, unless it has a [`Declaration`](super::Declaration).
     pub types: BTreeMap<String, BTreeSet<String>>,
-    /// The types that came, and that the text of such an invariant mentions.
+    /// The types that occurred, and that the source text of such an invariant mentions.
     pub mentioned: BTreeSet<String>,
-    /// By invariant, and by the function or state that they belong to.
+    /// The fields that were read, by invariant, and then by the function or state that they belong to.
     pub fields: BTreeMap<String, BTreeMap<String, Fields>>,
     /// Each invariant with a field of its state that is written, and named nowhere else.
     pub unread: BTreeSet<(String, String)>,
@@ -23,12 +23,12 @@ pub struct Reading {
     pub written: BTreeSet<(String, usize)>,
 }
 
-/// Paths such as `event.data.amount`.
+/// The paths of fields, such as `event.data.amount`.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Fields {
-    /// Those that were read where they were absent.
+    /// The paths that were read where they were absent.
     pub missed: BTreeSet<String>,
     pub present: BTreeSet<String>,
 }
@@ -40,11 +40,11 @@ pub struct Fields {
 pub struct SharedVariable {
     pub reader: String,
     pub name: String,
-    /// Tells variables of the same name apart.
+    /// Distinguishes variables of the same name.
     pub number: usize,
     /// The other function, in words.
     pub writer: String,
-    /// Both are functions that may count in the variable, each for itself.
+    /// Both are functions that may use the variable as a counter of their own.
     pub may_be_own: bool,
     /// Both are invariants. A reader that has never written may only have lacked the events for it, so that is no gap.
     #[serde(default)]
@@ -67,14 +67,14 @@ impl Reading {
         self.written.extend(other.written.iter().cloned());
     }
 
-    /// Takes the fields out that are absent on purpose.
-    pub fn excuse(&mut self, is_meant: impl Fn(&str) -> bool) {
+    /// Removes the fields that are absent on purpose.
+    pub fn excuse(&mut self, is_intended: impl Fn(&str) -> bool) {
         for fields in self.fields.values_mut().flat_map(BTreeMap::values_mut) {
-            fields.missed.retain(|path| !is_meant(path));
+            fields.missed.retain(|path| !is_intended(path));
         }
     }
 
-    /// Names the fields that were read and never there, those that are never read, and variables that only another invariant wrote.
+    /// Returns warnings about fields that were never there or are never read, and variables that only another invariant wrote.
     pub fn slips(&self) -> Vec<String> {
         let mut sentences = BTreeSet::new();
         for (invariant, groups) in &self.fields {
@@ -100,7 +100,7 @@ impl Reading {
         sentences.into_iter().collect()
     }
 
-    /// Names the invariants that have judged by a variable which does not hold what it seems to.
+    /// Returns warnings about invariants that rely on a variable which does not hold what it seems to, being a private copy.
     pub fn copies(&self) -> Vec<String> {
         let mut sentences = BTreeMap::new();
         for SharedVariable { reader, name, writer, is_between_invariants, .. } in self.unseen_writes() {
@@ -136,7 +136,7 @@ impl Reading {
         near.into_iter().min().map(|(_, name)| format!(" (the nearest is {name})")).unwrap_or_default()
     }
 
-    /// The variables that their writer has changed, unless their reader has counted in them for itself.
+    /// Returns the variables that their writer has changed, unless their reader uses its copy as a counter of its own.
     fn unseen_writes(&self) -> impl Iterator<Item = &SharedVariable> {
         self.shared.iter().filter(|variable| {
             let writes = |function: &String| self.written.contains(&(function.clone(), variable.number));

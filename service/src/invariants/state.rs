@@ -1,7 +1,7 @@
-//! The state of a fold between two events. An event must not pay for the size of its state.
+//! Stores the state of a fold between two events, so that the cost of an event does not grow with the size of the state.
 //!
-//! * A small state is JSON after each event, and is measured then.
-//! * A large one is measured now and then. Until then, a closure in Rust may keep it in its own type: it is *live*.
+//! * A small state is converted to JSON and measured after each event.
+//! * A large one is measured only occasionally. Until then, a closure in Rust may keep it in its own type: it is *live*.
 //! * A script converts only the parts of a large state that it touches.
 
 use std::{any::Any, collections::BTreeMap};
@@ -11,13 +11,13 @@ use serde_json::Value;
 
 use super::{Entry, Objection};
 
-/// A state is read and written whole once in each batch of a check.
+/// The most JSON values in one state. A state is read and written whole once in each batch of a check.
 const VALUES_MAX: usize = 1_000_000;
-/// A text counts as one further value for so many bytes.
+/// A string counts as one more value per this many bytes.
 const VALUE_BYTES: usize = 100;
 
 const SMALL_VALUES_MAX: usize = 256;
-/// A large state is measured after one event for so many of its values, but at least once in so many events.
+/// A large state is measured again after (its values / `VALUES_PER_EVENT`) events, or `UNMEASURED_EVENTS_MAX` if that is less.
 const VALUES_PER_EVENT: usize = 16;
 const UNMEASURED_EVENTS_MAX: usize = 1_024;
 
@@ -37,17 +37,17 @@ impl<S: Serialize + 'static> Live for S {
 pub struct LiveStates(pub(super) BTreeMap<(usize, String), Box<dyn Live>>);
 
 impl Entry {
-    /// Is called after each event. It leaves `live` as it is only if that `may_stay`.
-    pub(super) fn keep_state(&mut self, live: &mut Option<Box<dyn Live>>, may_stay: bool) -> Result<(), Objection> {
+    /// Called after each event. Measures the state if that is due. Converts `live` to JSON then, and whenever it must not stay live.
+    pub(super) fn store_state(&mut self, live: &mut Option<Box<dyn Live>>, keep_live: bool) -> Result<(), Objection> {
         let is_due = self.measure_in == 0;
-        if let Some(typed) = live.take_if(|_| is_due || !may_stay) {
+        if let Some(typed) = live.take_if(|_| is_due || !keep_live) {
             self.state = (*typed).to_json()?;
         }
         if !is_due {
             self.measure_in -= 1;
             return Ok(());
         }
-        match values_in(&self.state) {
+        match value_count(&self.state) {
             0..=SMALL_VALUES_MAX => Ok(()),
             values @ ..=VALUES_MAX => {
                 self.measure_in = (values / VALUES_PER_EVENT).min(UNMEASURED_EVENTS_MAX);
@@ -63,10 +63,10 @@ impl Entry {
     }
 }
 
-fn values_in(state: &Value) -> usize {
+fn value_count(state: &Value) -> usize {
     1 + match state {
-        Value::Array(items) => items.iter().map(values_in).sum(),
-        Value::Object(fields) => fields.iter().map(|(name, field)| name.len() / VALUE_BYTES + values_in(field)).sum(),
+        Value::Array(items) => items.iter().map(value_count).sum(),
+        Value::Object(fields) => fields.iter().map(|(name, field)| name.len() / VALUE_BYTES + value_count(field)).sum(),
         Value::String(text) => text.len() / VALUE_BYTES,
         _ => 0,
     }

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Invariant, Objection, Observed, Workflow, declaration::Heading, invariant::Step, names::NamedType};
+use super::{Invariant, Objection, Observed, Workflow, declaration::Common, invariant::Step, names::NamedType};
 use crate::typed::{Entities, Events, Folded, Id};
 
 impl Observed<'_> {
-    /// The event in today's form, if it is one of the events `V`.
+    /// Decodes the event in its current form, if it is one of the events `V`.
     pub(super) fn read<V: Events>(&self) -> Result<Option<(Id<V>, V)>, Objection> {
         V::read(self).map_err(|why| self.unreadable(&why))
     }
 
-    fn unreadable(&self, why: &str) -> Objection {
-        Objection::mistake(format!("{} cannot be read: {why}", self.event_type))
+    fn unreadable(&self, reason: &str) -> Objection {
+        Objection::mistake(format!("{} cannot be read: {reason}", self.event_type))
     }
 }
 
@@ -86,22 +86,22 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
 
     /// Leaves out types that [`on_events`](Self::on_events) has added. Otherwise a campaign warns of those that get no id.
     pub fn except<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
-        for left_out in types.into_iter().map(NamedType::of) {
-            self.on.retain_mut(|(named, _)| named.leave_out(&left_out));
+        for left_out in types.into_iter().map(NamedType::parse) {
+            self.on.retain_mut(|(named, _)| named.subtract(&left_out));
         }
         self
     }
 
     /// Takes events on the keys of `V` by their [`Id`]. Call it for each enum, and `order-7` and `payment-7` share a state.
-    /// Events on other keys are passed over.
+    /// Events on other keys are ignored.
     pub fn by_id<V: Events>(mut self) -> Self {
-        self.heading.add_by_id::<V>();
+        self.common.add_by_id::<V>();
         self
     }
 
     /// Says which ids the events `V` belong to: none, one or several. It adds to [`by_id`](Self::by_id) of other enums.
     pub fn by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(mut self, by: fn(V) -> I) -> Self {
-        self.heading.add_by_event(move |_, event| by(event));
+        self.common.add_by_event(move |_, event| by(event));
         self
     }
 
@@ -110,14 +110,14 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         mut self,
         by: fn(Id<V>, V) -> I,
     ) -> Self {
-        self.heading.add_by_event(by);
+        self.common.add_by_event(by);
         self
     }
 }
 
 impl Workflow {
     /// Takes steps on the keys of `V` by their [`Id`]. Call it for each enum, and `order-7` and `payment-7` are one case.
-    /// Events on other keys are passed over.
+    /// Events on other keys are ignored.
     pub fn by_id<V: Events>(mut self) -> Self {
         self.heading.add_by_id::<V>();
         self
@@ -139,7 +139,7 @@ impl Workflow {
     }
 }
 
-impl Heading {
+impl Common {
     fn add_by_id<V: Events>(&mut self) {
         self.add_by::<V>(|observed| Ok(Id::<V>::from_key(&observed.key).map(|id| vec![id.to_string()])));
     }

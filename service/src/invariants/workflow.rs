@@ -1,9 +1,9 @@
-//! How a workflow begins and ends. Its *steps* are the types that it names.
+//! Declares and checks how a workflow begins and ends. Its *steps* are the event types that it names.
 //!
-//! * Nothing precedes its beginning. `next` lists all that may follow a step. Otherwise anything may, but nothing after an ending.
+//! * No step precedes the beginning. `next` lists all that may follow a step. Without it any step may, but none after an ending.
 //! * The last step decides: an id is satisfied after an ending, and after a step at which it may wait.
 //! * An id is one *case*. If the workflow repeats, each beginning opens a case, and each ending closes the oldest.
-//! * A wrong step of an open case is a violation, and is taken all the same. So one mistake is told once.
+//! * A wrong step of an open case is a violation, but is still applied. That way one mistake is reported only once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Declarations, Entry, Objection, Observed,
-    declaration::{Heading, Logic},
+    declaration::{Common, Logic},
     names::{NamedType, Names},
 };
 
-/// A check indexes all open cases of an id anew in each batch.
+/// The most open cases of one id. A check indexes all of them again in each batch.
 const OPEN_CASES_MAX: usize = 10_000;
 
 /// Says how a workflow begins and ends. An id that has begun and does not end is *stuck*.
@@ -37,7 +37,7 @@ const OPEN_CASES_MAX: usize = 10_000;
 #[derive(Clone)]
 #[must_use = "nothing is judged before it is declared"]
 pub struct Workflow {
-    pub(super) heading: Heading,
+    pub(super) heading: Common,
     begins: Vec<NamedType>,
     ends: Vec<NamedType>,
     waits_after: Vec<NamedType>,
@@ -53,9 +53,9 @@ impl Workflow {
         begins: impl IntoIterator<Item = &'a str>,
         ends: impl IntoIterator<Item = &'a str>,
     ) -> Self {
-        let (begins, ends) = (named(begins), named(ends));
+        let (begins, ends) = (named_types(begins), named_types(ends));
         assert!(!begins.is_empty() && !ends.is_empty(), "{name} needs a beginning and an ending");
-        Self { heading: Heading::new(name), begins, ends, waits_after: Vec::new(), next: Vec::new(), repeats: false }
+        Self { heading: Common::new(name), begins, ends, waits_after: Vec::new(), next: Vec::new(), repeats: false }
     }
 
     /// Says which ids an event belongs to: none, one or several, as an `Option` or a list. By default the id is the key.
@@ -75,13 +75,13 @@ impl Workflow {
 
     /// After these steps it may wait for ever, as for a customer. Name the step that ends the wait, too.
     pub fn waits_after<'a>(mut self, steps: impl IntoIterator<Item = &'a str>) -> Self {
-        self.waits_after.extend(named(steps));
+        self.waits_after.extend(named_types(steps));
         self
     }
 
     /// Lists all steps that may follow this one.
     pub fn next<'a>(mut self, step: &str, followers: impl IntoIterator<Item = &'a str>) -> Self {
-        self.next.push((NamedType::of(step), named(followers)));
+        self.next.push((NamedType::parse(step), named_types(followers)));
         self
     }
 
@@ -102,18 +102,18 @@ impl From<Workflow> for Declarations {
     fn from(Workflow { heading, begins, ends, waits_after, next, repeats }: Workflow) -> Self {
         let in_next = next.iter().flat_map(|(step, followers)| followers.iter().chain([step]));
         let names = heading.names(begins.iter().chain(&ends).chain(&waits_after).chain(in_next).cloned().collect());
-        let steps_of = |list: &[NamedType]| list.iter().map(|named| names.step(named)).collect::<BTreeSet<_>>();
+        let steps_of = |list: &[NamedType]| list.iter().map(|named| names.step_name(named)).collect::<BTreeSet<_>>();
         let (begins, ends, waits_after) = (steps_of(&begins), steps_of(&ends), steps_of(&waits_after));
         let mut steps = Steps { begins, ends, waits_after, next: BTreeMap::new(), repeats, names: Arc::clone(&names) };
         for (step, followers) in &next {
-            steps.next.entry(names.step(step)).or_default().extend(steps_of(followers));
+            steps.next.entry(names.step_name(step)).or_default().extend(steps_of(followers));
         }
         heading.declare(names, Logic::Steps(steps))
     }
 }
 
-fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<NamedType> {
-    names.into_iter().map(NamedType::of).collect()
+fn named_types<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<NamedType> {
+    names.into_iter().map(NamedType::parse).collect()
 }
 
 /// The steps of a workflow, and their order.
@@ -137,17 +137,17 @@ impl Steps {
         self.begins.iter().chain(&self.ends).chain(&self.waits_after).chain(in_next).cloned().collect()
     }
 
-    /// The step that an event of this workflow is.
+    /// Returns the step of this workflow that an event counts as.
     pub(super) fn step_of(&self, event: &Event) -> EventType {
-        self.names.find(event).map_or_else(|| event.event_type.clone(), |named| self.names.step(named))
+        self.names.find(event).map_or_else(|| event.event_type.clone(), |named| self.names.step_name(named))
     }
 
-    /// Takes the next step of an id.
-    pub(super) fn take(&self, entry: &mut Entry, step: &EventType, time: WallTime) -> Result<(), Objection> {
+    /// Applies the next step to the entry of an id. Fails if the step is out of order.
+    pub(super) fn apply(&self, entry: &mut Entry, step: &EventType, time: WallTime) -> Result<(), Objection> {
         let begins_case = self.begins.contains(step) && (self.repeats || entry.step.is_none());
         let has_case = begins_case || !entry.cases.is_empty();
-        let wrong = self.wrong_order(entry.step.as_ref(), step, has_case);
-        if has_case || wrong.is_none() {
+        let violation = self.order_violation(entry.step.as_ref(), step, has_case);
+        if has_case || violation.is_none() {
             // `next` may let a step follow an ending, which opens the case again.
             if begins_case || !has_case {
                 entry.cases.push_back(time);
@@ -161,10 +161,10 @@ impl Steps {
             let why = format!("one id has more than {OPEN_CASES_MAX} open cases; let `by` return finer ids");
             return Err(Objection::mistake(why));
         }
-        wrong.map_or(Ok(()), |why| Err(why.into()))
+        violation.map_or(Ok(()), |why| Err(why.into()))
     }
 
-    fn wrong_order(&self, last: Option<&EventType>, step: &EventType, has_case: bool) -> Option<String> {
+    fn order_violation(&self, last: Option<&EventType>, step: &EventType, has_case: bool) -> Option<String> {
         let Some(last) = last else {
             return (!has_case).then(|| format!("{step} comes before its beginning"));
         };

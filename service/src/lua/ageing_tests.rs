@@ -231,7 +231,7 @@ fn a_value_that_grows_is_held_a_few_times_and_can_be_taken_back() {
         |last: u64, but: u64| Some(Arc::new((1..=last).filter(|n| *n != but).flat_map(|n| [n; 4]).collect::<Value>()));
     assert_eq!(service.own_without(&state, Version(280)), list(300, 280));
     assert_eq!(service.gathered().found_by(Position(100))["k"], list(99, 0));
-    assert!(!service.warnings.lock().unwrap().is_news("large shop.lua:2"), "it was warned of");
+    assert!(!service.warnings.lock().unwrap().is_new("large shop.lua:2"), "it was warned of");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `after_event` of a request or an action.
+//! Parses the `after_event` option of a request or an action: the event that it waits for before it is sent.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,7 +19,7 @@ struct AfterEventTable {
     delay: f64,
 }
 
-pub(super) fn read(table: &Value) -> Result<AwaitedEvent, String> {
+pub(super) fn parse(table: &Value) -> Result<AwaitedEvent, String> {
     if !table.is_object() {
         return Err(format!("after_event is no table of names and values; {EXAMPLE}"));
     }

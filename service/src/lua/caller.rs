@@ -1,4 +1,4 @@
-//! The calls that have led to a function that sends, reads or registers. A story chooses its line among them.
+//! Captures the Lua call stack of a function that sends, reads or registers. A story picks its source line from it.
 
 use dacapo_core::{
     finding::Source,
@@ -8,19 +8,19 @@ use mlua::Lua;
 
 use super::script::Script;
 
-/// The innermost call is first. It is empty if nothing is noted.
+/// A call stack, innermost call first. It is empty unless invocations are being recorded.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Caller(Vec<Call>);
 
 #[derive(Debug, Clone)]
 enum Call {
-    /// It is like `shop.lua:12`.
+    /// A source location such as `shop.lua:12`.
     At(String),
-    /// Lua forgets the line of a tail call.
-    Forgotten,
+    /// Lua loses the line of a tail call.
+    TailCall,
 }
 
-/// Runs must not differ by what is noted for a story, so all callers are equal.
+/// Runs must not differ by what is recorded for a story, so all callers are equal.
 impl PartialEq for Caller {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -28,7 +28,7 @@ impl PartialEq for Caller {
 }
 
 impl Caller {
-    /// It ends at the top level of a file, since a line with `require` decides nothing.
+    /// Captures the stack. It ends at the top level of a file, since a line with `require` decides nothing.
     pub(super) fn of(lua: &Lua) -> Self {
         let mut calls = Vec::new();
         for level in 1..=FRAMES_MAX {
@@ -37,7 +37,7 @@ impl Caller {
                 let file = source.short_src.filter(|file| file != "prelude");
                 if let Some((file, line)) = file.zip(frame.current_line()) {
                     calls.push(Call::At(format!("{file}:{line}")));
-                    calls.extend(frame.is_tail_call().then_some(Call::Forgotten));
+                    calls.extend(frame.is_tail_call().then_some(Call::TailCall));
                 }
                 source.what != "main"
             });
@@ -48,8 +48,8 @@ impl Caller {
         Self(calls)
     }
 
-    /// Looks at the stack only while an invocation is noted.
-    pub(super) fn if_noted(lua: &Lua) -> Self {
+    /// Captures the stack only while an invocation is being recorded.
+    pub(super) fn if_recording(lua: &Lua) -> Self {
         let mut caller = Self::default();
         invocation::note(|_| caller = Self::of(lua));
         caller
@@ -57,8 +57,8 @@ impl Caller {
 
     pub(super) fn stack(&self, script: &Script) -> Stack {
         let source = |call: &Call| match call {
-            Call::At(place) => script.line_in(place).pop(),
-            Call::Forgotten => Some(Source::default()),
+            Call::At(location) => script.source_in(location).pop(),
+            Call::TailCall => Some(Source::default()),
         };
         self.0.iter().filter_map(source).collect()
     }

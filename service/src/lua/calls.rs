@@ -1,4 +1,4 @@
-//! The calls that a script's functions get: their arguments, and what is made of what they return.
+//! Calls a script's listeners, routes and timers: builds their arguments, and converts what they return.
 
 use std::{collections::BTreeSet, sync::PoisonError};
 
@@ -17,29 +17,29 @@ use super::{
     numbers::CounterChange,
     old::HINT,
     registered::Handler,
-    run::{Demand, Doing, Run, SentEvent},
+    run::{CallKind, Demand, Run, SentEvent},
     stack::ValueRef,
     value,
     visible_state::VisibleState,
-    vm::{CallError, CallOutcome, Look, is_old},
+    vm::{CallError, CallOutcome, Reader, is_old},
 };
 use crate::salt;
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
-use crate::timer::TIMER;
+use crate::timer::ROUTE_PREFIX;
 
-/// What a call wants of the bus.
+/// What a call asks of the bus: the events to send, the keys to guard, and the changes of counters.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Left {
+pub(super) struct Intent {
     pub(super) sends: Vec<SentEvent>,
     pub(super) guards: BTreeSet<Key>,
     pub(super) numbers: Vec<CounterChange>,
 }
 
-impl Left {
-    /// What the script has demanded itself counts every event of its key.
+impl Intent {
+    /// Makes the expectations and guards that the script has stated itself count every event of their keys.
     pub(super) fn keep_whole(&self, context: &mut Context<'_, LuaState>) {
         let explicit = self.sends.iter().filter(|sent| sent.demand == Demand::Version).map(|sent| &sent.key);
-        explicit.chain(&self.guards).for_each(|key| context.keep_whole(key));
+        explicit.chain(&self.guards).for_each(|key| context.count_all_types(key));
     }
 
     pub(super) fn of(run: &Run) -> Self {
@@ -48,7 +48,7 @@ impl Left {
 }
 
 impl LuaService {
-    /// Begins a decision of a script with today's meaning. Reading demands nothing, and only rebuild handlers make states.
+    /// Begins a decision of a script that is not of the old platform. Reads add no guards, and only rebuild handlers fold states.
     pub(super) fn begin_decision(&self, context: &mut Context<'_, LuaState>) {
         let registered = &self.vm.registered;
         // An empty list would stand for every type.
@@ -58,7 +58,7 @@ impl LuaService {
             registered.rebuilds.keys().cloned().collect()
         };
         context.unguarded();
-        context.folds(Some(types));
+        context.set_folded_types(Some(types));
     }
 
     /// Whether a call of this service has sent the event. A scheduled one has the same source, but the bus appends it.
@@ -66,29 +66,29 @@ impl LuaService {
         event.source.as_str() == self.name.as_str() && !event.id.as_str().starts_with(timer::ID_PREFIX)
     }
 
-    /// Makes one call that is about an event.
-    pub(super) fn call_about(
+    /// Calls one handler with an event as its arguments.
+    pub(super) fn call_handler(
         &self,
         event: &Event,
-        doing: Doing,
+        doing: CallKind,
         handler: &Handler,
-        look: &mut Look<'_>,
+        read: &mut Reader<'_>,
         status: Option<&'static str>,
     ) -> CallOutcome<MultiValue> {
-        let mut run = Run::new(doing, digest_of(salt::present(), event.id.as_str()), event.time);
+        let mut run = Run::new(doing, digest_of(salt::current(), event.id.as_str()), event.time);
         run.correlation = Some(event.correlation.clone());
         invocation::note(|open| match (doing, open.kind) {
-            (Doing::Listening, Kind::Delivery) => {
+            (CallKind::Listening, Kind::Delivery) => {
                 (open.kind, open.stack) = (Kind::Handler, handler.caller.stack(self.script()));
                 open.is_script = true;
             }
-            (Doing::Rebuilding, Kind::Fold) => open.stack = handler.caller.stack(self.script()),
+            (CallKind::Rebuilding, Kind::Fold) => open.stack = handler.caller.stack(self.script()),
             _ => {}
         });
-        self.vm.invoke(run, look, &handler.function, |lua| arguments_of(lua, event, status))
+        self.vm.invoke(run, read, &handler.function, |lua| event_arguments(lua, event, status))
     }
 
-    /// Calls what listens to an event: the listener, and the receipt listener if this service sent it.
+    /// Calls the listeners of an event: its listener, and the receipt listener if this service sent it.
     pub(super) fn listen(
         &self,
         event: &Event,
@@ -98,52 +98,52 @@ impl LuaService {
         self.listen_after(Run::idle(), event, visible, context)
     }
 
-    /// Calls what listens to an event, on top of what another call wrote.
+    /// Calls the listeners of an event, on top of what an earlier call wrote.
     pub(super) fn listen_after(
         &self,
-        former: Run,
+        earlier: Run,
         event: &Event,
         visible: &VisibleState,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
-        self.call_listeners(former, event, &mut |asked| self.look_at(context, Some(visible), asked))
+        self.call_listeners(earlier, event, &mut |asked| self.read_key(context, Some(visible), asked))
     }
 
     pub(super) fn call_listeners(
         &self,
-        mut gathered: Run,
+        mut combined: Run,
         event: &Event,
-        look: &mut Look<'_>,
+        read: &mut Reader<'_>,
     ) -> Result<Run, Interrupt> {
         let registered = &self.vm.registered;
         let listener = registered.listeners.get(&event.event_type).map(|handler| (handler, None));
-        let own = self.has_sent(event);
-        let receipt = registered.receipts.get(&event.event_type).filter(|_| own).map(|it| (it, Some("success")));
+        let is_own = self.has_sent(event);
+        let receipt = registered.receipts.get(&event.event_type).filter(|_| is_own).map(|it| (it, Some("success")));
         // On the old platform a receipt came before its event.
         let in_order = if self.is_old { [receipt, listener] } else { [listener, receipt] };
         for (handler, status) in in_order.into_iter().flatten() {
-            let mut look = |asked: &str| {
-                if let Some(written) = gathered.writes.get(asked) {
+            let mut read = |asked: &str| {
+                if let Some(written) = combined.writes.get(asked) {
                     return Ok(written.value.clone());
                 }
-                look(asked)
+                read(asked)
             };
-            let outcome = self.call_about(event, Doing::Listening, handler, &mut look, status);
-            outcome.result.map_err(interrupt_of)?;
-            gathered.extend(outcome.run);
+            let outcome = self.call_handler(event, CallKind::Listening, handler, &mut read, status);
+            outcome.result.map_err(to_interrupt)?;
+            combined.extend(outcome.run);
         }
-        Ok(gathered)
+        Ok(combined)
     }
 
-    pub(super) fn answer(
+    pub(super) fn run_request(
         &self,
         request: &Request,
         context: &mut Context<'_, LuaState>,
-    ) -> Result<(Response, Left), Interrupt> {
+    ) -> Result<(Response, Intent), Interrupt> {
         let (response, mut run) =
-            self.call_route(request, context.now().wall, &mut |asked| self.look_at(context, None, asked))?;
+            self.call_route(request, context.now().wall, &mut |asked| self.read_key(context, None, asked))?;
         run.take_numbers();
-        Ok((response, Left::of(&run)))
+        Ok((response, Intent::of(&run)))
     }
 
     /// Calls a route or a timer.
@@ -151,20 +151,20 @@ impl LuaService {
         &self,
         request: &Request,
         now: WallTime,
-        look: &mut Look<'_>,
+        read: &mut Reader<'_>,
     ) -> Result<(Response, Run), Interrupt> {
         let registered = &self.vm.registered;
-        if let Some(timer) = request.route.strip_prefix(TIMER) {
+        if let Some(timer) = request.route.strip_prefix(ROUTE_PREFIX) {
             let Some((every, handler)) = registered.timers.get(timer) else {
                 return Ok((Response::error(404, "there is no such timer"), Run::idle()));
             };
             invocation::note(|open| open.stack = handler.caller.stack(self.script()));
-            // The time is that of the span, whenever the call is made.
-            let span: u64 = request.idempotency_key.as_deref().and_then(|key| key.parse().ok()).unwrap_or_default();
-            let time = WallTime(span.saturating_mul(every.as_micros() as u64));
-            let run = Run::new(Doing::Answering, digest_of(salt::present(), &(timer, span)), time);
-            let outcome = self.vm.invoke(run, look, &handler.function, |lua| timer.into_lua_multi(lua));
-            outcome.result.map_err(|ended| match interrupt_of(ended) {
+            // The timer sees the start of its interval as the time, whenever the call is made.
+            let interval: u64 = request.idempotency_key.as_deref().and_then(|key| key.parse().ok()).unwrap_or_default();
+            let time = WallTime(interval.saturating_mul(every.as_micros() as u64));
+            let run = Run::new(CallKind::Answering, digest_of(salt::current(), &(timer, interval)), time);
+            let outcome = self.vm.invoke(run, read, &handler.function, |lua| timer.into_lua_multi(lua));
+            outcome.result.map_err(|ended| match to_interrupt(ended) {
                 Interrupt::Failed(sentence) => Interrupt::Failed(format!("{sentence} (in the timer {timer})")),
                 other => other,
             })?;
@@ -187,12 +187,12 @@ impl LuaService {
             },
         };
         let seed = match &request.idempotency_key {
-            Some(key) => digest_of(salt::present(), key),
-            None => digest_of(salt::present(), request),
+            Some(key) => digest_of(salt::current(), key),
+            None => digest_of(salt::current(), request),
         };
-        let mut run = Run::new(Doing::Answering, seed, now);
+        let mut run = Run::new(CallKind::Answering, seed, now);
         run.idempotency_key.clone_from(&request.idempotency_key);
-        let outcome = self.vm.invoke(run, look, &handler.function, |lua| {
+        let outcome = self.vm.invoke(run, read, &handler.function, |lua| {
             let arguments = lua.create_table()?;
             for (name, text) in &request.parameters {
                 arguments.raw_set(name.as_str(), text.as_str())?;
@@ -207,10 +207,10 @@ impl LuaService {
                 if self.is_old { path_of(request.route, &request.parameters) } else { request.route.to_owned() };
             (method, route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
-        let mut returned = outcome.result.map_err(interrupt_of)?;
+        let mut returned = outcome.result.map_err(to_interrupt)?;
         let status = returned.pop_front().unwrap_or(LuaValue::Nil);
         let body = returned.pop_front().unwrap_or(LuaValue::Nil);
-        let wrong = |what: &str| Interrupt::Failed(format!("{}: the route returned {what}", handler.line));
+        let bad_return = |what: &str| Interrupt::Failed(format!("{}: the route returned {what}", handler.line));
         let status = match status {
             LuaValue::Integer(status @ 100..=599) => status as u16,
             other => {
@@ -218,13 +218,13 @@ impl LuaService {
                     "{} instead of a status; return a status such as HTTP_OK, then a table or nil",
                     other.type_name()
                 );
-                return Err(wrong(&what));
+                return Err(bad_return(&what));
             }
         };
         let body = match body {
             LuaValue::Nil => String::new(),
             body => value::of_lua(self.vm.lua(), &body)
-                .map_err(|error| wrong(&format!("a body that cannot be sent: {}", super::vm::sentence(&error))))?
+                .map_err(|error| bad_return(&format!("a body that cannot be sent: {}", super::vm::message_of(&error))))?
                 .to_string(),
         };
         Ok((Response { status, body, position: None }, outcome.run))
@@ -235,34 +235,35 @@ impl LuaService {
         &self,
         inconsistent: &Inconsistent<'_>,
         context: &mut Context<'_, LuaState>,
-    ) -> Result<Left, Interrupt> {
+    ) -> Result<Intent, Interrupt> {
         let mut all = Run::idle();
         for event in inconsistent.events {
             let Some(handler) = self.vm.registered.receipts.get(&event.event_type) else { continue };
-            let mut run = Run::new(Doing::Answering, digest_of(salt::present(), event.id.as_str()), context.now().wall);
+            let mut run =
+                Run::new(CallKind::Answering, digest_of(salt::current(), event.id.as_str()), context.now().wall);
             run.idempotency_key.clone_from(&inconsistent.request.idempotency_key);
             run.writes.clone_from(&all.writes);
             let outcome =
-                self.vm.invoke(run, &mut |asked| self.look_at(context, None, asked), &handler.function, |lua| {
+                self.vm.invoke(run, &mut |asked| self.read_key(context, None, asked), &handler.function, |lua| {
                     let data: Value = event.data.to().map_err(mlua::Error::external)?;
                     let correlation = event.correlation.as_ref().map(CorrelationId::as_str);
                     let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
                     ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
                 });
-            outcome.result.map_err(interrupt_of)?;
+            outcome.result.map_err(to_interrupt)?;
             self.warn_if_sent_blindly(event, &outcome.run);
             all.extend(outcome.run);
         }
         all.take_numbers();
-        Ok(Left::of(&all))
+        Ok(Intent::of(&all))
     }
 
-    /// A receipt listener that repeats a refused event, and has read nothing, takes the guard from its route.
+    /// Warns if a receipt listener resends a refused event without reading anything, which bypasses its route's checks.
     fn warn_if_sent_blindly(&self, refused: &NewEvent, run: &Run) {
         let NewEvent { event_type, key, .. } = refused;
         let again = run.sends.iter().find(|sent| sent.event_type == *event_type && sent.key == *key);
         let Some(SentEvent { line, .. }) = again.filter(|_| run.reads.is_empty()) else { return };
-        if self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("{line} {event_type}")) {
+        if self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_new(&format!("{line} {event_type}")) {
             tracing::warn!(
                 target: "lua",
                 "{line}: the receipt listener sends a refused {event_type} again without looking at {key}, so what the \
@@ -272,7 +273,7 @@ impl LuaService {
     }
 }
 
-/// An event as scripts see one that they have asked for.
+/// Returns an event in the form in which scripts see the events that they query.
 pub(super) fn event_json(event: &Event) -> Value {
     let data = event.data.to().unwrap_or(Value::Null);
     ValueRef::Object(&fields_of(event, &data, event.time)).into()
@@ -295,7 +296,7 @@ pub(super) fn fields_of<'a>(event: &'a Event, data: &'a Value, time: WallTime) -
     ]
 }
 
-fn arguments_of(lua: &Lua, event: &Event, status: Option<&'static str>) -> mlua::Result<MultiValue> {
+fn event_arguments(lua: &Lua, event: &Event, status: Option<&'static str>) -> mlua::Result<MultiValue> {
     let data: Value = event.data.to().map_err(|error| mlua::Error::RuntimeError(error.to_string()))?;
     let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
     let data = value::to_lua(lua, &data)?;
@@ -310,7 +311,7 @@ fn arguments_of(lua: &Lua, event: &Event, status: Option<&'static str>) -> mlua:
     }
 }
 
-pub(super) fn interrupt_of(error: CallError) -> Interrupt {
+pub(super) fn to_interrupt(error: CallError) -> Interrupt {
     match error {
         CallError::Interrupt(interrupt) => interrupt,
         CallError::Failed(sentence) => Interrupt::Failed(sentence),

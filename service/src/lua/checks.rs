@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{
     LuaService,
-    calls::{Left, interrupt_of},
+    calls::{Intent, to_interrupt},
     run::{Run, SentEvent, ValueWrite},
     state::LuaState,
     visible_state::VisibleState,
@@ -27,33 +27,34 @@ use crate::service::{Context, Interrupt, Response};
 
 type Writes = BTreeMap<String, ValueWrite>;
 
-/// Which calls are looked into in production, and what was warned of already: once for each type is enough.
+/// Samples the calls that are checked in production, and remembers the warnings given, since one for each type is enough.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
-    /// Calls by type.
+    /// The number of calls by type.
     calls: BTreeMap<String, u64>,
     reported: BTreeSet<String>,
 }
 
 impl Warnings {
-    /// Whether this call is looked into: the first ones of a type, and now and then one.
-    pub(super) fn is_due(&mut self, what: &str) -> bool {
-        const FIRST: u64 = 32;
-        const ONE_OF: u64 = 256;
+    /// Counts a call, and returns whether to check it: the first calls of a type are checked, and then an occasional one.
+    pub(super) fn should_check(&mut self, what: &str) -> bool {
+        const CHECK_FIRST: u64 = 32;
+        const CHECK_EVERY: u64 = 256;
         let calls = match self.calls.get_mut(what) {
             Some(calls) => calls,
             None => self.calls.entry(what.to_owned()).or_default(),
         };
         *calls += 1;
-        *calls <= FIRST || calls.is_multiple_of(ONE_OF)
+        *calls <= CHECK_FIRST || calls.is_multiple_of(CHECK_EVERY)
     }
 
-    pub(super) fn is_news(&mut self, what: &str) -> bool {
+    /// Returns true only the first time that a warning is given.
+    pub(super) fn is_new(&mut self, what: &str) -> bool {
         self.reported.insert(what.to_owned())
     }
 }
 
-pub(super) fn shown(value: Option<&Arc<Value>>) -> String {
+pub(super) fn preview(value: Option<&Arc<Value>>) -> String {
     const CHARS_MAX: usize = 200;
     let text = value.map_or_else(|| "nothing".to_owned(), ToString::to_string);
     if text.chars().count() > CHARS_MAX {
@@ -63,36 +64,30 @@ pub(super) fn shown(value: Option<&Arc<Value>>) -> String {
     }
 }
 
-/// How the rebuild handler fails, or what it does otherwise in a second call in the same state; no flaw if it does
-/// neither.
-pub(super) fn of_rebuild(service: &LuaService, event: &Event, visible: &VisibleState) -> (Check, Option<String>) {
+/// Calls the rebuild handler twice in the same state. Returns the check and its flaw: a failure, a difference, or none.
+pub(super) fn check_rebuild(service: &LuaService, event: &Event, visible: &VisibleState) -> (Check, Option<String>) {
     let base = |key: &str| service.visible_value(visible, key);
     let call = || service.rebuild(event, &mut |asked| Ok(base(asked)));
     let (Some(first), Some(again)) = (call(), call()) else { return (Check::Errors, None) };
     if let Err(CallError::Failed(sentence)) = first.result {
         return (Check::Errors, failure_in_order(service, event, &first.run, &sentence));
     }
-    let again = again.result.map(|_| again.run).map_err(interrupt_of);
-    against_again(&first.run, &again).map_or((Check::Errors, None), |flaw| (Check::SecondCall, Some(flaw)))
+    let again = again.result.map(|_| again.run).map_err(to_interrupt);
+    diff_rerun(&first.run, &again).map_or((Check::Errors, None), |flaw| (Check::SecondCall, Some(flaw)))
 }
 
-/// What a listener sees may hold later events, and a rebuild handler need not work after those. So its failure counts only if
-/// it fails in the order of the log too.
+/// Returns a rebuild handler's failure only if it also fails in the order of the log. What a listener sees may include later
+/// events, and a rebuild handler need not work after those.
 fn failure_in_order(service: &LuaService, event: &Event, run: &Run, sentence: &str) -> Option<String> {
-    // The key's own state has the event, and is not broken.
+    // The key's own state includes the event, and is not broken.
     let reads_only_its_key = || run.reads.iter().all(|name| name == event.key.as_str());
     let works = service.gathered().has_folded(event.position).unwrap_or_else(reads_only_its_key);
     (!works).then(|| format!("{sentence} (in the rebuild handler for {})", event.event_type))
 }
 
-/// What the rebuild handler makes otherwise than the listener did; none if they agree.
-pub(super) fn against_rebuild(
-    service: &LuaService,
-    event: &Event,
-    visible: &VisibleState,
-    run: &Run,
-) -> Option<String> {
-    // Who writes in the rebuild handler alone has said it once.
+/// Describes how the rebuild handler's writes differ from the listener's. `None` if they agree.
+pub(super) fn diff_rebuild(service: &LuaService, event: &Event, visible: &VisibleState, run: &Run) -> Option<String> {
+    // If the listener writes nothing itself, there is nothing to compare.
     run.writes.keys().find(|key| !run.has_taken(key))?;
     let base = |key: &str| service.visible_value(visible, key);
     let Some(called) = service.rebuild(event, &mut |asked| Ok(base(asked))) else {
@@ -103,7 +98,7 @@ pub(super) fn against_rebuild(
              lost in a rebuild; \
              add bus:add_rebuild_handler({:?}, …)",
             event.event_type,
-            shown(value.as_ref()),
+            preview(value.as_ref()),
             event.event_type.as_str(),
         ));
     };
@@ -118,12 +113,12 @@ pub(super) fn against_rebuild(
     let keys: BTreeSet<&String> = run.writes.keys().chain(rebuilt.keys()).collect();
     let key = keys.into_iter().find(|key| !run.has_taken(key) && after(&run.writes, key) != after(&rebuilt, key))?;
     let describe = |who: &str, writes: &Writes| match writes.get(key) {
-        Some(written) => format!("{who} changes it to {} ({})", shown(written.value.as_ref()), written.line),
+        Some(written) => format!("{who} changes it to {} ({})", preview(written.value.as_ref()), written.line),
         None => format!("{who} does not change it"),
     };
     Some(format!(
         "{key} was {} before {} {}: {}, {}; use the same function for both",
-        shown(base(key).as_ref()),
+        preview(base(key).as_ref()),
         event.event_type,
         event.id,
         describe("the listener", &run.writes),
@@ -131,47 +126,47 @@ pub(super) fn against_rebuild(
     ))
 }
 
-/// What a second call in the same state does otherwise than the first; none if it does the same.
-pub(super) fn against_again(first: &Run, again: &Result<Run, Interrupt>) -> Option<String> {
+/// Describes how a second call in the same state differs from the first. `None` if it does the same.
+pub(super) fn diff_rerun(first: &Run, again: &Result<Run, Interrupt>) -> Option<String> {
     let again = match again {
         Ok(run) => run,
         Err(Interrupt::Failed(sentence)) => return Some(format!("{sentence} (in a second call)")),
         Err(_) => return None,
     };
-    let mut words = sends_again(&first.sends, &again.sends).unwrap_or_default();
-    if words.is_empty() && first.writes != again.writes {
+    let mut flaw = diff_sends(&first.sends, &again.sends).unwrap_or_default();
+    if flaw.is_empty() && first.writes != again.writes {
         let keys: BTreeSet<&String> = first.writes.keys().chain(again.writes.keys()).collect();
         let key = keys.into_iter().find(|key| first.writes.get(*key) != again.writes.get(*key))?;
-        let value = |run: &Run| shown(run.writes.get(key).and_then(|written| written.value.as_ref()));
+        let value = |run: &Run| preview(run.writes.get(key).and_then(|written| written.value.as_ref()));
         let line = first.writes.get(key).or_else(|| again.writes.get(key)).map_or("", |written| written.line.as_str());
-        let _ = write!(words, "{line}: wrote {key} = {}, and in a second call {}", value(first), value(again));
+        let _ = write!(flaw, "{line}: wrote {key} = {}, and in a second call {}", value(first), value(again));
     }
-    (!words.is_empty()).then(|| words + OUTLIVES)
+    (!flaw.is_empty()).then(|| flaw + VARIABLE_HINT)
 }
 
-/// What a second call of a route does otherwise than the first; none if it does the same.
-pub(super) fn answer_again(
+/// Describes how a second call of a route differs from the first. `None` if it does the same.
+pub(super) fn diff_route_rerun(
     route: &str,
-    first: &(Response, Left),
-    again: &Result<(Response, Left), Interrupt>,
+    first: &(Response, Intent),
+    again: &Result<(Response, Intent), Interrupt>,
 ) -> Option<String> {
     let again = match again {
         Ok(answered) => answered,
         Err(Interrupt::Failed(sentence)) => return Some(format!("{sentence} (in a second call)")),
         Err(_) => return None,
     };
-    let words = sends_again(&first.1.sends, &again.1.sends).or_else(|| {
+    let flaw = diff_sends(&first.1.sends, &again.1.sends).or_else(|| {
         let shown = |response: &Response| format!("{} {}", response.status, response.body);
         let (one, other) = (shown(&first.0), shown(&again.0));
         (one != other).then(|| format!("{route} answered {one}, and in a second call {other}"))
     });
-    words.map(|words| words + OUTLIVES)
+    flaw.map(|flaw| flaw + VARIABLE_HINT)
 }
 
-/// What is wrong with a script whose second call does something else.
-const OUTLIVES: &str = ": a variable of the script keeps its value between calls; keep state in redis instead";
+/// The explanation for a script whose second call does something else.
+const VARIABLE_HINT: &str = ": a variable of the script keeps its value between calls; keep state in redis instead";
 
-fn sends_again(first: &[SentEvent], again: &[SentEvent]) -> Option<String> {
+fn diff_sends(first: &[SentEvent], again: &[SentEvent]) -> Option<String> {
     for (one, other) in first.iter().zip(again) {
         if one != other {
             return Some(format!(
@@ -191,7 +186,7 @@ fn sends_again(first: &[SentEvent], again: &[SentEvent]) -> Option<String> {
     Some(format!("{line}: sent {} events, and in a second call {}", first.len(), again.len()))
 }
 
-/// Tells the trace what was asked and found.
+/// Records in the trace which checks were made, and what they found.
 pub(super) fn record(
     service: &LuaService,
     context: &mut Context<'_, LuaState>,
@@ -202,7 +197,7 @@ pub(super) fn record(
         if let Some(flaw) = &flaw {
             invocation::note(|open| {
                 let noted = if check == Check::Errors { &mut open.failure } else { &mut open.flaw };
-                noted.get_or_insert_with(|| Failure::new(flaw, service.script().line_in(flaw)));
+                noted.get_or_insert_with(|| Failure::new(flaw, service.script().source_in(flaw)));
             });
         }
         context.record(What::HandlerChecked { position, check, flaw });

@@ -1,17 +1,16 @@
-//! `os.time` of a date.
+//! Implements `os.time` for a date table.
 
 use dacapo_core::calendar::{self, DAY_SECONDS};
 use mlua::{Error, Table};
 
-/// After so many years the calendar repeats itself, and so many days.
+/// The Gregorian calendar repeats after this many years, which are `CYCLE_DAYS` days.
 const CYCLE_YEARS: i64 = 400;
 const CYCLE_DAYS: i64 = 146_097;
 
-/// Seconds from 1970 to a date in UTC. As elsewhere in Lua, noon is meant if there is no hour, and month 13 is the next
-/// January.
+/// Returns the seconds from 1970 to a date in UTC. As in Lua, the default hour is noon, and month 13 is the next January.
 pub(super) fn seconds_of(date: &Table) -> mlua::Result<i64> {
-    let field = |name: &str, otherwise: Option<i32>| {
-        let given = date.get::<Option<i32>>(name).map_or(None, |given| given.or(otherwise));
+    let field = |name: &str, default: Option<i32>| {
+        let given = date.get::<Option<i32>>(name).map_or(None, |given| given.or(default));
         let wrong = || Error::RuntimeError(format!("os.time: the field {name} of the date is not a whole number"));
         given.map(i64::from).ok_or_else(wrong)
     };
@@ -21,8 +20,8 @@ pub(super) fn seconds_of(date: &Table) -> mlua::Result<i64> {
     let cycles = if year < 1970 { (1970 - year) / CYCLE_YEARS + 1 } else { 0 };
     let number = calendar::day_number((year + cycles * CYCLE_YEARS) as u64, month as u64, 1).unwrap_or_default();
     let days = number as i64 - cycles * CYCLE_DAYS + field("day", None)? - 1;
-    let of_day = field("hour", Some(12))? * 3_600 + field("min", Some(0))? * 60 + field("sec", Some(0))?;
-    let seconds = days * DAY_SECONDS as i64 + of_day;
+    let day_seconds = field("hour", Some(12))? * 3_600 + field("min", Some(0))? * 60 + field("sec", Some(0))?;
+    let seconds = days * DAY_SECONDS as i64 + day_seconds;
     fill(date, seconds)?;
     Ok(seconds)
 }

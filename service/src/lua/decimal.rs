@@ -2,14 +2,14 @@
 
 use mlua::{Error, FromLua, Lua, Table, Value as LuaValue};
 
-/// More than any amount has. Padding a text to more than 65,535 characters would panic.
+/// The most decimal places, far more than any amount has. Padding a text to more than 65,535 characters would panic.
 const PLACES_MAX: u32 = 100;
 
-fn wrong<T>(sentence: String) -> mlua::Result<T> {
-    Err(Error::RuntimeError(sentence))
+fn fail<T>(message: String) -> mlua::Result<T> {
+    Err(Error::RuntimeError(message))
 }
 
-/// The table of the helpers.
+/// Creates the `decimal` table.
 pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     table.set(
@@ -17,7 +17,7 @@ pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
         lua.create_function(|lua, (text, places): (LuaValue, LuaValue)| {
             let usage = "decimal.parse(text, places)";
             let text: String = argument(lua, usage, 1, "a text", text)?;
-            parse(&text, places_of(lua, usage, places)?).or_else(wrong)
+            parse(&text, places_of(lua, usage, places)?).or_else(fail)
         })?,
     )?;
     table.set(
@@ -30,27 +30,27 @@ pub(super) fn table(lua: &Lua) -> mlua::Result<Table> {
     table.set(
         "share",
         lua.create_function(|lua, (units, part, of): (LuaValue, LuaValue, LuaValue)| {
-            let whole = |place, value| argument(lua, "decimal.share(units, part, of)", place, "a whole number", value);
-            share(whole(1, units)?, whole(2, part)?, whole(3, of)?).or_else(wrong)
+            let whole = |index, value| argument(lua, "decimal.share(units, part, of)", index, "a whole number", value);
+            share(whole(1, units)?, whole(2, part)?, whole(3, of)?).or_else(fail)
         })?,
     )?;
     Ok(table)
 }
 
-/// An argument, converted as Lua does it: "12" is a whole number, too.
-fn argument<T: FromLua>(lua: &Lua, usage: &str, place: usize, wanted: &str, value: LuaValue) -> mlua::Result<T> {
+/// Converts an argument as Lua does: "12" is a whole number, too.
+fn argument<T: FromLua>(lua: &Lua, usage: &str, index: usize, wanted: &str, value: LuaValue) -> mlua::Result<T> {
     let given = match &value {
         LuaValue::Integer(number) => number.to_string(),
         LuaValue::Number(number) => number.to_string(),
         other => other.type_name().to_owned(),
     };
-    T::from_lua(value, lua).or_else(|_| wrong(format!("argument {place} of {usage} is {wanted}, not {given}")))
+    T::from_lua(value, lua).or_else(|_| fail(format!("argument {index} of {usage} is {wanted}, not {given}")))
 }
 
 fn places_of(lua: &Lua, usage: &str, value: LuaValue) -> mlua::Result<u32> {
     let wanted = format!("a whole number from 0 to {PLACES_MAX}");
     let places = argument::<Option<u32>>(lua, usage, 2, &wanted, value)?.unwrap_or(2);
-    if places > PLACES_MAX { wrong(format!("argument 2 of {usage} is {wanted}, not {places}")) } else { Ok(places) }
+    if places > PLACES_MAX { fail(format!("argument 2 of {usage} is {wanted}, not {places}")) } else { Ok(places) }
 }
 
 /// `parse("12.34", 2)` is 1234; more places than asked for are refused and not rounded.
@@ -78,15 +78,15 @@ fn text(units: i64, places: u32) -> String {
     if fraction.is_empty() { format!("{sign}{whole}") } else { format!("{sign}{whole}.{fraction}") }
 }
 
-/// `share(units, 10, 100)` is a tenth, the half of a unit rounded to the even neighbour.
+/// `share(units, 10, 100)` is a tenth. Half a unit is rounded to the even neighbour.
 fn share(units: i64, part: i64, of: i64) -> Result<i64, String> {
     if of <= 0 {
         return Err(format!("decimal.share: cannot divide by {of}; use a positive number"));
     }
     let (product, of) = (i128::from(units) * i128::from(part), i128::from(of));
     let (quotient, rest) = (product.div_euclid(of), product.rem_euclid(of));
-    let up = 2 * rest > of || (2 * rest == of && quotient % 2 != 0);
-    i64::try_from(quotient + i128::from(up))
+    let round_up = 2 * rest > of || (2 * rest == of && quotient % 2 != 0);
+    i64::try_from(quotient + i128::from(round_up))
         .map_err(|_| "decimal.share: the share is too large; divide first".to_owned())
 }
 

@@ -1,20 +1,21 @@
-//! What a value was before a write. Of a large value only the difference is kept, so that a list which grows is not in memory
-//! once for each recent event.
+//! Remembers what a value was before a write. For a large value only the difference is stored, so that a growing list is not
+//! in memory once for each recent event.
 
 use std::{ops::Range, sync::Arc};
 
 use serde_json::{Map, Value};
 
-/// A value with more entries is large.
+/// A value with more entries than this counts as large.
 const SMALL_ENTRIES_MAX: usize = 128;
 
-/// So many bytes of a text count as one entry.
-const BYTES_OF_ENTRY: usize = 64;
+/// This many bytes of a string count as one entry.
+const BYTES_PER_ENTRY: usize = 64;
 
+/// The value before a write.
 #[derive(Debug, Clone)]
 pub(super) enum Former {
     Whole(Option<Arc<Value>>),
-    /// The value after the write is large too.
+    /// Used if the value is large both before and after the write.
     Difference(Box<Undo>),
 }
 
@@ -28,7 +29,7 @@ impl Former {
         }
     }
 
-    /// The value before the first of these writes. They are all that were made since, oldest first.
+    /// Returns the value before the first of `writes`. These must be all writes since then, oldest first.
     pub(super) fn restore<'a>(
         writes: impl Iterator<Item = &'a Self>,
         present: impl FnOnce() -> Option<Arc<Value>>,
@@ -51,11 +52,11 @@ impl Former {
     }
 }
 
-/// How to take a write back.
+/// The change that reverts a write.
 #[derive(Debug, Clone)]
 pub(super) enum Undo {
     Set(Value),
-    /// A field without an undo was added.
+    /// A field whose undo is `None` was added by the write.
     Fields(Vec<(String, Option<Self>)>),
     Items(Vec<(usize, Self)>),
     Splice(Range<usize>, Vec<Value>),
@@ -72,16 +73,16 @@ impl Undo {
 
     fn of_fields(before: &Map<String, Value>, after: &Map<String, Value>) -> Self {
         let mut fields = Vec::new();
-        // Walking both side by side spares nearly all look-ups.
+        // Walking both maps side by side avoids nearly all look-ups.
         let mut in_order = after.iter().peekable();
-        for (name, former) in before {
+        for (name, old) in before {
             while let Some((added, _)) = in_order.next_if(|(next, _)| *next != name && !before.contains_key(*next)) {
                 fields.push((added.clone(), None));
             }
             let beside = in_order.next_if(|(next, _)| *next == name).map(|(_, value)| value);
             match beside.or_else(|| after.get(name)) {
-                Some(present) if present == former => {}
-                present => fields.push((name.clone(), Some(Self::of(former, present.unwrap_or(&Value::Null))))),
+                Some(present) if present == old => {}
+                present => fields.push((name.clone(), Some(Self::of(old, present.unwrap_or(&Value::Null))))),
             }
         }
         fields.extend(in_order.filter(|(name, _)| !before.contains_key(*name)).map(|(name, _)| (name.clone(), None)));
@@ -92,7 +93,7 @@ impl Undo {
         let is_same = |(former, present): &(&Value, &Value)| former == present;
         if before.len() == after.len() {
             let changed = before.iter().zip(after).enumerate().filter(|(_, pair)| !is_same(pair));
-            return Self::Items(changed.map(|(place, (former, present))| (place, Self::of(former, present))).collect());
+            return Self::Items(changed.map(|(index, (former, present))| (index, Self::of(former, present))).collect());
         }
         let head = before.iter().zip(after).take_while(is_same).count();
         let tail = before[head..].iter().rev().zip(after[head..].iter().rev()).take_while(is_same).count();
@@ -111,8 +112,8 @@ impl Undo {
                 }
             }
             (Self::Items(undos), Value::Array(items)) => {
-                for (place, undo) in undos {
-                    undo.apply(&mut items[*place]);
+                for (index, undo) in undos {
+                    undo.apply(&mut items[*index]);
                 }
             }
             (Self::Splice(range, former), Value::Array(items)) => drop(items.splice(range.clone(), former.clone())),
@@ -125,13 +126,13 @@ pub(super) fn is_large(value: &Value) -> bool {
     has_more_entries(value, SMALL_ENTRIES_MAX)
 }
 
-/// Counts at any depth, and no further than the limit.
+/// Whether a value has more than `limit` entries, at any depth. Counting stops at the limit.
 pub(super) fn has_more_entries(value: &Value, limit: usize) -> bool {
     fn room_left(room: usize, value: &Value) -> Option<usize> {
         match value {
             Value::Array(items) => items.iter().try_fold(room.checked_sub(items.len())?, room_left),
             Value::Object(fields) => fields.values().try_fold(room.checked_sub(fields.len())?, room_left),
-            Value::String(text) => room.checked_sub(text.len() / BYTES_OF_ENTRY),
+            Value::String(text) => room.checked_sub(text.len() / BYTES_PER_ENTRY),
             _ => Some(room),
         }
     }

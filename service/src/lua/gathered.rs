@@ -1,5 +1,5 @@
-//! State that depends on events of several keys (a user's list of accounts, a counter): the rebuild handlers compute it
-//! from the whole log, in its order.
+//! *Gathered* state depends on events of several keys (a user's list of accounts, a counter). The rebuild handlers compute it
+//! from the whole log, in order. A name is *foreign* if the events of another key write it.
 //!
 //! Every instance follows the log by itself, so all have the same values at the same position. The state of a single
 //! key is read from that key's own events instead, which is more recent. A state store saves these values with their
@@ -21,20 +21,20 @@ use super::{
     tables::Tables,
 };
 
-/// Events whose effect can be taken back: a listener is shown the state without its own event, and comes soon after it.
+/// This many recent events can be undone. A listener must see the state without its own event, and usually runs soon after it.
 const RECENT_MAX: usize = 1_024;
 
-/// Events of which it is saved what their rebuild handlers found in counters. A listener that is later than that takes a
-/// new number.
+/// For this many events, the counter values that their rebuild handlers found are saved. A listener that runs later than
+/// that takes a new number.
 const FOUND_MAX: usize = 65_536;
 
-/// Larger values are no counters.
-const FOUND_FIELDS_MAX: usize = 8;
+/// An object with more fields than this is not treated as a counter.
+const COUNTER_FIELDS_MAX: usize = 8;
 
-/// Values by name; none: it is deleted.
+/// Values by name. `None` means that the value is deleted.
 pub(super) type Writes = BTreeMap<String, Option<Arc<Value>>>;
 
-/// The name of a value that the host keeps beside those of the script, whose names have no control character.
+/// Builds the name of a value that the host stores beside those of the script, whose names have no control character.
 pub(super) fn hidden(what: &str, of: &str) -> String {
     format!("\u{2}{what} {of}")
 }
@@ -46,11 +46,11 @@ pub(super) fn is_hidden(name: &str) -> bool {
 /// The hidden value that says up to which position [linked keys](super::refolding) are marked.
 pub(super) const MARKED_UNTIL: &str = "\u{2}marked until";
 
-/// How the name of such a mark begins.
+/// The prefix of the names of such marks.
 pub(super) const LINKED: &str = "\u{2}linked ";
 
-/// A name may be made of a personal value, so its mark has only a short hash. A collision costs no more than a whole fold.
-fn mark_of(name: &str) -> String {
+/// A name may hold a personal value, so its mark contains only a short hash. A collision only costs a fold of the whole log.
+fn link_mark(name: &str) -> String {
     format!("{LINKED}{:08x}", digest_of(0, name) as u32)
 }
 
@@ -60,45 +60,45 @@ fn name_of_found(position: Position) -> String {
 
 fn is_like_a_counter(value: &Value) -> bool {
     match value {
-        Value::Object(fields) => fields.len() <= FOUND_FIELDS_MAX && fields.values().all(Value::is_number),
+        Value::Object(fields) => fields.len() <= COUNTER_FIELDS_MAX && fields.values().all(Value::is_number),
         other => other.is_number(),
     }
 }
 
-/// An event that was followed, and what was there before it.
+/// A recently followed event, with the previous values of the names that it wrote.
 #[derive(Debug, Clone)]
 struct Recent {
     position: Position,
     event: Arc<Event>,
     before: BTreeMap<String, Former>,
-    /// Nobody will ask what was there, so `before` has only the names, and what earlier differences build on.
+    /// The previous values will not be needed, so `before` has only the names, and the values that earlier differences build on.
     lacks_values: bool,
 }
 
-/// What gathers over keys.
+/// The gathered state of one instance, with what is needed to undo recent events.
 #[derive(Default)]
 pub(super) struct GatheredView {
     pub(super) tables: Tables,
     position: Position,
     recent: VecDeque<Recent>,
-    /// What listeners wrote that no rebuild handler rebuilds: here alone, as long as the store lasts.
+    /// What listeners wrote that no rebuild handler rebuilds. It exists only here, and lasts as long as the store.
     live: BTreeMap<String, Live>,
-    /// Up to here the log is followed a second time: what listeners wrote is newer than what it tells.
-    again_until: Position,
-    /// The names under which it is saved what events have found.
-    found: BTreeSet<String>,
+    /// Up to this position the log is being followed a second time, so what listeners wrote is newer than the log's values.
+    refollow_until: Position,
+    /// The hidden names under which the counter values that events found are saved.
+    found_names: BTreeSet<String>,
     /// The latest events whose rebuild handlers have failed.
     failed: BTreeSet<Position>,
-    /// A part of the log was followed without marking linked keys.
+    /// Whether a part of the log was followed without marking linked keys.
     lacks_marks: bool,
 }
 
 impl GatheredView {
-    pub(super) fn of(snapshot: Snapshot) -> Self {
+    pub(super) fn from_snapshot(snapshot: Snapshot) -> Self {
         let Snapshot { position, values, foreign, versions, live } = snapshot;
-        let tables = Tables::of(values, foreign, versions);
-        let found = tables.names(&hidden("found", ""));
-        let mut gathered = Self { tables, position, live, found, ..Self::default() };
+        let tables = Tables::new(values, foreign, versions);
+        let found_names = tables.names(&hidden("found", ""));
+        let mut gathered = Self { tables, position, live, found_names, ..Self::default() };
         gathered.check_marks();
         gathered
     }
@@ -107,31 +107,31 @@ impl GatheredView {
         self.lacks_marks = self.value(MARKED_UNTIL).and_then(|until| until.as_u64()).unwrap_or(0) != self.position.0;
     }
 
-    /// Lets the store hold what memory has no room for. If `is_partial`, the snapshot has left that out.
-    pub(super) fn back_by(&mut self, saved: SavedRows, is_partial: bool) {
-        self.tables.back_by(saved, is_partial);
-        self.found = self.tables.names(&hidden("found", ""));
+    /// Lets the store hold what does not fit into memory. If `is_partial`, the snapshot has left those values out.
+    pub(super) fn attach_store(&mut self, saved: SavedRows, is_partial: bool) {
+        self.tables.attach_store(saved, is_partial);
+        self.found_names = self.tables.names(&hidden("found", ""));
         self.check_marks();
     }
 
-    /// What is left of a snapshot if all that the log can tell is made again from it.
-    pub(super) fn again(snapshot: Snapshot) -> Self {
-        Self { live: snapshot.live, again_until: snapshot.position, ..Self::default() }
+    /// Keeps only the part of a snapshot that cannot be rebuilt from the log, so that the log is followed again.
+    pub(super) fn for_refollow(snapshot: Snapshot) -> Self {
+        Self { live: snapshot.live, refollow_until: snapshot.position, ..Self::default() }
     }
 
-    /// Keeps of what is gathered now only what the log cannot make again.
+    /// Drops all that can be rebuilt from the log, so that the log is followed again.
     pub(super) fn follow_again(&mut self) {
-        let Self { live, position, again_until, tables, .. } = std::mem::take(self);
+        let Self { live, position, refollow_until, tables, .. } = std::mem::take(self);
         self.tables = tables.emptied();
-        (self.live, self.again_until) = (live, position.max(again_until));
+        (self.live, self.refollow_until) = (live, position.max(refollow_until));
     }
 
-    /// Begins again on another log. Only what no rebuild handler has ever written stays; returns under which keys.
-    pub(super) fn begin_anew(&mut self) -> Vec<String> {
-        let former = std::mem::take(self);
-        self.live = former.live;
-        self.live.retain(|key, live| former.tables.value(key).is_none() && *live != Live::Deleted);
-        self.tables = former.tables.emptied();
+    /// Starts over on another log. Only the values that no rebuild handler has ever written stay. Returns their keys.
+    pub(super) fn reset_for_new_log(&mut self) -> Vec<String> {
+        let old = std::mem::take(self);
+        self.live = old.live;
+        self.live.retain(|key, live| old.tables.value(key).is_none() && *live != Live::Deleted);
+        self.tables = old.tables.emptied();
         self.live.keys().cloned().collect()
     }
 
@@ -148,7 +148,7 @@ impl GatheredView {
         self.tables.version(key)
     }
 
-    /// Whether reads of this key are answered from here.
+    /// Whether reads of this key are answered from the gathered state, and not from the key's own state.
     pub(super) fn is_foreign(&self, key: &str) -> bool {
         self.tables.is_foreign(key)
     }
@@ -157,7 +157,7 @@ impl GatheredView {
         self.tables.has_foreign()
     }
 
-    /// What a listener wrote and nothing rebuilds.
+    /// Returns a value that a listener wrote and no rebuild handler rebuilds.
     pub(super) fn live(&self, key: &str) -> Option<&Live> {
         self.live.get(key)
     }
@@ -171,29 +171,29 @@ impl GatheredView {
         keys
     }
 
-    pub(super) fn note_failure(&mut self, position: Position) {
+    pub(super) fn record_failure(&mut self, position: Position) {
         self.failed.insert(position);
         if self.failed.len() > RECENT_MAX {
             self.failed.pop_first();
         }
     }
 
-    /// Whether the event's rebuild handler has worked in the order of the log. None if it was not called yet.
+    /// Whether the event's rebuild handler has succeeded in the order of the log. `None` if it was not called yet.
     pub(super) fn has_folded(&self, position: Position) -> Option<bool> {
         (position <= self.position).then(|| !self.failed.contains(&position))
     }
 
-    /// Takes in what an event makes. The former values are kept if somebody may ask for them.
-    pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, ValueWrite>, is_asked_for: bool) -> Change {
-        self.put(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect(), is_asked_for)
+    /// Applies the writes of an event's rebuild handler. The previous values are kept if `keep_old` is set.
+    pub(super) fn apply(&mut self, event: &Event, writes: BTreeMap<String, ValueWrite>, keep_old: bool) -> Change {
+        self.put(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect(), keep_old)
     }
 
-    /// Takes in values that the host makes of an event, and keeps the former ones.
-    pub(super) fn take_values(&mut self, event: &Event, writes: Writes) -> Change {
+    /// Applies values that the host derives from an event, and keeps the previous ones.
+    pub(super) fn apply_values(&mut self, event: &Event, writes: Writes) -> Change {
         self.put(event, writes, true)
     }
 
-    fn put(&mut self, event: &Event, writes: Writes, is_asked_for: bool) -> Change {
+    fn put(&mut self, event: &Event, writes: Writes, keep_old: bool) -> Change {
         let mut before = BTreeMap::new();
         let mut change =
             Change { position: event.position, version: Some((event.key.clone(), event.version)), ..Change::default() };
@@ -201,10 +201,10 @@ impl GatheredView {
             if key != event.key.as_str() && !is_hidden(&key) && self.tables.make_foreign(&key) {
                 change.foreign.push(key.clone());
             }
-            if event.position > self.again_until && self.live.remove(&key).is_some() {
+            if event.position > self.refollow_until && self.live.remove(&key).is_some() {
                 change.live.push((key.clone(), None));
             }
-            before.insert(key.clone(), self.former(&key, value.as_ref(), is_asked_for));
+            before.insert(key.clone(), self.undo_for(&key, value.as_ref(), keep_old));
             self.tables.set(key.clone(), value.clone());
             change.values.push((key, value));
         }
@@ -213,7 +213,7 @@ impl GatheredView {
                 self.recent.pop_front();
             }
             let event = Arc::new(event.clone());
-            self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !is_asked_for });
+            self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !keep_old });
         }
         self.tables.set_version(event.key.clone(), event.version);
         self.position = event.position;
@@ -225,7 +225,7 @@ impl GatheredView {
 
     /// Marks a name as linked.
     pub(super) fn link(&mut self, name: &str, change: &mut Change) {
-        let mark = mark_of(name);
+        let mark = link_mark(name);
         if !self.lacks_marks && !self.tables.is_in_memory(&mark) {
             let value = Some(Arc::new(Value::Bool(true)));
             self.tables.set(mark.clone(), value.clone());
@@ -233,12 +233,12 @@ impl GatheredView {
         }
     }
 
-    /// Whether a key's value comes from its own events alone, and nothing else comes from those.
-    pub(super) fn stands_alone(&self, key: &Key) -> bool {
-        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&mark_of(key.as_str())).is_none()
+    /// Whether a key's value depends only on its own events, and no other value depends on those.
+    pub(super) fn is_independent(&self, key: &Key) -> bool {
+        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&link_mark(key.as_str())).is_none()
     }
 
-    /// Replaces the values of keys that stand alone, and drops what is remembered of their events.
+    /// Replaces the values of independent keys, and drops what is remembered of their events.
     pub(super) fn replace(&mut self, values: Writes) -> Change {
         self.recent.retain(|recent| !values.contains_key(recent.event.key.as_str()));
         for (key, value) in &values {
@@ -247,14 +247,14 @@ impl GatheredView {
         Change { position: self.position, values: values.into_iter().collect(), ..Change::default() }
     }
 
-    /// From now on, reads of this key are answered from here.
+    /// Makes later reads of this key use the gathered state.
     pub(super) fn make_foreign(&mut self, key: &Key, change: &mut Change) {
         if self.tables.make_foreign(key.as_str()) {
             change.foreign.push(key.to_string());
         }
     }
 
-    /// Saves what the latest event found under these names, for a listener that is called much later.
+    /// Saves the counter values that the latest event found under these names, for a listener that is called much later.
     pub(super) fn save_found(&mut self, names: &BTreeSet<String>, change: &mut Change) {
         if names.is_empty() {
             return;
@@ -266,64 +266,64 @@ impl GatheredView {
             return;
         }
         let (name, found) = (name_of_found(self.position), Some(Arc::new(serde_json::json!(found))));
-        self.found.insert(name.clone());
+        self.found_names.insert(name.clone());
         self.tables.set(name.clone(), found.clone());
         change.values.push((name, found));
-        if self.found.len() > FOUND_MAX
-            && let Some(oldest) = self.found.pop_first()
+        if self.found_names.len() > FOUND_MAX
+            && let Some(oldest) = self.found_names.pop_first()
         {
             self.tables.set(oldest.clone(), None);
             change.values.push((oldest, None));
         }
     }
 
-    /// What the values that an event changed were before it, as far as that is known.
+    /// Returns the previous values of the names that an event changed, as far as they are known.
     pub(super) fn found_by(&self, position: Position) -> Writes {
-        if let Some(place) = self.place_of(position) {
-            return self.values_before(place);
+        if let Some(index) = self.recent_index(position) {
+            return self.values_before(index);
         }
         let saved = self.value(&name_of_found(position));
         saved.and_then(|found| Vec::<(_, _)>::deserialize(&*found).ok()).into_iter().flatten().collect()
     }
 
-    /// What the values were before an event, and the events that changed one of them afterwards.
+    /// Returns the values before an event, and the later events that changed one of them.
     pub(super) fn before(&self, position: Position) -> Option<(Writes, Vec<Arc<Event>>)> {
-        let place = self.place_of(position)?;
-        let before = self.values_before(place);
+        let index = self.recent_index(position)?;
+        let before = self.values_before(index);
         if !before.keys().any(|name| self.is_foreign(name)) {
             // A key's own state is not read from here.
             return Some((before, Vec::new()));
         }
         let touches = |recent: &&Recent| recent.before.keys().any(|key| before.contains_key(key));
-        let later = self.recent.range(place + 1..).filter(touches).map(|recent| Arc::clone(&recent.event)).collect();
+        let later = self.recent.range(index + 1..).filter(touches).map(|recent| Arc::clone(&recent.event)).collect();
         Some((before, later))
     }
 
-    fn values_before(&self, place: usize) -> Writes {
+    fn values_before(&self, index: usize) -> Writes {
         let mut values = Writes::new();
-        for name in self.recent[place].before.keys() {
-            let writes = self.recent.range(place..).filter_map(|recent| recent.before.get(name));
+        for name in self.recent[index].before.keys() {
+            let writes = self.recent.range(index..).filter_map(|recent| recent.before.get(name));
             values.insert(name.clone(), Former::restore(writes, || self.value(name)));
         }
         values
     }
 
-    /// What to keep of a value that is about to be replaced.
-    fn former(&self, name: &str, after: Option<&Arc<Value>>, is_asked_for: bool) -> Former {
+    /// Returns what to keep of a value that is about to be replaced.
+    fn undo_for(&self, name: &str, after: Option<&Arc<Value>>, keep_old: bool) -> Former {
         let before = self.value(name);
         let previous = || self.recent.iter().rev().find_map(|recent| recent.before.get(name));
         let is_built_on =
             || before.as_deref().is_some_and(is_large) && matches!(previous(), Some(Former::Difference(_)));
-        if is_asked_for || is_built_on() { Former::of(before, after) } else { Former::Whole(None) }
+        if keep_old || is_built_on() { Former::of(before, after) } else { Former::Whole(None) }
     }
 
-    /// The event's place among the recent ones, if the values before it were kept.
-    fn place_of(&self, position: Position) -> Option<usize> {
-        let place = self.recent.binary_search_by_key(&position, |recent| recent.position).ok()?;
-        (!self.recent[place].lacks_values).then_some(place)
+    /// Returns the event's index among the recent ones, if the values before it were kept.
+    fn recent_index(&self, position: Position) -> Option<usize> {
+        let index = self.recent.binary_search_by_key(&position, |recent| recent.position).ok()?;
+        (!self.recent[index].lacks_values).then_some(index)
     }
 
-    /// Keeps what a listener wrote and nothing rebuilds.
+    /// Stores values that a listener wrote and no rebuild handler rebuilds.
     pub(super) fn keep_live(&mut self, writes: BTreeMap<String, Live>) -> Change {
         let live = writes.iter().map(|(key, live)| (key.clone(), Some(live.clone()))).collect();
         self.live.extend(writes);

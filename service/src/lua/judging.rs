@@ -1,4 +1,4 @@
-//! Calls of the functions by which a script judges a run.
+//! Calls the functions by which a script judges a run, such as its invariants.
 
 use std::{
     collections::BTreeSet,
@@ -10,22 +10,22 @@ use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 
 use super::{
     registered::Handler,
-    run::{Doing, Run},
+    run::{CallKind, Run},
     vm::{CallError, Vm, is_raised},
 };
 
-/// Why a function that judges has not agreed.
+/// Why a judging function has not accepted something.
 #[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 #[error("{sentence}")]
 #[non_exhaustive]
 pub struct Objection {
-    /// What it says, with file and line.
+    /// The message, with file and line.
     pub sentence: String,
     /// The function has failed, and so says nothing about the run. Otherwise it has returned `false`, or called `error`
     /// or `assert`.
     pub is_mistake: bool,
-    /// It has reached the limit of instructions.
+    /// Whether the function has reached the limit of instructions.
     pub(super) is_endless: bool,
 }
 
@@ -35,15 +35,15 @@ impl From<Objection> for String {
     }
 }
 
-/// Calls a function that has no state; what it returns, or why it did not.
+/// Calls a judging function, which has no access to state. Returns its results, or its objection.
 pub(super) fn call(
     vm: &Vm,
     handler: &Handler,
     time: WallTime,
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
-    let (run, mut is_mistake) = (Run::new(Doing::Judging, digest_of(0, &handler.line), time), true);
-    let called = vm.invoke_noting(run, None, &handler.function, arguments, |it| is_mistake = !is_raised(it));
+    let (run, mut is_mistake) = (Run::new(CallKind::Judging, digest_of(0, &handler.line), time), true);
+    let called = vm.invoke_with(run, None, &handler.function, arguments, |it| is_mistake = !is_raised(it));
     let is_endless = called.run.instructions > vm.limits.instructions;
     called.result.map_err(|error| {
         let sentence = match error {
@@ -54,8 +54,8 @@ pub(super) fn call(
     })
 }
 
-/// Asks an invariant: `false` is a no, with the words that it returns beside it.
-pub(super) fn ask(
+/// Calls an invariant. Returning `false` is a violation, and a second result is its message.
+pub(super) fn check(
     vm: &Vm,
     handler: &Handler,
     time: WallTime,
@@ -72,20 +72,20 @@ pub(super) fn ask(
     Err(Objection { sentence, is_mistake: false, is_endless: false })
 }
 
-/// Calls a function with one table for each of these types, which has nothing but its `type`. Returns the other fields
-/// that it has tried to read of each, be it in a later call.
+/// Calls a function once for each of these types, with a table that has only a `type` field. Returns, for each type, the
+/// other fields that the function has tried to read from that table, even in a later call.
 pub(super) fn fields_read(vm: &Vm, handler: &Handler, types: &[&str]) -> Vec<BTreeSet<String>> {
     let all = Arc::new(Mutex::new(vec![BTreeSet::new(); types.len()]));
-    for (place, name) in types.iter().enumerate() {
+    for (index, name) in types.iter().enumerate() {
         let all = Arc::clone(&all);
         // It may well fail for lack of those fields.
         let _ = call(vm, handler, WallTime(0), |lua| {
-            let note = lua.create_function(move |_, (_, field): (LuaValue, String)| {
-                all.lock().unwrap_or_else(PoisonError::into_inner)[place].insert(field);
+            let record_read = lua.create_function(move |_, (_, field): (LuaValue, String)| {
+                all.lock().unwrap_or_else(PoisonError::into_inner)[index].insert(field);
                 Ok(())
             })?;
             let table = lua.create_table_from([("type", *name)])?;
-            table.set_metatable(Some(lua.create_table_from([("__index", note)])?))?;
+            table.set_metatable(Some(lua.create_table_from([("__index", record_read)])?))?;
             table.into_lua_multi(lua)
         });
     }

@@ -5,24 +5,24 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use dacapo_core::hooks::Clock;
 
-/// What one call of a handler, and one state of Lua, may use up.
+/// The resources that one call of a handler, and one Lua interpreter, may use.
 #[derive(Clone)]
 pub struct LuaLimits {
     /// Instructions of the interpreter in one call of a handler: some tenths of a second of a core, far below the
     /// deadline of a delivery. Counted in steps of [`INSTRUCTIONS_STEP`].
     pub instructions: u64,
-    /// Bytes of one instance's Lua, its modules included; what the state store holds is not in it.
+    /// Bytes of one instance's Lua interpreter, including its modules. What the state store holds does not count.
     pub memory_bytes: usize,
     /// The longest that one call may take by this clock. None in a simulation, where instructions alone count: a clock
     /// of the system would make runs differ.
     pub time: Option<(Arc<dyn Clock>, Duration)>,
-    /// What one call may send.
+    /// The most events that one call may send.
     pub sends: usize,
-    /// The steps that matching one pattern may take; they are counted before.
+    /// The most steps that matching one pattern may take. They are counted before the match.
     pub pattern_steps: f64,
 }
 
-/// How often the interpreter is interrupted to count.
+/// The number of instructions after which the interpreter is interrupted to count them.
 pub const INSTRUCTIONS_STEP: u32 = 1_000;
 
 impl Default for LuaLimits {

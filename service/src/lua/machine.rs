@@ -1,4 +1,4 @@
-//! The machine of a script: an [`Instance`] of its service.
+//! The state machine that runs a script: an [`Instance`] of its service.
 //!
 //! Requests without an idempotency key get a new one, so repeating such a request repeats its effect.
 
@@ -11,7 +11,7 @@ use crate::instance::{Input, Instance, InstanceConfig, Machine, Output};
 #[derive(Clone)]
 pub struct LuaMachine {
     instance: Instance<LuaService>,
-    /// Of an old script.
+    /// The start-up phase, which only a script of the old platform has.
     beginning: Option<Beginning>,
     has_failed: bool,
 }
@@ -37,8 +37,8 @@ impl Machine for LuaMachine {
     fn handle_input(&mut self, now: Now, input: Input) {
         let input = match input {
             Input::Request { id, mut request } => {
-                let own = || format!("without-key-{:x}-{id}", self.incarnation());
-                request.idempotency_key.get_or_insert_with(own);
+                let generated_key = || format!("without-key-{:x}-{id}", self.incarnation());
+                request.idempotency_key.get_or_insert_with(generated_key);
                 Input::Request { id, request }
             }
             other => other,
@@ -51,17 +51,17 @@ impl Machine for LuaMachine {
 
     fn poll_output(&mut self) -> Option<Output> {
         if self.instance.service().read_failure.get().is_some() {
-            // Any other output may rest on a value that is missing.
+            // Any other output may be based on a value that is missing.
             return (!std::mem::replace(&mut self.has_failed, true)).then_some(Output::Exit);
         }
         let mut outputs = std::iter::from_fn(|| self.instance.poll_output());
-        outputs.find(|output| !self.beginning.as_mut().is_some_and(|beginning| beginning.takes(output)))
+        outputs.find(|output| !self.beginning.as_mut().is_some_and(|beginning| beginning.consume(output)))
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
         // Before the instance has started, and after it has ended, it waits for nothing.
         let due = self.instance.poll_timeout()?;
-        Some(self.beginning.iter().filter_map(Beginning::due).fold(due, Timestamp::min))
+        Some(self.beginning.iter().filter_map(Beginning::deadline).fold(due, Timestamp::min))
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {

@@ -1,4 +1,4 @@
-//! Services in Lua: a script, run by the same machine as every other service.
+//! Services in Lua. A script is run by the same state machine as every other service.
 //!
 //! docs/reference/lua.md is the manual for authors of scripts. The implementation:
 //!
@@ -7,8 +7,8 @@
 //! | `script`, `limits` | a script with its modules; the limits of a call |
 //! | `vm`, `prelude.lua`, `api`, `date`, `decimal`, `http` | the sandbox, and the tables that a script can use |
 //! | `registered`, `run`, `value`, `stack` | the functions that a script registers; one call; conversion between Lua and JSON |
-//! | `state`, `gathered`, `tables`, `store` | the state of a key; state over several keys; what of that is in memory; saving state |
-//! | `former`, `late` | values before recent writes; listeners that are later than those |
+//! | `state`, `gathered`, `tables`, `store` | the state of a key; state over several keys; their data in memory; saving state |
+//! | `former`, `late` | values before recent writes; listeners that run after those writes |
 //! | `calls`, `visible_state` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
 //! | `awaited` | the event that a request of a workload waits for |
@@ -16,7 +16,7 @@
 //! | `numbers` | counting, so that each number is given once |
 //! | `old` | scripts of the old platform, whose listeners and routes write the state |
 //! | `checks`, `sent_from` | checks of a script's determinism; the line that sent an event |
-//! | `declared` | workflows and invariants with a table; what invariants read in vain |
+//! | `declared` | workflows and invariants declared by a table; the absent fields that invariants read |
 //! | `watch`, `workload`, `judging` | invariants of a script's state; the requests of customers in a simulation; calls of invariants |
 //!
 //! **The state of a key.** The redis key with the name of the handled event's key holds the state of that key: the rebuild

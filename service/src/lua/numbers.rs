@@ -1,10 +1,10 @@
-//! Numbers that are given once: what becomes of `redis:incr`, and of other gathered values that a listener changes.
+//! Ensures that each number from `redis:incr` is given out only once, and checks other gathered values that a listener changes.
 //!
-//! * Where the rebuild handler of the event changes the value too, the log's order decides: the listener is shown the
+//! * If the event's rebuild handler changes the value too, the log's order decides: the listener is shown the
 //!   value as it was just before its event. So both get the same number, whenever they are called.
 //! * Any other number is *taken*: an event on the counter's own key is in the same commit, and expects that key's version.
 //!
-//! A number that is sent in the first way is noted on that key too. So the two ways never give the same one.
+//! A number that is obtained in the first way and sent is recorded on that key too. So the two ways never give the same one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,19 +27,19 @@ use crate::{
     service::{Context, Interrupt},
 };
 
-/// What a `ScriptCounted` event says.
+/// The data of a `ScriptCounted` event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct CounterChange {
     counter: String,
     from: i64,
     to: Value,
-    /// If not, the rebuild handler has counted it.
+    /// Whether the number was taken. If not, the rebuild handler has counted it.
     pub(super) taken: bool,
 }
 
 impl Run {
-    /// Puts what this call did to a counter into its commit.
-    fn note(&mut self, counter: &str, taken: bool) {
+    /// Adds this call's change of a counter to its commit.
+    fn record_count(&mut self, counter: &str, taken: bool) {
         let (Some(from), Some(written)) = (self.counted.get(counter), self.writes.get(counter)) else { return };
         let to = written.value.as_deref().cloned().unwrap_or_default();
         self.numbers.insert(counter.to_owned(), CounterChange { counter: counter.to_owned(), from: *from, to, taken });
@@ -48,7 +48,7 @@ impl Run {
     /// A route or timer takes every number that it has counted.
     pub(super) fn take_numbers(&mut self) {
         for counter in self.counted.clone().keys() {
-            self.note(counter, true);
+            self.record_count(counter, true);
         }
     }
 
@@ -57,7 +57,7 @@ impl Run {
         self.numbers.get(name).is_some_and(|number| number.taken)
     }
 
-    /// The counters, and the values of other keys, that it has read and then written.
+    /// Returns the counters, and the values of other keys, that the call has read and then written.
     pub(super) fn changed(&self, own: &Key) -> BTreeSet<String> {
         let is_shared = |name: &String| name != own.as_str() || self.counted.contains_key(name);
         self.writes.keys().filter(|name| self.reads.contains(*name) && is_shared(name)).cloned().collect()
@@ -65,7 +65,7 @@ impl Run {
 }
 
 impl LuaService {
-    /// Calls what listens to an event, so that no other call gets its numbers. Leaves the state as the call saw it.
+    /// Calls an event's listeners so that no other call gets the same numbers. Leaves `visible` as the last call saw it.
     pub(super) fn listen_and_count(
         &self,
         event: &Event,
@@ -82,7 +82,7 @@ impl LuaService {
             context.must_have_seen(event.position);
         }
         let before = self.gathered().found_by(event.position);
-        // With another number a listener may go another way, and change other values.
+        // With another number, a listener may take another path and change other values. So repeat until nothing new is shown.
         let mut in_order: BTreeMap<String, bool> = BTreeMap::new();
         loop {
             let mut shown = Writes::new();
@@ -107,29 +107,29 @@ impl LuaService {
                     self.refuse_if_decisive(&name, event, visible, &run, context)?;
                 }
             } else if in_order.get(&name) == Some(&true) {
-                if self.decides(&name, event, visible, &run, context)? {
-                    run.note(&name, false);
+                if self.affects_sends(&name, event, visible, &run, context)? {
+                    run.record_count(&name, false);
                 }
             } else if !folds || !run.sends.is_empty() {
                 let is_folded = folds
                     && repeating(|| self.rebuild(event, &mut |asked| Ok(self.visible_value(visible, asked))))
                         .is_some_and(|called| called.run.writes.contains_key(&name));
                 // A count that only the rebuild handler needs must not be made twice.
-                if !is_folded || self.decides(&name, event, visible, &run, context)? {
-                    run.note(&name, true);
+                if !is_folded || self.affects_sends(&name, event, visible, &run, context)? {
+                    run.record_count(&name, true);
                 }
             }
         }
         Ok(run)
     }
 
-    /// Whether a call demands the version of a key with events. It must then see what those have gathered.
+    /// Whether a call expects the version of a key that has events. The call must then see what those events have gathered.
     fn is_guarded(&self, run: &Run) -> bool {
-        run.demanded().any(|key| self.gathered().version(key) > Version::ZERO)
+        run.guarded_keys().any(|key| self.gathered().version(key) > Version::ZERO)
     }
 
     /// Whether the listener would send something else if another call had just made the same change to this value.
-    fn decides(
+    fn affects_sends(
         &self,
         name: &str,
         event: &Event,
@@ -145,7 +145,7 @@ impl LuaService {
         match repeating(|| self.listen_after(changed, event, visible, context)) {
             Ok(again) => Ok(again.sends != run.sends),
             Err(Interrupt::Failed(_)) => Ok(true),
-            Err(waits) => Err(waits),
+            Err(interrupt) => Err(interrupt),
         }
     }
 
@@ -157,9 +157,9 @@ impl LuaService {
         run: &Run,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
-        // What a rebuild handler writes is of the log, and a guard may vouch for it.
-        let is_vouched_for = self.gathered().value(name).is_some() && self.is_guarded(run);
-        if is_vouched_for || !self.decides(name, event, visible, run, context)? {
+        // A value that a rebuild handler writes comes from the log, so a guard may protect it.
+        let is_protected = self.gathered().value(name).is_some() && self.is_guarded(run);
+        if is_protected || !self.affects_sends(name, event, visible, run, context)? {
             return Ok(());
         }
         Err(Interrupt::Failed(format!(
@@ -170,19 +170,19 @@ impl LuaService {
         )))
     }
 
-    /// Puts a number into the batch.
+    /// Adds the `ScriptCounted` event of a number to the batch.
     pub(super) fn emit_number(
         &self,
         number: &CounterChange,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
         let key = self.key_of_counter(&number.counter);
-        let version = context.in_turn(&key, self.gathered().version(&key))?;
+        let version = context.version_in_turn(&key, self.gathered().version(&key))?;
         context.emit_as(EventType::of(SCRIPT_COUNTED), key, Data::of(number), Expectation::Version(version), None);
         Ok(())
     }
 
-    /// Takes in a `ScriptCounted`, which may be another service's.
+    /// Applies a `ScriptCounted` event, which may be another service's, to the gathered state.
     pub(super) fn gather_number(&self, event: &Event) -> Change {
         let mut gathered = self.gathered();
         let mut writes = Writes::new();
@@ -195,7 +195,7 @@ impl LuaService {
             writes.insert(hidden("taken", &counter), Some(Arc::new(true.into())));
             writes.insert(counter, (!to.is_null()).then(|| Arc::new(to)));
         }
-        gathered.take_values(event, writes)
+        gathered.apply_values(event, writes)
     }
 
     fn key_of_counter(&self, counter: &str) -> Key {

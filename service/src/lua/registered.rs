@@ -15,7 +15,7 @@ use crate::service::Route;
 #[derive(Debug, Clone)]
 pub(super) struct Handler {
     pub(super) function: Function,
-    /// `accounts.lua:12`
+    /// The source location, such as `accounts.lua:12`.
     pub(super) line: String,
     pub(super) caller: Caller,
 }
@@ -38,12 +38,12 @@ pub struct DeclaredActions {
     pub ids: BTreeMap<String, serde_json::Value>,
     /// The options of each action, with its `method` and `path`.
     pub list: Vec<serde_json::Value>,
-    /// Draws the body of the action at a place, from 1.
+    /// Generates the body of the action with a given index, counted from 1.
     pub(super) bodies: Handler,
 }
 
 impl DeclaredActions {
-    /// `workload.lua:12`
+    /// The source location, such as `workload.lua:12`.
     pub fn line(&self) -> &str {
         &self.bodies.line
     }
@@ -61,7 +61,7 @@ pub(super) struct Registrations {
     pub(super) rebuilds: BTreeMap<EventType, Handler>,
     pub(super) receipts: BTreeMap<EventType, Handler>,
     pub(super) forms: BTreeMap<EventType, Handler>,
-    /// Fields of requests that are not put on record.
+    /// The fields of requests that are not recorded in the log.
     pub(super) secrets: Vec<String>,
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
@@ -69,44 +69,44 @@ pub(super) struct Registrations {
     pub(super) instead: Vec<crate::Instead>,
     pub(super) retired: Vec<EventType>,
     pub(super) personal: Vec<dacapo_core::personal::Rule>,
-    /// What a service calls; in a workload, with the function that stands in for it.
+    /// The external services that a service calls. In a workload, each has the function that mocks it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
-    /// How long those remember an idempotency key.
+    /// How long each external service remembers an idempotency key.
     pub(super) key_lifetimes: BTreeMap<ServiceName, std::time::Duration>,
-    /// The headers that a service names for them.
+    /// The header names that the service declares for each external service.
     pub(super) header_names: BTreeMap<ServiceName, crate::outside::HeaderNames>,
-    /// Of a workload: what must happen in some run.
+    /// Workloads only: what must happen in some run.
     pub(super) situations: BTreeMap<String, Handler>,
-    /// Of a workload: what must hold when a run is over.
+    /// Workloads only: what must hold when a run is over.
     pub(super) endings: BTreeMap<String, Handler>,
-    /// Of a workload: its invariants without a function, by name.
+    /// Workloads only: the invariants without a function, by name.
     pub(super) type_rules: BTreeMap<String, TypeRule>,
-    /// Of a workload: its workflows, and its invariants with a table.
+    /// Workloads only: the workflows, and the invariants that are declared by a table.
     pub(super) declared: Vec<super::declared::LuaDeclaration>,
-    /// Of a workload: what goes wrong at which time.
+    /// Workloads only: the faults, with their times.
     pub(super) faults: Vec<serde_json::Value>,
-    /// Of a workload: events in the words of the domain.
-    pub(super) words: Option<Handler>,
-    /// Of a workload: states in the words of the domain.
+    /// Workloads only: describes events in the words of the domain.
+    pub(super) event_words: Option<Handler>,
+    /// Workloads only: describes states in the words of the domain.
     pub(super) state_words: Option<Handler>,
-    /// Of a workload: which attempts at handling an event fail.
+    /// Workloads only: decides which attempts at handling an event fail.
     pub(super) failing: Option<Handler>,
-    /// Of a workload: under which names it publishes events.
+    /// Workloads only: the names under which it publishes events.
     pub(super) publishers: Vec<ServiceName>,
-    /// Of a workload: types and paths that it leaves out on purpose.
+    /// Workloads only: the types and paths that it leaves out on purpose.
     pub(super) untested: Vec<String>,
     /// Whether `bus:ends_as_in_baseline` was called.
     pub(super) baseline_endings: bool,
-    /// Of a workload: what customers do.
+    /// Workloads only: what customers do.
     pub(super) workload: Option<Handler>,
-    /// Of a workload: what customers can do.
+    /// Workloads only: what customers can do.
     pub(super) actions: Option<DeclaredActions>,
-    /// Of a workload for programs: what customers look at in the end.
+    /// Workloads for programs only: what customers read in the end.
     pub(super) inspect: Option<Handler>,
 }
 
 impl Registrations {
-    /// Whether it can do anything at all.
+    /// Whether the script has registered nothing that could ever be called.
     pub(super) fn is_idle(&self) -> bool {
         self.listeners.is_empty()
             && self.rebuilds.is_empty()
@@ -115,19 +115,19 @@ impl Registrations {
             && self.timers.is_empty()
     }
 
-    /// Whether all that listens to a type is its rebuild handler, which sends nothing.
+    /// Whether the only listener of a type is its rebuild handler, which sends nothing.
     pub(super) fn only_folds(&self, event_type: &EventType) -> bool {
         let both = self.listeners.get(event_type).zip(self.rebuilds.get(event_type));
         both.is_some_and(|(one, other)| one.function == other.function) && !self.receipts.contains_key(event_type)
     }
 
     /// Whether a listener or a receipt listener is called for events of this type.
-    pub(super) fn hears(&self, event_type: &EventType) -> bool {
+    pub(super) fn listens_to(&self, event_type: &EventType) -> bool {
         self.listeners.contains_key(event_type) || self.receipts.contains_key(event_type)
     }
 
-    /// The first function of a service that it has called, as scripts call it.
-    pub(super) fn of_a_service(&self) -> Option<&'static str> {
+    /// Returns the Lua name of the first function for services that the script has called, if any.
+    pub(super) fn service_call(&self) -> Option<&'static str> {
         let calls = [
             (self.name.is_some(), "bus:register"),
             (!self.listeners.is_empty(), "bus:add_event_listener"),
@@ -141,7 +141,7 @@ impl Registrations {
         calls.into_iter().find(|(called, _)| *called).map(|(_, name)| name)
     }
 
-    /// The types that it takes, sorted.
+    /// Returns the event types that the script consumes, sorted.
     pub(super) fn types(&self) -> Vec<EventType> {
         let all: BTreeSet<&EventType> =
             self.listeners.keys().chain(self.rebuilds.keys()).chain(self.receipts.keys()).collect();

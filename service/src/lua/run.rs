@@ -1,4 +1,4 @@
-//! One call of a handler: its rights, the resources that it has used, its writes and sends.
+//! The data of one call of a handler: what it may do, the resources that it has used, and its writes and sends.
 //!
 //! Writes and sends are collected here, and dropped if the call fails, needs a state that is not loaded, or has to run
 //! again. The clock shows the event's time, and random numbers are seeded with its id, so that a repeated call with the
@@ -15,12 +15,12 @@ use serde_json::Value;
 use super::{caller::Caller, gathered::Writes, numbers::CounterChange};
 use crate::service::Interrupt;
 
-/// What is being called.
+/// The kind of function that is being called, which determines what it may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Doing {
-    /// Nothing.
+pub(super) enum CallKind {
+    /// No call is running.
     Idle,
-    /// The script itself, which registers what it does.
+    /// The top level of the script, which registers its functions.
     Loading,
     /// A listener or receipt listener: reads, writes and sends.
     Listening,
@@ -28,11 +28,11 @@ pub(super) enum Doing {
     Rebuilding,
     /// A route or a timer: reads, writes and sends.
     Answering,
-    /// A form, invariant or workload: works with what it is given.
+    /// A form, invariant or workload: uses only its arguments.
     Judging,
 }
 
-impl Doing {
+impl CallKind {
     pub(super) fn may_send(self) -> bool {
         matches!(self, Self::Listening | Self::Answering)
     }
@@ -41,22 +41,22 @@ impl Doing {
 /// Why a call must end at once, whatever the script catches.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Stop {
-    /// A limit is reached; the sentence says which.
-    Spent(String),
-    /// The machine has something to do first.
+    /// A limit is reached. The message says which.
+    Limit(String),
+    /// The instance must do something first, such as load a state.
     Interrupt(Interrupt),
     /// The script asks to be called later.
     Later(String),
 }
 
-/// A value that was written, or none if it was deleted, and the line that did so.
+/// A value that was written (`None` if it was deleted), and the line that did so.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct ValueWrite {
     pub(super) value: Option<Arc<Value>>,
     pub(super) line: String,
 }
 
-/// What a send demands of its key.
+/// What a send expects of its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Demand {
     /// An implicit send.
@@ -79,31 +79,31 @@ pub(super) struct SentEvent {
     pub(super) caller: Caller,
 }
 
-/// One call.
+/// One call of a script's function.
 #[derive(Debug)]
 pub(super) struct Run {
-    pub(super) doing: Doing,
+    pub(super) kind: CallKind,
     /// The handled event's correlation, in a listener.
     pub(super) correlation: Option<CorrelationId>,
     pub(super) writes: BTreeMap<String, ValueWrite>,
-    /// What it read before it wrote it, if at all.
+    /// The names that it read without having written them before.
     pub(super) reads: BTreeSet<String>,
-    /// The counters that it raised, and from which number.
+    /// The counters that it incremented, each with its value before that.
     pub(super) counted: BTreeMap<String, i64>,
-    /// Those of them that go into its commit.
+    /// The changes of those counters that go into its commit.
     pub(super) numbers: BTreeMap<String, CounterChange>,
     pub(super) sends: Vec<SentEvent>,
     /// Keys that must still be as they were read.
     pub(super) guards: BTreeSet<Key>,
-    /// Of the request that is answered.
+    /// The idempotency key of the request that is being handled.
     pub(super) idempotency_key: Option<String>,
-    /// The answer of the last look at a state.
-    pub(super) looked: Option<Arc<Value>>,
+    /// The result of the last read of a state.
+    pub(super) last_read: Option<Arc<Value>>,
     pub(super) stop: Option<Stop>,
     pub(super) instructions: u64,
-    /// Microseconds of the monotonic clock at which the call must have ended.
-    pub(super) until_us: Option<u64>,
-    /// While a body is drawn: the integers in the earlier bodies of its sequence.
+    /// The time of the monotonic clock, in microseconds, by which the call must have ended.
+    pub(super) deadline_us: Option<u64>,
+    /// While a body is generated: the integers in the earlier bodies of its sequence.
     pub(super) earlier_integers: Vec<i64>,
     random: u64,
     time: WallTime,
@@ -111,13 +111,13 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn idle() -> Self {
-        Self::new(Doing::Idle, 0, WallTime(0))
+        Self::new(CallKind::Idle, 0, WallTime(0))
     }
 
-    /// A call about something with this seed, at this time.
-    pub(super) fn new(doing: Doing, seed: u64, time: WallTime) -> Self {
+    /// Creates a call with this random seed, whose clock shows this time.
+    pub(super) fn new(kind: CallKind, seed: u64, time: WallTime) -> Self {
         Self {
-            doing,
+            kind,
             correlation: None,
             writes: BTreeMap::new(),
             reads: BTreeSet::new(),
@@ -126,17 +126,17 @@ impl Run {
             sends: Vec::new(),
             guards: BTreeSet::new(),
             idempotency_key: None,
-            looked: None,
+            last_read: None,
             stop: None,
             instructions: 0,
-            until_us: None,
+            deadline_us: None,
             earlier_integers: Vec::new(),
             random: seed,
             time,
         }
     }
 
-    /// Goes on with what a later call of the same transaction did.
+    /// Adds what a later call of the same transaction did.
     pub(super) fn extend(&mut self, later: Self) {
         self.reads.extend(later.reads.into_iter().filter(|name| !self.writes.contains_key(name)));
         for (counter, from) in later.counted {
@@ -147,13 +147,13 @@ impl Run {
         self.guards.extend(later.guards);
     }
 
-    /// What it wrote, without the lines.
+    /// Returns the written values, without their lines.
     pub(super) fn values(&self) -> Writes {
         self.writes.iter().map(|(name, written)| (name.clone(), written.value.clone())).collect()
     }
 
-    /// The keys whose versions it demands.
-    pub(super) fn demanded(&self) -> impl Iterator<Item = &Key> {
+    /// Returns the keys whose versions the call expects.
+    pub(super) fn guarded_keys(&self) -> impl Iterator<Item = &Key> {
         self.sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key).chain(&self.guards)
     }
 
@@ -162,12 +162,12 @@ impl Run {
         (self.time.0 / 1_000_000) as i64
     }
 
-    pub(super) fn seed_chance(&mut self, seed: u64) {
+    pub(super) fn seed_random(&mut self, seed: u64) {
         self.random = seed;
     }
 
-    /// The next number of this call's chance.
-    pub(super) fn draw(&mut self) -> u64 {
+    /// Returns the call's next random number.
+    pub(super) fn random(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
         digest_of(0, &self.random)
     }

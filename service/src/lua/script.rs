@@ -12,9 +12,9 @@ use mlua::{Function, Lua};
 
 use super::{LuaLimits, Meaning, bytecode::BytecodeCache};
 
-/// Files that a script's folder may hold: a service is a handful of them.
+/// The most scripts that a script's folder may hold. A service needs only a handful.
 const MODULES_MAX: usize = 256;
-/// Bytes of one file.
+/// The maximum size of one file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Why a script cannot be run.
@@ -23,9 +23,9 @@ pub enum ScriptError {
     /// A file cannot be read.
     #[error("cannot read {path}: {error}; check the path")]
     Unreadable {
-        /// Which.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: io::Error,
     },
     /// A file is too large, or there are too many of them.
@@ -39,7 +39,7 @@ pub enum ScriptError {
     /// It does not compile, or fails while it registers what it does.
     #[error("{0}; correct the script")]
     Broken(String),
-    /// It never said who it is.
+    /// The script never names its service.
     #[error(
         "{0} never calls bus:register(name), which names the service; call it once, \
              at the top"
@@ -56,19 +56,19 @@ pub enum ScriptError {
 /// A script and the modules that it may `require`.
 #[derive(Debug, Clone)]
 pub struct Script {
-    /// As messages call it: `accounts.lua`.
+    /// The file name that messages use, such as `accounts.lua`.
     file: Arc<str>,
-    /// Where it was read. Only stories name that.
+    /// The folder that the script was read from. Only stories show it.
     folder: Arc<Path>,
     text: Arc<str>,
-    /// By the name that `require` takes: `money`, `lib.money`.
+    /// The modules' texts, by the name that `require` takes: `money`, `lib.money`.
     modules: Arc<BTreeMap<String, String>>,
-    /// Once it is given or found out. Clones share it, since finding out takes many calls.
+    /// Whether the script is of the old platform, once that is given or detected. Clones share it, as detecting takes many calls.
     meaning: Arc<OnceLock<Meaning>>,
     cache: Arc<ScriptCache>,
 }
 
-/// What follows from the texts alone, and is asked for at each load or each fold.
+/// Values that are derived from the texts alone, and are needed at each load or each fold.
 #[derive(Debug, Default)]
 struct ScriptCache {
     code: OnceLock<u32>,
@@ -98,14 +98,14 @@ impl Script {
         self
     }
 
-    /// Gives the script this meaning, whatever it says and does. Add its modules before.
+    /// Sets the script's meaning, instead of detecting it. Add the modules before this call.
     #[must_use]
     pub fn with_meaning(self, meaning: Meaning) -> Self {
         Self { meaning: Arc::new(meaning.into()), ..self }
     }
 
     pub(super) fn meaning(&self, limits: &LuaLimits) -> &Meaning {
-        self.meaning.get_or_init(|| Meaning::of(self, limits))
+        self.meaning.get_or_init(|| Meaning::detect(self, limits))
     }
 
     /// Whether it may call `redis:incr`.
@@ -121,7 +121,7 @@ impl Script {
         self.cache.main.load(lua, &format!("@{}", self.file), &[&[comment, &self.text].concat()])
     }
 
-    /// None if there is no such module. A module may be a single expression.
+    /// Returns `None` if there is no such module. A module may be a single expression.
     pub(super) fn load_module(&self, lua: &Lua, name: &str) -> Option<mlua::Result<Function>> {
         let (text, chunk) = (self.module(name)?, format!("@{}.lua", name.replace('.', "/")));
         Some(self.cache.modules.load(lua, &chunk, &[&format!("return {text}"), text]))
@@ -131,13 +131,13 @@ impl Script {
     pub fn read(path: &Path) -> Result<Self, ScriptError> {
         let file =
             path.file_name().map_or_else(|| path.display().to_string(), |name| name.to_string_lossy().into_owned());
-        let text = read(path)?;
+        let text = read_file(path)?;
         let mut modules = BTreeMap::new();
         let folder = match path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
             _ => PathBuf::from("."),
         };
-        gather(&folder, "", &mut modules)?;
+        collect_modules(&folder, "", &mut modules)?;
         Ok(Self {
             file: file.into(),
             folder: folder.into(),
@@ -148,18 +148,18 @@ impl Script {
         })
     }
 
-    /// As messages call it.
+    /// The file name that messages use.
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// What it says.
+    /// The source text.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The first line of it or its modules that a text names, as in `accounts.lua:12`.
-    pub(super) fn line_in(&self, words: &str) -> Stack {
+    /// Finds the first location such as `accounts.lua:12` in a message, and returns that line of the script or its modules.
+    pub(super) fn source_in(&self, message: &str) -> Stack {
         let source = |word: &str| {
             let (name, rest) = word.split_once(".lua:")?;
             let (file, line) = (format!("{name}.lua"), rest.split(':').next()?.parse().ok()?);
@@ -168,7 +168,7 @@ impl Script {
             source.quote(text);
             Some(source)
         };
-        source(words).or_else(|| words.split([' ', '(', ')', ',']).find_map(source)).into_iter().collect()
+        source(message).or_else(|| message.split([' ', '(', ')', ',']).find_map(source)).into_iter().collect()
     }
 
     /// A module's text.
@@ -181,7 +181,7 @@ impl Script {
         self.modules.keys().map(String::as_str)
     }
 
-    /// The version of its code: states folded by different texts are not compared.
+    /// The version of its code. States that were folded by different texts are not compared.
     pub fn code(&self) -> u32 {
         *self.cache.code.get_or_init(|| {
             let digest = digest_of(0, &(&*self.text, &*self.modules));
@@ -190,7 +190,7 @@ impl Script {
     }
 }
 
-fn read(path: &Path) -> Result<String, ScriptError> {
+fn read_file(path: &Path) -> Result<String, ScriptError> {
     let unreadable = |error| ScriptError::Unreadable { path: path.to_owned(), error };
     let bytes = fs::metadata(path).map_err(unreadable)?.len();
     if bytes > FILE_BYTES_MAX {
@@ -198,12 +198,12 @@ fn read(path: &Path) -> Result<String, ScriptError> {
         return Err(ScriptError::TooLarge { path: path.to_owned(), what });
     }
     let text = fs::read(path).and_then(|bytes| Ok(text_file::decode(&bytes)?));
-    // Lua ends a line at a lone CR, too. All that reads comments must agree with it.
+    // Lua ends a line at a lone CR, too. All code that reads comments must agree with Lua on that.
     text.map(|text| text.replace('\r', "\n")).map_err(unreadable)
 }
 
-/// Links are not followed, so that the walk ends.
-fn gather(folder: &Path, prefix: &str, found: &mut BTreeMap<String, String>) -> Result<(), ScriptError> {
+/// Collects the modules in a folder and below. Symbolic links are not followed, so that the walk ends.
+fn collect_modules(folder: &Path, prefix: &str, found: &mut BTreeMap<String, String>) -> Result<(), ScriptError> {
     let unreadable = |error| ScriptError::Unreadable { path: folder.to_owned(), error };
     let mut entries = fs::read_dir(folder).map_err(unreadable)?.collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
     entries.sort_by_key(fs::DirEntry::file_name);
@@ -214,13 +214,13 @@ fn gather(folder: &Path, prefix: &str, found: &mut BTreeMap<String, String>) -> 
         };
         let name = format!("{prefix}{name}");
         if kind.is_dir() {
-            match gather(&path, &format!("{name}."), found) {
-                // Such as `lost+found`. Whoever requires a module of it is told that there is none.
+            match collect_modules(&path, &format!("{name}."), found) {
+                // Skips an unreadable folder such as `lost+found`. Requiring a module in it reports that there is none.
                 Err(ScriptError::Unreadable { path: closed, .. }) if closed == path => {}
                 gathered => gathered?,
             }
         } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "lua") {
-            found.insert(name, read(&path)?);
+            found.insert(name, read_file(&path)?);
         }
         if found.len() > MODULES_MAX {
             let what = format!("holds more than {MODULES_MAX} scripts");

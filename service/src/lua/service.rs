@@ -1,9 +1,9 @@
-//! A script as a [`Service`]: the machine that runs it is the one that runs every other service.
+//! Implements [`Service`] for a script, so that it is run by the same state machine as every other service.
 //!
-//! | of the script | of the service |
+//! | in the script | in the service |
 //! |---|---|
-//! | rebuild handler | `apply`: live, hydrating and rebuilding alike, it alone makes the state |
-//! | listener, receipt listener | `handle`: shown the state with everything but its own event in it |
+//! | rebuild handler | `apply`: it alone computes the state, whether live, hydrating or rebuilding |
+//! | listener, receipt listener | `handle`: sees the state with all events except its own |
 //! | route, timer | `request` |
 //!
 //! A listener sees its own writes until it returns. They are then replaced by the result of the rebuild handler for the
@@ -25,14 +25,14 @@ use dacapo_core::{
 
 use super::{
     api::LATER,
-    calls::Left,
+    calls::Intent,
     checks::{self, Warnings},
     gathered::{GatheredView, is_hidden},
     limits::LuaLimits,
     memo::{After, Memo},
     old::{self, Journal, Meaning},
     refolding::Refolding,
-    run::{Doing, Run},
+    run::{CallKind, Run},
     script::{Script, ScriptError},
     sent_from::SentFrom,
     state::LuaState,
@@ -49,11 +49,11 @@ use crate::timer::{Tick, Timer};
 /// How a script is run.
 #[derive(Debug, Clone, Default)]
 pub struct LuaSettings {
-    /// What one call may use up.
+    /// The resources that one call may use.
     pub limits: LuaLimits,
-    /// Whether every call is made twice and held against the rebuild handler: in a simulation.
+    /// Whether every call is made twice and compared with the rebuild handler. Simulations do that.
     pub compares: bool,
-    /// Remembers, where calls are compared, which line sent what.
+    /// Records which line sent which event, if `compares` is set.
     pub sent_from: SentFrom,
 }
 
@@ -73,17 +73,17 @@ pub struct LuaService {
     /// The types whose late listeners have needed the state without their event.
     pub(super) stateful_listeners: Mutex<BTreeSet<EventType>>,
     pub(super) read_failure: ReadFailure,
-    /// What listeners wrote that nothing rebuilds, until their completion is committed.
+    /// The writes of listeners that no rebuild handler rebuilds, held until their completion is committed.
     pending: Mutex<BTreeMap<Position, BTreeMap<String, Live>>>,
     pub(super) store: Option<Arc<dyn StateStore>>,
-    /// Of what the store had when this life began.
+    /// The store's checkpoint when this incarnation began.
     checkpoint: Option<Checkpoint>,
 }
 
-/// Completions under way that wrote what nothing rebuilds.
+/// The most entries in `pending`.
 const PENDING_MAX: usize = 1_024;
 
-/// Keys that a warning names.
+/// A warning names at most this many keys.
 const NAMES_SHOWN: usize = 10;
 
 impl LuaService {
@@ -123,13 +123,13 @@ impl LuaService {
         })
     }
 
-    /// Goes on from what a store has kept, and keeps what changes there. What was kept without a
-    /// checkpoint, as former versions did, may be of any log: it is made again.
+    /// Continues from a store's snapshot, and saves all changes to that store. A snapshot without a checkpoint, as older
+    /// versions wrote it, may be of any log, so it is rebuilt.
     #[must_use]
     pub fn kept_in(mut self, snapshot: Snapshot, store: Arc<dyn StateStore>) -> Self {
         let checkpoint = store.checkpoint().filter(|checkpoint| checkpoint.position == snapshot.position);
         let gathered = if checkpoint.is_some() || snapshot.position == Position::ZERO {
-            GatheredView::of(snapshot)
+            GatheredView::from_snapshot(snapshot)
         } else {
             tracing::info!(
                 target: "lua",
@@ -138,7 +138,7 @@ impl LuaService {
                  the log now; values that only listeners write are kept"
             );
             store.clear();
-            GatheredView::again(snapshot)
+            GatheredView::for_refollow(snapshot)
         };
         self.gathered = Mutex::new(gathered);
         self.checkpoint = checkpoint;
@@ -146,7 +146,7 @@ impl LuaService {
         self
     }
 
-    /// Opens a state store, and goes on from it. Of a state in SQLite, only a part is held in memory.
+    /// Opens a state store, and continues from it. Of a state in SQLite, only a part is held in memory.
     #[doc(hidden)]
     pub fn kept_at(self, at: &StateAt, instance: &str, tls_ca: Option<&Path>) -> Result<Self, StoreError> {
         let StateAt::Sqlite(path) = at else {
@@ -158,11 +158,11 @@ impl LuaService {
         let Readable { opened, saved, is_partial } = Readable::open(path, self.code(), self.read_failure())?;
         let service = self.kept_in(opened.snapshot, opened.store);
         // Without a checkpoint, the store is being cleared.
-        service.gathered().back_by(saved, is_partial && service.checkpoint.is_some());
+        service.gathered().attach_store(saved, is_partial && service.checkpoint.is_some());
         Ok(service)
     }
 
-    /// It is set if the instance has ended because that store could not be read.
+    /// Returns a cell that is set if the instance has ended because its state store could not be read.
     #[doc(hidden)]
     pub fn read_failure(&self) -> ReadFailure {
         Arc::clone(&self.read_failure)
@@ -173,7 +173,7 @@ impl LuaService {
         &self.script
     }
 
-    /// Which meaning its script has.
+    /// Whether the script has the current meaning or that of the old platform.
     pub fn meaning(&self) -> &Meaning {
         self.script.meaning(&self.settings.limits)
     }
@@ -182,10 +182,10 @@ impl LuaService {
         self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Calls the listener for an event where there is no state, and tells how many events it would send.
+    /// Calls the listener for an event with an empty state, and returns how many events it would send.
     pub fn rehearse(&self, event: &Event) -> Result<usize, String> {
         let Some(handler) = self.vm.registered.listeners.get(&event.event_type) else { return Ok(0) };
-        let called = self.call_about(event, Doing::Listening, handler, &mut |_| Ok(None), None);
+        let called = self.call_handler(event, CallKind::Listening, handler, &mut |_| Ok(None), None);
         match called.result {
             Ok(_) => Ok(called.run.sends.len()),
             Err(CallError::Failed(sentence)) => Err(sentence),
@@ -193,29 +193,29 @@ impl LuaService {
         }
     }
 
-    /// Whether a call may be about an event of this type, and will be shown the state without it.
+    /// Whether a handler may be called for an event of this type, and would then be shown the state without that event.
     pub(super) fn is_handled(&self, event_type: &EventType) -> bool {
-        self.settings.compares || self.vm.registered.hears(event_type)
+        self.settings.compares || self.vm.registered.listens_to(event_type)
     }
 
-    /// Holds a call against the rebuild handler, and against itself.
-    fn compare(&self, event: &Event, visible: &VisibleState, first: &Run, context: &mut Context<'_, LuaState>) {
+    /// Compares a listener's call with the rebuild handler and with a second call. Production only samples the first check.
+    fn check_call(&self, event: &Event, visible: &VisibleState, first: &Run, context: &mut Context<'_, LuaState>) {
         if !self.settings.compares {
             let event_type = event.event_type.as_str();
             let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
-            if warnings.is_due(event_type)
-                && let Some(words) = checks::against_rebuild(self, event, visible, first)
-                && warnings.is_news(event_type)
+            if warnings.should_check(event_type)
+                && let Some(flaw) = checks::diff_rebuild(self, event, visible, first)
+                && warnings.is_new(event_type)
             {
-                tracing::warn!(target: "lua", script = self.script.file(), "{words}; {}", old::HINT);
+                tracing::warn!(target: "lua", script = self.script.file(), "{flaw}; {}", old::HINT);
             }
             return;
         }
-        let rebuilt = checks::against_rebuild(self, event, visible, first);
+        let rebuilt = checks::diff_rebuild(self, event, visible, first);
         let again = self.listen(event, visible, context);
-        let again = checks::against_again(first, &again);
-        // Beside a listener that writes nothing, the rebuild handler is held against itself.
-        let alone = first.writes.is_empty().then(|| checks::of_rebuild(self, event, visible));
+        let again = checks::diff_rerun(first, &again);
+        // If the listener writes nothing, the rebuild handler is compared with a second call of itself.
+        let alone = first.writes.is_empty().then(|| checks::check_rebuild(self, event, visible));
         let found = [(Check::RebuildHandler, rebuilt), (Check::SecondCall, again), (Check::Errors, None)];
         let found = found.into_iter().chain(alone.filter(|(check, _)| *check == Check::SecondCall));
         checks::record(self, context, event.position, found);
@@ -231,13 +231,13 @@ impl LuaService {
         repeating(|| self.visible_state(event, context)).inspect_err(|error| self.report(error, Some(event), context))
     }
 
-    /// What the events of a request have in common, where the lines that send them are noted.
+    /// Returns the correlation of a request's events, for `sent_from`. It is empty unless `compares` is set.
     pub(super) fn cause_of(&self, request: &Request) -> String {
         let identity = self.settings.compares.then(|| RequestIdentity::of(&self.name, request)).flatten();
         identity.map(|identity| identity.correlation.to_string()).unwrap_or_default()
     }
 
-    /// Reports a call that failed by itself, and the event that it was about.
+    /// Reports a call that has failed, and the event that it handled. Other interrupts are ignored.
     pub(super) fn report(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
         let Interrupt::Failed(sentence) = error else { return };
         if sentence.starts_with(LATER) {
@@ -251,8 +251,8 @@ impl LuaService {
         }
     }
 
-    /// Keeps what nothing rebuilds until the completion is committed.
-    fn keep(&self, event: &Event, run: &Run) {
+    /// Holds the writes that no rebuild handler rebuilds until the completion is committed.
+    fn hold_writes(&self, event: &Event, run: &Run) {
         if run.writes.is_empty() || self.vm.registered.rebuilds.contains_key(&event.event_type) {
             return;
         }
@@ -296,7 +296,7 @@ impl Service for LuaService {
     }
 
     fn code(&self) -> u32 {
-        // The two meanings make different states of one text.
+        // The same text produces different states under the two meanings.
         self.script.code() ^ u32::from(self.is_old)
     }
 
@@ -314,27 +314,27 @@ impl Service for LuaService {
 
     fn apply(&self, key: &Key, state: &mut LuaState, event: &Event) {
         if self.is_old {
-            return self.note_unhandled(&mut state.unhandled, event);
+            return self.track_unhandled(&mut state.unhandled, event);
         }
         if state.broken.is_some() {
             return;
         }
         let may_be_late =
             self.is_handled(&event.event_type) && self.vm.registered.rebuilds.contains_key(&event.event_type);
-        state.milestones.pass(event, state.value.as_ref(), may_be_late);
-        if let Some(After(after)) = self.remembered(event, state.value.as_ref()) {
+        state.milestones.record(event, state.value.as_ref(), may_be_late);
+        if let Some(After(after)) = self.cached_result(event, state.value.as_ref()) {
             state.step(event, after, self.is_handled(&event.event_type));
             return;
         }
-        let Some((called, looked_elsewhere)) = self.rebuild_own(state.value.as_ref(), event) else { return };
-        self.remember(event, state.value.as_ref(), &called, looked_elsewhere);
-        if let (Err(CallError::Failed(sentence)), false) = (&called.result, looked_elsewhere) {
+        let Some((called, read_other)) = self.rebuild_own(state.value.as_ref(), event) else { return };
+        self.cache_result(event, state.value.as_ref(), &called, read_other);
+        if let (Err(CallError::Failed(sentence)), false) = (&called.result, read_other) {
             tracing::error!(target: "lua", script = self.script.file(), %key, "{sentence}");
             state.broken = Some(sentence.as_str().into());
             return;
         }
         if let Some(written) = called.run.writes.get(key.as_str()) {
-            if looked_elsewhere && !called.run.counted.is_empty() {
+            if read_other && !called.run.counted.is_empty() {
                 state.counted_at = event.position;
             }
             state.step(event, written.value.clone(), self.is_handled(&event.event_type));
@@ -346,8 +346,8 @@ impl Service for LuaService {
             return self.handle_old(event, context);
         }
         let registered = &self.vm.registered;
-        if !registered.hears(&event.event_type) {
-            // A rebuild handler alone has nothing to decide; whether it works is asked where everything is asked.
+        if !registered.listens_to(&event.event_type) {
+            // A rebuild handler alone decides nothing. Only simulations call it here, to check that it works.
             if self.settings.compares && registered.rebuilds.contains_key(&event.event_type) {
                 context.unguarded();
                 context.must_have_seen(event.position);
@@ -356,14 +356,14 @@ impl Service for LuaService {
                     self,
                     context,
                     event.position,
-                    [repeating(|| checks::of_rebuild(self, event, &visible))],
+                    [repeating(|| checks::check_rebuild(self, event, &visible))],
                 );
             }
             return Ok(());
         }
         self.begin_decision(context);
         if self.gathered().has_foreign() {
-            // What the lane's earlier events gathered must be seen, and this one told apart.
+            // The listener must see what the lane's earlier events gathered, and this event's writes must be known to be undone.
             context.must_have_seen(event.position);
         }
         if !self.settings.compares
@@ -371,17 +371,17 @@ impl Service for LuaService {
                 .listen_without_state(event, context)
                 .inspect_err(|error| self.report(error, Some(event), context))?
         {
-            return self.send(Left::of(&run), event.id.as_str(), context);
+            return self.send(Intent::of(&run), event.id.as_str(), context);
         }
         let mut visible = self.visible_state_or_report(event, context)?;
         let run = self
             .listen_and_count(event, &mut visible, context)
             .inspect_err(|error| self.report(error, Some(event), context))?;
         if self.settings.compares || !run.writes.is_empty() {
-            repeating(|| self.compare(event, &visible, &run, context));
+            repeating(|| self.check_call(event, &visible, &run, context));
         }
-        self.keep(event, &run);
-        self.send(Left::of(&run), event.id.as_str(), context)
+        self.hold_writes(event, &run);
+        self.send(Intent::of(&run), event.id.as_str(), context)
     }
 
     fn settled(&self, position: Position) {
@@ -393,13 +393,13 @@ impl Service for LuaService {
     }
 
     fn view_types(&self) -> Vec<EventType> {
-        let of_the_host: &[&str] = match (self.is_old, self.may_count) {
+        let host_types: &[&str] = match (self.is_old, self.may_count) {
             (true, _) => &old::FOLLOWED,
             (false, true) => &[SCRIPT_COUNTED],
             (false, false) if self.vm.registered.rebuilds.is_empty() => return Vec::new(),
             (false, false) => &[],
         };
-        self.types().into_iter().chain(of_the_host.iter().copied().map(EventType::of)).collect()
+        self.types().into_iter().chain(host_types.iter().copied().map(EventType::of)).collect()
     }
 
     fn follow(&self, event: &Event) -> Option<u64> {
@@ -408,8 +408,8 @@ impl Service for LuaService {
 
     fn follow_stored(&self, event: &Event, stored: &Event) -> Option<u64> {
         let mut digest = None;
-        let mut changed = |change: Change, event: &Event| {
-            // A digest walks all that was written; only a simulation looks at it.
+        let mut on_change = |change: Change, event: &Event| {
+            // A digest walks all that was written, and only a simulation uses it.
             if self.settings.compares {
                 let values: Vec<_> = change.values.iter().filter(|(name, _)| !is_hidden(name)).collect();
                 digest = (!values.is_empty()).then(|| digest_with_value(digest_of(0, &values), &values));
@@ -419,17 +419,17 @@ impl Service for LuaService {
             }
         };
         if self.is_old {
-            self.follow_journal(event, changed);
+            self.follow_journal(event, on_change);
         } else {
-            changed(self.gather(event), stored);
+            on_change(self.gather(event), stored);
         }
-        self.gathered().tables.make_room();
+        self.gathered().tables.evict_if_full();
         digest
     }
 
     fn applies_when_followed(&self, event_type: &EventType) -> bool {
-        // A listener is shown the state without its event: that costs a call for each later one that is in it.
-        !self.is_old && !self.vm.registered.hears(event_type)
+        // A listener is shown the state without its event, which costs a call for each later event that is already applied.
+        !self.is_old && !self.vm.registered.listens_to(event_type)
     }
 
     fn cannot_follow(&self, event: &Event, why: &Unreadable) {
@@ -448,16 +448,16 @@ impl Service for LuaService {
     }
 
     fn log_replaced(&self) {
-        self.memo.lock().unwrap_or_else(PoisonError::into_inner).forget();
+        self.memo.lock().unwrap_or_else(PoisonError::into_inner).clear();
         self.pending.lock().unwrap_or_else(PoisonError::into_inner).clear();
         *self.journal() = Journal::default();
-        let kept = self.gathered().begin_anew();
+        let retained = self.gathered().reset_for_new_log();
         if let Some(store) = &self.store {
             store.clear();
         }
-        if !kept.is_empty() {
-            let names = kept.iter().take(NAMES_SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");
-            let more = kept.len().saturating_sub(NAMES_SHOWN);
+        if !retained.is_empty() {
+            let names = retained.iter().take(NAMES_SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");
+            let more = retained.len().saturating_sub(NAMES_SHOWN);
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             tracing::warn!(
                 target: "lua",
@@ -469,7 +469,7 @@ impl Service for LuaService {
     }
 
     fn values_forgotten(&self) {
-        self.memo.lock().unwrap_or_else(PoisonError::into_inner).forget();
+        self.memo.lock().unwrap_or_else(PoisonError::into_inner).clear();
         *self.journal() = Journal::default();
         *self.refolding() = Refolding::default();
         self.gathered().follow_again();
@@ -504,25 +504,25 @@ impl Service for LuaService {
             return self.request_old(request, context).inspect_err(|error| self.report(error, None, context));
         }
         self.begin_decision(context);
-        let answered = self.answer(request, context).inspect_err(|error| self.report(error, None, context))?;
+        let answered = self.run_request(request, context).inspect_err(|error| self.report(error, None, context))?;
         if self.settings.compares {
-            let again = repeating(|| self.answer(request, context));
-            let again = checks::answer_again(request.route, &answered, &again);
+            let again = repeating(|| self.run_request(request, context));
+            let again = checks::diff_route_rerun(request.route, &answered, &again);
             checks::record(self, context, Position::ZERO, [(Check::SecondCall, again), (Check::Errors, None)]);
         }
-        let (response, left) = answered;
+        let (response, intent) = answered;
         if response.status < 400 {
-            self.send(left, &self.cause_of(request), context)?;
+            self.send(intent, &self.cause_of(request), context)?;
         } else {
-            // A refusal is kept with guards on all that it has read.
-            left.keep_whole(context);
+            // A refusal is stored with guards on all that the route has read.
+            intent.keep_whole(context);
         }
         Ok(response)
     }
 
     fn timers(&self) -> Vec<Timer> {
         let timers = self.vm.registered.timers.iter();
-        timers.map(|(name, (every, set))| Timer { place: set.line.clone(), ..Timer::every(*every, name) }).collect()
+        timers.map(|(name, (every, set))| Timer { location: set.line.clone(), ..Timer::every(*every, name) }).collect()
     }
 
     fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
@@ -563,11 +563,11 @@ impl Service for LuaService {
     }
 
     fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
-        self.vm.registered.header_names.get(outside).map(|names| names.of_responses.clone()).unwrap_or_default()
+        self.vm.registered.header_names.get(outside).map(|names| names.response_headers.clone()).unwrap_or_default()
     }
 
     fn hears_of(&self, event_type: &EventType) -> bool {
-        // An old script would send the same again, and overdraw; its route decides anew instead.
+        // An old script would send the same events again, and overdraw. So its route runs again instead.
         !self.is_old && self.vm.registered.receipts.contains_key(event_type)
     }
 
@@ -577,7 +577,8 @@ impl Service for LuaService {
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
         self.begin_decision(context);
-        let left = self.call_receipts(inconsistent, context).inspect_err(|error| self.report(error, None, context))?;
-        self.send(left, &self.cause_of(inconsistent.request), context)
+        let intent =
+            self.call_receipts(inconsistent, context).inspect_err(|error| self.report(error, None, context))?;
+        self.send(intent, &self.cause_of(inconsistent.request), context)
     }
 }

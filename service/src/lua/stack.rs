@@ -1,4 +1,4 @@
-//! Tables read and made on the interpreter's stack.
+//! Reads and builds Lua tables directly on the interpreter's stack, through the C API.
 //!
 //! Every `redis:get` and `redis:set` converts a whole value. `mlua` takes a lock and a reference for each name and each
 //! field, which costs several times as much as the conversion. What the values mean is in [`value`](super::value).
@@ -12,7 +12,7 @@ use std::{
 
 use mlua::{Lua, ffi};
 
-/// A value on the stack, for as long as it is there.
+/// A value on the stack. It is valid for as long as it is there.
 #[derive(Clone, Copy)]
 pub(super) enum Item<'a> {
     /// Also `json.null`.
@@ -22,7 +22,7 @@ pub(super) enum Item<'a> {
     Float(f64),
     Text(&'a [u8]),
     Table(Table<'a>),
-    /// The name of its type.
+    /// Any other value, with the name of its type.
     Other(&'a str),
 }
 
@@ -30,102 +30,102 @@ pub(super) enum Item<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Table<'a> {
     state: *mut ffi::lua_State,
-    /// From the bottom.
-    place: c_int,
+    /// Its stack index, counted from the bottom.
+    index: c_int,
     borrow: PhantomData<&'a ()>,
 }
 
 /// The stack cannot grow within the script's limit of memory.
-pub(super) struct NoRoom;
+pub(super) struct StackFull;
 
-/// Shows a value to `look`.
-pub(super) fn read<R>(lua: &Lua, value: &mlua::Value, look: impl FnOnce(Item<'_>) -> R) -> mlua::Result<R> {
-    let mut seen = None;
-    // SAFETY: the value is on the top, and stays until `look` has returned.
-    unsafe { lua.exec_raw::<()>(value, |state| seen = Some(look(item(state, ffi::lua_gettop(state))))) }?;
-    Ok(seen.expect("the function was called"))
+/// Puts a value on the stack, and passes it to `visit`.
+pub(super) fn read<R>(lua: &Lua, value: &mlua::Value, visit: impl FnOnce(Item<'_>) -> R) -> mlua::Result<R> {
+    let mut result = None;
+    // SAFETY: the value is on the top, and stays until `visit` has returned.
+    unsafe { lua.exec_raw::<()>(value, |state| result = Some(visit(item(state, ffi::lua_gettop(state))))) }?;
+    Ok(result.expect("the function was called"))
 }
 
 /// # Safety
-/// A value must be at this place for as long as the item lives.
-unsafe fn item<'a>(state: *mut ffi::lua_State, place: c_int) -> Item<'a> {
+/// A value must be at this stack index for as long as the item lives.
+unsafe fn item<'a>(state: *mut ffi::lua_State, index: c_int) -> Item<'a> {
     // SAFETY: each function is called for its own type, so none converts, allocates or fails.
     unsafe {
-        match ffi::lua_type(state, place) {
+        match ffi::lua_type(state, index) {
             ffi::LUA_TNIL => Item::Nil,
-            ffi::LUA_TLIGHTUSERDATA if ffi::lua_touserdata(state, place).is_null() => Item::Nil,
-            ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, place) != 0),
-            ffi::LUA_TNUMBER if ffi::lua_isinteger(state, place) != 0 => {
-                Item::Integer(ffi::lua_tointeger(state, place))
+            ffi::LUA_TLIGHTUSERDATA if ffi::lua_touserdata(state, index).is_null() => Item::Nil,
+            ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, index) != 0),
+            ffi::LUA_TNUMBER if ffi::lua_isinteger(state, index) != 0 => {
+                Item::Integer(ffi::lua_tointeger(state, index))
             }
-            ffi::LUA_TNUMBER => Item::Float(ffi::lua_tonumber(state, place)),
+            ffi::LUA_TNUMBER => Item::Float(ffi::lua_tonumber(state, index)),
             ffi::LUA_TSTRING => {
                 let mut length = 0;
-                let bytes = ffi::lua_tolstring(state, place, &raw mut length);
+                let bytes = ffi::lua_tolstring(state, index, &raw mut length);
                 Item::Text(slice::from_raw_parts(bytes.cast(), length))
             }
-            ffi::LUA_TTABLE => Item::Table(Table { state, place, borrow: PhantomData }),
+            ffi::LUA_TTABLE => Item::Table(Table { state, index, borrow: PhantomData }),
             other => Item::Other(CStr::from_ptr(ffi::lua_typename(state, other)).to_str().unwrap_or_default()),
         }
     }
 }
 
 impl Table<'_> {
-    /// Which table it is.
+    /// The address that identifies the table.
     pub(super) fn address(self) -> *const c_void {
-        // SAFETY: a `Table` is only lent to a closure, and its table stays at `place` until that returns.
-        unsafe { ffi::lua_topointer(self.state, self.place) }
+        // SAFETY: a `Table` is only lent to a closure, and its table stays at `index` until that returns.
+        unsafe { ffi::lua_topointer(self.state, self.index) }
     }
 
     /// Its length as a list.
     pub(super) fn length(self) -> usize {
-        // SAFETY: a `Table` is only lent to a closure, and its table stays at `place` until that returns.
-        unsafe { ffi::lua_rawlen(self.state, self.place) }
+        // SAFETY: a `Table` is only lent to a closure, and its table stays at `index` until that returns.
+        unsafe { ffi::lua_rawlen(self.state, self.index) }
     }
 
-    /// Shows each key with its value to `look`, until that fails.
-    pub(super) fn each<E: From<NoRoom>>(
+    /// Calls `visit` with each key and its value, until that fails.
+    pub(super) fn for_each<E: From<StackFull>>(
         self,
-        mut look: impl FnMut(Item<'_>, Item<'_>) -> Result<(), E>,
+        mut visit: impl FnMut(Item<'_>, Item<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Self { state, place, .. } = self;
-        // SAFETY: there is room for key and value. `look` leaves the stack as it was, and cannot change the table.
+        let Self { state, index, .. } = self;
+        // SAFETY: there is room for key and value. `visit` leaves the stack as it was, and cannot change the table.
         self.with_room(|free| unsafe {
             ffi::lua_pushnil(state);
-            while ffi::lua_next(state, place) != 0 {
-                look(item(state, free), item(state, free + 1))?;
+            while ffi::lua_next(state, index) != 0 {
+                visit(item(state, free), item(state, free + 1))?;
                 ffi::lua_settop(state, free);
             }
             Ok(())
         })?
     }
 
-    /// Shows its metatable to `look`, if it has one.
-    pub(super) fn meta<R>(self, look: impl FnOnce(Table<'_>) -> R) -> Result<Option<R>, NoRoom> {
+    /// Calls `visit` with the metatable, if there is one.
+    pub(super) fn meta<R>(self, visit: impl FnOnce(Table<'_>) -> R) -> Result<Option<R>, StackFull> {
         self.with_room(|free| {
             // SAFETY: `with_room` has made room for the metatable, and takes it off again.
-            let has_one = unsafe { ffi::lua_getmetatable(self.state, self.place) } != 0;
-            has_one.then(|| look(Table { place: free, ..self }))
+            let has_one = unsafe { ffi::lua_getmetatable(self.state, self.index) } != 0;
+            has_one.then(|| visit(Table { index: free, ..self }))
         })
     }
 
-    /// Lends two places on the top, and tells the first.
-    fn with_room<R>(self, work: impl FnOnce(c_int) -> R) -> Result<R, NoRoom> {
+    /// Reserves two slots on top of the stack while `work` runs, and passes it the index of the first.
+    fn with_room<R>(self, work: impl FnOnce(c_int) -> R) -> Result<R, StackFull> {
         // SAFETY: `lua_checkstack` raises no error. The top is set back to where it was, so only what `work` has put
         // there is taken off.
         unsafe {
             if ffi::lua_checkstack(self.state, 2) == 0 {
-                return Err(NoRoom);
+                return Err(StackFull);
             }
             let top = ffi::lua_gettop(self.state);
-            let done = work(top + 1);
+            let result = work(top + 1);
             ffi::lua_settop(self.state, top);
-            Ok(done)
+            Ok(result)
         }
     }
 }
 
-/// What [`make`] takes. It borrows, so that a table needs no JSON of its own.
+/// The input of `create`. It borrows its data, so that a Lua table can be built without building JSON first.
 #[derive(Clone, Copy)]
 pub(super) enum ValueRef<'a> {
     Json(&'a serde_json::Value),
@@ -135,17 +135,17 @@ pub(super) enum ValueRef<'a> {
     Object(&'a [(&'a str, ValueRef<'a>)]),
 }
 
-/// Makes a value of Lua. A list gets `mark` as its metatable; one with nulls gets what `beside` returns for its length and
-/// the number of its other items.
-pub(super) fn make(
+/// Creates a Lua value. A list gets `mark` as its metatable. A list with nulls gets the metatable that `nulls_meta` returns
+/// for its length and the number of its non-null items.
+pub(super) fn create(
     lua: &Lua,
     value: ValueRef<'_>,
     mark: &mlua::Table,
-    beside: &mlua::Function,
+    nulls_meta: &mlua::Function,
 ) -> mlua::Result<mlua::Value> {
-    // SAFETY: the two arguments are at the places 1 and 2; the value takes their place.
+    // SAFETY: the two arguments are at the indices 1 and 2; the value replaces them.
     unsafe {
-        lua.exec_raw((mark, beside), |state| {
+        lua.exec_raw((mark, nulls_meta), |state| {
             push_borrowed(state, value);
             ffi::lua_replace(state, 1);
             ffi::lua_settop(state, 1);
@@ -177,7 +177,7 @@ unsafe fn push_borrowed(state: *mut ffi::lua_State, value: ValueRef<'_>) {
 }
 
 /// # Safety
-/// The call must be protected, with the `mark` and `beside` of [`make`] at the places 1 and 2, and room for one value.
+/// The call must be protected, with the `mark` and `nulls_meta` of `create` at the indices 1 and 2, and room for one value.
 unsafe fn push(state: *mut ffi::lua_State, value: &serde_json::Value) {
     use serde_json::Value;
     // SAFETY: each table makes room for what is put above it. An error of Lua jumps over these frames, which own nothing.
@@ -229,7 +229,7 @@ unsafe fn push_list(state: *mut ffi::lua_State, items: &[serde_json::Value]) {
     }
 }
 
-/// Makes a plain list of keys. What is no key stands as nil.
+/// Creates a plain list of keys. An item that cannot be a key becomes nil.
 pub(super) fn list_of_keys(lua: &Lua, keys: &[Item<'_>]) -> mlua::Result<mlua::Table> {
     // SAFETY: a protected call has room for the table and one item. An error of Lua jumps over this frame, which owns nothing.
     unsafe {
@@ -252,7 +252,7 @@ pub(super) fn list_of_keys(lua: &Lua, keys: &[Item<'_>]) -> mlua::Result<mlua::T
 /// The name, the address and the value of an upvalue, counted from 1. Closures that share a variable get the same address.
 pub(super) fn upvalue(lua: &Lua, function: &mlua::Function, index: u8) -> Option<(String, usize, mlua::Value)> {
     let mut found = None;
-    // SAFETY: the function is at place 1, and a C function has room for the one value that takes its place. None of these
+    // SAFETY: the function is at index 1, and a C function has room for the one value that replaces it. None of these
     // calls raises an error, and the name lives as long as the function.
     let value = unsafe {
         lua.exec_raw::<mlua::Value>(function, |state| {

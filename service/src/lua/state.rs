@@ -20,10 +20,10 @@ use super::{
     late::{Milestones, SharedBacklog},
 };
 
-/// How many steps are kept: the fold runs ahead by what is open on a key, which is rarely more than a few.
+/// How many undo steps are kept. The fold is ahead of a listener by the key's open deliveries, which are rarely more than a few.
 pub const STEPS_MAX: usize = 64;
 
-/// A fold's step: the event, and what there was before it.
+/// One step of a fold: the event, and the value before it.
 #[derive(Debug, Clone)]
 pub(super) struct Step {
     pub(super) event: Arc<Event>,
@@ -36,17 +36,17 @@ pub struct LuaState {
     pub(super) value: Option<Arc<Value>>,
     /// Why the state cannot be used: a rebuild handler failed.
     pub(super) broken: Option<Arc<str>>,
-    /// The latest steps, oldest first. They are no part of the state: how it was reached makes no difference to it.
+    /// The latest steps, oldest first. They are not part of the state, which does not depend on how it was reached.
     #[serde(skip)]
     steps: VecDeque<Step>,
     #[serde(skip)]
     pub(super) milestones: Milestones,
     #[serde(skip)]
     pub(super) backlog: SharedBacklog,
-    /// The latest event whose rebuild handler has counted: only what gathers over keys knows its number.
+    /// The latest event whose rebuild handler has used a counter. Only the gathered state knows the number that it got.
     #[serde(skip)]
     pub(super) counted_at: Position,
-    /// Of an old script.
+    /// Used only by scripts of the old platform.
     #[serde(skip)]
     pub(super) unhandled: super::old::UnhandledEvents,
 }
@@ -57,10 +57,10 @@ impl LuaState {
         self.value.as_deref()
     }
 
-    /// Takes a step. It is kept if somebody may ask for what there was before it, or before an earlier one.
-    pub(super) fn step(&mut self, event: &Event, after: Option<Arc<Value>>, is_asked_for: bool) {
+    /// Sets the value after an event. The step is kept if the value before it, or before an earlier step, may be needed.
+    pub(super) fn step(&mut self, event: &Event, after: Option<Arc<Value>>, is_needed: bool) {
         let before = std::mem::replace(&mut self.value, after);
-        if !is_asked_for && self.steps.is_empty() {
+        if !is_needed && self.steps.is_empty() {
             return;
         }
         if self.steps.len() == STEPS_MAX {
@@ -70,17 +70,17 @@ impl LuaState {
         self.steps.push_back(Step { event: Arc::new(event.clone()), before });
     }
 
-    /// What there was before this version's event, and the events that were folded after it; none if it changed
-    /// nothing, or is too long ago to be told.
+    /// Returns the value before this version's event, and the events that were folded after it. `None` if the event changed
+    /// nothing, or if its step is no longer kept.
     pub(super) fn without(&self, version: Version) -> Option<(Option<Arc<Value>>, impl Iterator<Item = &Arc<Event>>)> {
-        let place = self.steps.iter().rposition(|step| step.event.version == version)?;
-        let later = self.steps.range(place + 1..).map(|step| &step.event);
-        let before = Former::restore(self.steps.range(place..).map(|step| &step.before), || self.value.clone());
+        let index = self.steps.iter().rposition(|step| step.event.version == version)?;
+        let later = self.steps.range(index + 1..).map(|step| &step.event);
+        let before = Former::restore(self.steps.range(index..).map(|step| &step.before), || self.value.clone());
         Some((before, later))
     }
 
-    /// Whether so many steps were taken since this version that what there was before it is not kept any more.
-    pub(super) fn has_forgotten(&self, version: Version) -> bool {
+    /// Whether so many steps have followed this version that the value before it is no longer kept.
+    pub(super) fn is_too_old(&self, version: Version) -> bool {
         self.steps.len() == STEPS_MAX && self.steps.front().is_some_and(|oldest| version < oldest.event.version)
     }
 }

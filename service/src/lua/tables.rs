@@ -1,7 +1,7 @@
-//! The values that rebuild handlers have written, and the version of each key.
+//! Holds the values that rebuild handlers have written, and the version of each key.
 //!
-//! With a store that can be read, memory holds only what was written lately. When that is too much, the instance waits until
-//! the store has it all, and drops it. With any other store, everything stays in memory.
+//! With a readable store, memory holds only what was written recently. When that grows too large, the instance waits until
+//! the store has saved it all, and drops it. With any other store, everything stays in memory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,21 +16,21 @@ use super::store::{ROWS_IN_MEMORY_MAX, SavedRows};
 
 #[derive(Default)]
 pub(super) struct Tables {
-    /// None hides a saved value that was deleted.
+    /// `None` hides a saved value that was deleted.
     values: BTreeMap<String, Option<Arc<Value>>>,
-    /// What an event of another key has written.
+    /// The names that an event of another key has written.
     foreign: BTreeSet<String>,
     has_foreign: bool,
     versions: BTreeMap<Key, Version>,
     saved: Option<SavedRows>,
     /// Whether the store has rows that memory lacks.
     is_partial: bool,
-    /// The rows that stayed when the store last failed to keep up.
-    overdue: usize,
+    /// The number of rows that stayed in memory when the store last failed to keep up.
+    unflushed_rows: usize,
 }
 
 impl Tables {
-    pub(super) fn of(
+    pub(super) fn new(
         values: BTreeMap<String, Arc<Value>>,
         foreign: BTreeSet<String>,
         versions: BTreeMap<Key, Version>,
@@ -39,12 +39,12 @@ impl Tables {
         Self { values, has_foreign: !foreign.is_empty(), foreign, versions, ..Self::default() }
     }
 
-    pub(super) fn back_by(&mut self, saved: SavedRows, is_partial: bool) {
+    pub(super) fn attach_store(&mut self, saved: SavedRows, is_partial: bool) {
         self.has_foreign |= is_partial && saved.has_foreign();
         (self.saved, self.is_partial) = (Some(saved), is_partial);
     }
 
-    /// Empty tables on the same store, which the caller clears.
+    /// Returns empty tables on the same store, which the caller must clear.
     pub(super) fn emptied(self) -> Self {
         Self { saved: self.saved, ..Self::default() }
     }
@@ -52,7 +52,7 @@ impl Tables {
     pub(super) fn value(&self, name: &str) -> Option<Arc<Value>> {
         match self.values.get(name) {
             Some(value) => value.clone(),
-            None => self.rest()?.value(name),
+            None => self.fallback()?.value(name),
         }
     }
 
@@ -68,9 +68,9 @@ impl Tables {
         }
     }
 
-    /// The names with a value that begin so.
+    /// Returns the names that have a value and begin with `prefix`.
     pub(super) fn names(&self, prefix: &str) -> BTreeSet<String> {
-        let mut names = self.rest().map(|saved| saved.names(prefix)).unwrap_or_default();
+        let mut names = self.fallback().map(|saved| saved.names(prefix)).unwrap_or_default();
         let from_prefix = self.values.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         for (name, value) in from_prefix.take_while(|(name, _)| name.starts_with(prefix)) {
             if value.is_some() {
@@ -83,7 +83,7 @@ impl Tables {
     }
 
     pub(super) fn version(&self, key: &Key) -> Version {
-        self.versions.get(key).copied().or_else(|| self.rest()?.version(key)).unwrap_or_default()
+        self.versions.get(key).copied().or_else(|| self.fallback()?.version(key)).unwrap_or_default()
     }
 
     pub(super) fn set_version(&mut self, key: Key, version: Version) {
@@ -95,10 +95,10 @@ impl Tables {
     }
 
     pub(super) fn is_foreign(&self, name: &str) -> bool {
-        self.has_foreign && (self.foreign.contains(name) || self.rest().is_some_and(|saved| saved.is_foreign(name)))
+        self.has_foreign && (self.foreign.contains(name) || self.fallback().is_some_and(|saved| saved.is_foreign(name)))
     }
 
-    /// Returns whether the store may not know it yet.
+    /// Marks a name as foreign. Returns whether the store may not know that yet.
     pub(super) fn make_foreign(&mut self, name: &str) -> bool {
         self.has_foreign = true;
         self.foreign.insert(name.to_owned())
@@ -108,22 +108,23 @@ impl Tables {
         self.values.len() + self.foreign.len() + self.versions.len()
     }
 
-    /// To be called only when the store was given every change.
-    pub(super) fn make_room(&mut self) {
+    /// Drops the rows from memory if there are too many. Call it only when the store has been given every change.
+    pub(super) fn evict_if_full(&mut self) {
         let Some(saved) = &self.saved else { return };
-        if self.rows_in_memory() <= self.overdue + ROWS_IN_MEMORY_MAX {
+        if self.rows_in_memory() <= self.unflushed_rows + ROWS_IN_MEMORY_MAX {
             return;
         }
-        if saved.catches_up() {
+        if saved.flush() {
             self.values.clear();
             self.foreign.clear();
             self.versions.clear();
             self.is_partial = true;
         }
-        self.overdue = self.rows_in_memory();
+        self.unflushed_rows = self.rows_in_memory();
     }
 
-    fn rest(&self) -> Option<&SavedRows> {
+    /// Returns the store, if it has rows that memory lacks.
+    fn fallback(&self) -> Option<&SavedRows> {
         self.saved.as_ref().filter(|_| self.is_partial)
     }
 }

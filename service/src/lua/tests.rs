@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     LuaLimits, LuaService, LuaSettings, LuaState, Script, ScriptError, checks,
-    run::{Doing, Run},
+    run::{CallKind, Run},
     value,
     visible_state::VisibleState,
     vm::{CallError, Vm},
@@ -25,7 +25,7 @@ fn evaluated(code: &str) -> Result<Value, String> {
     let script =
         Script::of("test.lua", &format!("function run() {code} end")).with_module("lib.one", "return { one = 1 }");
     let vm = Vm::load(&script, &limits()).map_err(|error| error.to_string())?;
-    let run = Run::new(Doing::Listening, 7, WallTime(1_700_000_000_000_000));
+    let run = Run::new(CallKind::Listening, 7, WallTime(1_700_000_000_000_000));
     let called = vm.call(run, &mut |_| Ok(None), |lua| {
         let returned = lua.globals().get::<mlua::Function>("run")?.call::<mlua::Value>(())?;
         value::of_lua(lua, &returned)
@@ -281,7 +281,7 @@ fn a_rebuild_handler_that_counts_in_a_variable_is_told_with_its_line() {
     )
     .unwrap();
     let visible = VisibleState { key: "k".to_owned(), own: None, overlay: BTreeMap::new() };
-    let (check, flaw) = checks::of_rebuild(&service, &noted(&Key::of("k"), 1), &visible);
+    let (check, flaw) = checks::check_rebuild(&service, &noted(&Key::of("k"), 1), &visible);
     let flaw = flaw.expect("the second call does something else");
     assert_eq!(check, Check::SecondCall);
     assert!(flaw.starts_with("shop.lua:5: wrote k = 1, and in a second call 2: a variable of the script"), "{flaw}");

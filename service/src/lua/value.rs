@@ -1,8 +1,8 @@
 //! Conversion between Lua values and JSON. Integers stay integers, and floats stay floats.
 //!
-//! A table is a list if its keys are 1 to n, and an object if they are texts; other tables are refused, since a part of
-//! them would be lost. A list that was read from JSON stays one when it is empty: it has a mark. One with nulls keeps its
-//! length and them.
+//! A table is a list if its keys are 1 to n, and an object if they are strings. Other tables are refused, since a part of
+//! them would be lost. A list that was read from JSON is marked by a metatable, so it stays a list when it is empty. A list
+//! with nulls keeps its length and its nulls.
 
 use std::{cell::RefCell, ffi::c_void};
 
@@ -11,59 +11,59 @@ use mlua::{AppDataRef, Error, Function, LightUserData, Lua, Table, Value as LuaV
 use serde_json::{Map, Number, Value};
 
 use super::{
-    stack::{self, Item, NoRoom, ValueRef},
+    stack::{self, Item, StackFull, ValueRef},
     vm::is_old,
 };
 
-/// Deeper tables are mistakes, or lead to themselves. What a script saves may hold the data of an event, which may be
-/// as deep as the bus allows, a few levels down; readers of JSON give up at 128.
+/// A deeper table is a mistake, or contains itself. What a script saves may hold an event's data, which may be as deep
+/// as the bus allows, a few levels down. JSON parsers give up at 128.
 pub(super) const DEPTH_MAX: usize = DATA_DEPTH_MAX + 16;
 
-/// Where the length of a list with nulls is kept, in a metatable that has the mark itself; and how many of its items
-/// are not null.
+/// The fields in the metatable of a list with nulls: its length, and the number of its non-null items. That metatable has
+/// the mark of lists as its own metatable.
 const LENGTH: &str = "length";
 const VALUES: &str = "values";
 
-/// More nulls than a payload can hold.
+/// The longest list. This is more nulls than a payload can hold.
 const LENGTH_MAX: usize = 1 << 20;
 
 const HOLES: &str = "is a list with holes; fill them, or use texts as keys";
 
-/// The function in the metatable of partial tables that gives one all its fields. The prelude calls it too.
+/// The function in the metatable of partial tables that fills in all fields of such a table. The prelude calls it too.
 pub(super) const COMPLETE: &str = "__complete";
 
-/// The metatables of lists, and that of tables which lack fields until they are asked for.
-struct Lists {
+/// The metatables of lists, and that of *partial* tables, which lack their fields until those are read.
+struct Metatables {
     mark: Table,
-    /// Makes that of a list with nulls: a table does not tell nil from nothing, so the length stands beside it.
-    beside: Function,
+    /// Creates the metatable of a list with nulls. A table cannot tell nil from absent, so the metatable holds the length.
+    nulls_meta: Function,
     partial: Table,
 }
 
-/// Makes the mark of lists, once for a state of Lua.
+/// Creates the metatables, once for each Lua interpreter.
 pub(super) fn install(lua: &Lua) -> mlua::Result<()> {
     let mark = lua.create_table_from([("__name", "list")])?;
-    let beside = lua.create_function(|lua, (length, values): (usize, usize)| {
-        let beside = lua.create_table_from([(LENGTH, length), (VALUES, values)])?;
-        beside.raw_set("__name", "list")?;
-        mark_as_list(lua, &beside).map(|()| beside)
+    let nulls_meta = lua.create_function(|lua, (length, values): (usize, usize)| {
+        let nulls_meta = lua.create_table_from([(LENGTH, length), (VALUES, values)])?;
+        nulls_meta.raw_set("__name", "list")?;
+        mark_as_list(lua, &nulls_meta).map(|()| nulls_meta)
     })?;
-    lua.set_app_data(Lists { mark, beside, partial: lua.create_table()? });
+    lua.set_app_data(Metatables { mark, nulls_meta, partial: lua.create_table()? });
     Ok(())
 }
 
-fn lists(lua: &Lua) -> AppDataRef<'_, Lists> {
+fn metatables(lua: &Lua) -> AppDataRef<'_, Metatables> {
     lua.app_data_ref().expect("they are installed with the prelude")
 }
 
-/// Makes a table a list also while it is empty.
+/// Marks a table as a list, so that it stays one while it is empty.
 pub(super) fn mark_as_list(lua: &Lua, table: &Table) -> mlua::Result<()> {
-    table.set_metatable(Some(lists(lua).mark.clone()))
+    table.set_metatable(Some(metatables(lua).mark.clone()))
 }
 
-/// It is empty, unless the interpreter runs invariants.
+/// Returns the metatable of partial tables. It is empty, unless the interpreter runs invariants.
 pub(super) fn metatable_of_partial(lua: &Lua) -> Table {
-    lists(lua).partial.clone()
+    metatables(lua).partial.clone()
 }
 
 fn complete(lua: &Lua, table: *const c_void) -> mlua::Result<()> {
@@ -76,14 +76,14 @@ fn with_14_digits(float: f64) -> Value {
     if float.fract() == 0.0 && float.abs() < 1e14 { (float as i64).into() } else { float.into() }
 }
 
-/// As Lua sees it; JSON's null is nil.
+/// Converts JSON to a Lua value. JSON's null becomes nil.
 pub(super) fn to_lua(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
     borrowed_to_lua(lua, ValueRef::Json(value))
 }
 
 pub(super) fn borrowed_to_lua(lua: &Lua, value: ValueRef<'_>) -> mlua::Result<LuaValue> {
-    let lists = lists(lua);
-    stack::make(lua, value, &lists.mark, &lists.beside)
+    let lists = metatables(lua);
+    stack::create(lua, value, &lists.mark, &lists.nulls_meta)
 }
 
 impl From<ValueRef<'_>> for Value {
@@ -98,61 +98,61 @@ impl From<ValueRef<'_>> for Value {
     }
 }
 
-/// As JSON has it; why not, in a sentence that names the place.
+/// Converts a Lua value to JSON. An error's message names the field that cannot be converted.
 pub(super) fn of_lua(lua: &Lua, value: &LuaValue) -> mlua::Result<Value> {
     let (mark, partial) = {
-        let lists = lists(lua);
+        let lists = metatables(lua);
         (lists.mark.to_pointer(), lists.partial.to_pointer())
     };
-    let reading = Reading { mark, partial, incomplete: RefCell::default(), is_old: is_old(lua) };
+    let converter = Converter { mark, partial, incomplete: RefCell::default(), is_old: is_old(lua) };
     loop {
-        let read = stack::read(lua, value, |item| reading.value(item, 0))?;
-        let incomplete = reading.incomplete.take();
+        let read = stack::read(lua, value, |item| converter.value(item, 0))?;
+        let incomplete = converter.incomplete.take();
         if incomplete.is_empty() {
-            return read.map_err(|unfit| Error::RuntimeError(unfit.sentence()));
+            return read.map_err(|unfit| Error::RuntimeError(unfit.message()));
         }
         // A completed table has lost that metatable, so this ends.
         incomplete.into_iter().try_for_each(|table| complete(lua, table))?;
     }
 }
 
-/// Why a value cannot be said in JSON, and where in it.
+/// Why a value cannot be converted to JSON, and where in the value.
 struct JsonError {
-    /// The names that lead there, the last one first.
+    /// The field names that lead there, the innermost first.
     path: Vec<String>,
-    why: String,
+    reason: String,
 }
 
 impl JsonError {
-    fn here(why: impl Into<String>) -> Self {
-        Self { path: Vec::new(), why: why.into() }
+    fn new(why: impl Into<String>) -> Self {
+        Self { path: Vec::new(), reason: why.into() }
     }
 
-    fn below(mut self, name: impl Into<String>) -> Self {
+    fn under(mut self, name: impl Into<String>) -> Self {
         self.path.push(name.into());
         self
     }
 
-    fn sentence(self) -> String {
-        let Self { mut path, why } = self;
+    fn message(self) -> String {
+        let Self { mut path, reason } = self;
         path.reverse();
         if path.len() > DEPTH_MAX {
-            return format!("the field {}… {why}", path.first().map(String::as_str).unwrap_or_default());
+            return format!("the field {}… {reason}", path.first().map(String::as_str).unwrap_or_default());
         }
-        if path.is_empty() { format!("the value {why}") } else { format!("the field {} {why}", path.join(".")) }
+        if path.is_empty() { format!("the value {reason}") } else { format!("the field {} {reason}", path.join(".")) }
     }
 }
 
-impl From<NoRoom> for JsonError {
-    fn from(_: NoRoom) -> Self {
-        Self::here("cannot be read: the script needs more memory than allowed")
+impl From<StackFull> for JsonError {
+    fn from(_: StackFull) -> Self {
+        Self::new("cannot be read: the script needs more memory than allowed")
     }
 }
 
 /// What its metatable says of a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TableMark {
-    Not,
+    Plain,
     Partial,
     List,
     /// A list that was read from JSON with nulls in it, and how many other items it had.
@@ -162,17 +162,17 @@ enum TableMark {
     },
 }
 
-/// How the values of one script are read.
-struct Reading {
+/// Converts the values of one script to JSON.
+struct Converter {
     /// The address of the mark of lists.
     mark: *const c_void,
-    /// The address of the metatable of partial tables, and those of them that were met.
+    /// The address of the metatable of partial tables. `incomplete` collects the partial tables that were found.
     partial: *const c_void,
     incomplete: RefCell<Vec<*const c_void>>,
     is_old: bool,
 }
 
-impl Reading {
+impl Converter {
     fn value(&self, item: Item<'_>, depth: usize) -> Result<Value, JsonError> {
         match item {
             Item::Nil => Ok(Value::Null),
@@ -180,22 +180,22 @@ impl Reading {
             Item::Integer(integer) => Ok(integer.into()),
             Item::Float(float) if float.is_finite() && self.is_old => Ok(with_14_digits(float)),
             Item::Float(float) => Number::from_f64(float).map(Value::Number).ok_or_else(|| {
-                JsonError::here(format!("is {float}, which JSON does not support; check the calculation"))
+                JsonError::new(format!("is {float}, which JSON does not support; check the calculation"))
             }),
             Item::Text(text) => str::from_utf8(text)
                 .map(Value::from)
-                .map_err(|_| JsonError::here("is a text that is not valid UTF-8; encode it")),
-            Item::Table(_) if depth >= DEPTH_MAX => Err(JsonError::here(format!(
+                .map_err(|_| JsonError::new("is a text that is not valid UTF-8; encode it")),
+            Item::Table(_) if depth >= DEPTH_MAX => Err(JsonError::new(format!(
                 "is nested more than {DEPTH_MAX} deep, or contains itself; save plain data"
             ))),
             Item::Table(table) => self.table(table, depth),
-            Item::Other(kind) => Err(JsonError::here(format!(
+            Item::Other(kind) => Err(JsonError::new(format!(
                 "is a {kind}, which cannot be saved or sent; use numbers, texts, booleans and tables"
             ))),
         }
     }
 
-    fn marked_by(&self, meta: stack::Table<'_>) -> Result<TableMark, NoRoom> {
+    fn mark_of(&self, meta: stack::Table<'_>) -> Result<TableMark, StackFull> {
         if meta.address() == self.mark {
             return Ok(TableMark::List);
         } else if meta.address() == self.partial {
@@ -203,7 +203,7 @@ impl Reading {
         }
         let (mut length, mut values) = (None, None);
         if meta.meta(|its| its.address() == self.mark)? == Some(true) {
-            meta.each::<NoRoom>(|name, number| {
+            meta.for_each::<StackFull>(|name, number| {
                 match (name, number) {
                     (Item::Text(name), Item::Integer(n)) if name == LENGTH.as_bytes() => length = n.try_into().ok(),
                     (Item::Text(name), Item::Integer(n)) if name == VALUES.as_bytes() => values = n.try_into().ok(),
@@ -213,56 +213,56 @@ impl Reading {
             })?;
         }
         let counts = length.filter(|length| *length <= LENGTH_MAX).zip(values);
-        Ok(counts.map_or(TableMark::Not, |(length, values)| TableMark::WithNulls { length, values }))
+        Ok(counts.map_or(TableMark::Plain, |(length, values)| TableMark::WithNulls { length, values }))
     }
 
     fn table(&self, table: stack::Table<'_>, depth: usize) -> Result<Value, JsonError> {
-        let mark = table.meta(|meta| self.marked_by(meta))?.unwrap_or(Ok(TableMark::Not))?;
+        let mark = table.meta(|meta| self.mark_of(meta))?.unwrap_or(Ok(TableMark::Plain))?;
         let length = match (table.length(), mark) {
             (_, TableMark::Partial) => {
                 self.incomplete.borrow_mut().push(table.address());
                 return Ok(Value::Null);
             }
-            (own, _) if own > LENGTH_MAX && entries(table)? < own => return Err(JsonError::here(HOLES)),
+            (own, _) if own > LENGTH_MAX && count_entries(table)? < own => return Err(JsonError::new(HOLES)),
             (own, TableMark::WithNulls { length, .. }) => own.max(length),
             (own, _) => own,
         };
         let (mut items, mut fields) = (vec![Value::Null; length], Map::new());
         let (mut filled, mut last) = (0, 0);
-        table.each(|key, value| {
+        table.for_each(|key, value| {
             match key {
                 Item::Integer(index) if index >= 1 && index as u64 <= length as u64 => {
                     items[index as usize - 1] =
-                        self.value(value, depth + 1).map_err(|unfit| unfit.below(index.to_string()))?;
+                        self.value(value, depth + 1).map_err(|unfit| unfit.under(index.to_string()))?;
                     filled += 1;
                     last = last.max(index as usize);
                 }
                 Item::Text(name) => {
-                    let name = str::from_utf8(name).map_err(|_| JsonError::here("has a name that is not UTF-8"))?;
-                    fields.insert(name.to_owned(), self.value(value, depth + 1).map_err(|unfit| unfit.below(name))?);
+                    let name = str::from_utf8(name).map_err(|_| JsonError::new("has a name that is not UTF-8"))?;
+                    fields.insert(name.to_owned(), self.value(value, depth + 1).map_err(|unfit| unfit.under(name))?);
                 }
-                other => return Err(unfit_key(other)),
+                other => return Err(bad_key(other)),
             }
             Ok(())
         })?;
         match (filled, fields.is_empty()) {
-            // Once a script took something out, it is a list of the script's own, and ends where that ends.
+            // Once a script has removed an item, the nulls are not kept, and the list ends where Lua ends it.
             (_, true) if matches!(mark, TableMark::WithNulls { values, .. } if filled >= values) => {
                 Ok(Value::Array(items))
             }
-            (0, true) if self.is_old || mark != TableMark::Not => Ok(Value::Array(Vec::new())),
+            (0, true) if self.is_old || mark != TableMark::Plain => Ok(Value::Array(Vec::new())),
             (0, _) => Ok(Value::Object(fields)),
             (_, true) if filled == last => {
                 items.truncate(last);
                 Ok(Value::Array(items))
             }
-            (_, true) => Err(JsonError::here(HOLES)),
-            (_, false) => Err(JsonError::here("mixes a list and an object; use two tables")),
+            (_, true) => Err(JsonError::new(HOLES)),
+            (_, false) => Err(JsonError::new("mixes a list and an object; use two tables")),
         }
     }
 }
 
-fn unfit_key(key: Item<'_>) -> JsonError {
+fn bad_key(key: Item<'_>) -> JsonError {
     let key = match key {
         Item::Nil => "null".to_owned(),
         Item::Boolean(truth) => truth.to_string(),
@@ -272,17 +272,16 @@ fn unfit_key(key: Item<'_>) -> JsonError {
         Item::Table(_) => "table".to_owned(),
         Item::Other(kind) => kind.to_owned(),
     };
-    JsonError::here(format!(
+    JsonError::new(format!(
         "has the key {key}: a table that is saved or sent has either the keys 1 to n, or texts; use \
          tostring({key}) as key"
     ))
 }
 
-/// How many entries a table has. Its length may be far more: where items are missing, Lua may end a list behind any of
-/// them.
-fn entries(table: stack::Table<'_>) -> Result<usize, NoRoom> {
+/// Counts a table's entries. Its length may be far greater: if items are missing, Lua may end a list after any of them.
+fn count_entries(table: stack::Table<'_>) -> Result<usize, StackFull> {
     let mut entries = 0;
-    table.each::<NoRoom>(|_, _| {
+    table.for_each::<StackFull>(|_, _| {
         entries += 1;
         Ok(())
     })?;

@@ -13,65 +13,66 @@ use serde_json::{Value, json};
 use super::{
     LuaService, LuaState,
     api::{EVENTS_OF, KEYS_OF},
-    calls::{Left, event_json},
+    calls::{Intent, event_json},
     former::has_more_entries,
     forms::ANY_VALUE,
     gathered::{GatheredView, Writes},
     memo::After,
-    run::{Demand, Doing, Run, SentEvent, ValueWrite},
+    run::{CallKind, Demand, Run, SentEvent, ValueWrite},
     sent_from,
     store::Change,
-    vm::{CallError, CallOutcome, Look},
+    vm::{CallError, CallOutcome, Reader},
 };
 use crate::{
     bookkeeping::SCRIPT_COUNTED,
     service::{Context, Interrupt},
 };
 
-/// A value with more entries, at any depth, is warned of.
+/// A value with more entries than this, at any depth, causes a warning.
 const ENTRIES_TO_WARN: usize = 1_000;
 
-/// What a call finds there: every event's effect but that of the one it is about.
+/// The state that a listener sees: the effects of all events except the one that it handles.
 pub(super) struct VisibleState {
+    /// The key of the handled event. `own` is its value, and `overlay` replaces gathered values.
     pub(super) key: String,
     pub(super) own: Option<Arc<Value>>,
     pub(super) overlay: BTreeMap<String, Option<Arc<Value>>>,
 }
 
 impl VisibleState {
-    /// Shows these values from now on; whether one of them is news.
+    /// Shows these values from now on. Returns whether any of them has changed.
     pub(super) fn show(&mut self, values: Writes) -> bool {
-        let mut is_news = false;
+        let mut has_changed = false;
         for (name, value) in values {
             if name == self.key {
-                is_news |= std::mem::replace(&mut self.own, value.clone()) != value;
+                has_changed |= std::mem::replace(&mut self.own, value.clone()) != value;
             }
-            is_news |= self.overlay.insert(name, value.clone()) != Some(value);
+            has_changed |= self.overlay.insert(name, value.clone()) != Some(value);
         }
-        is_news
+        has_changed
     }
 }
 
 impl LuaService {
-    /// What a rebuild handler finds in the state that a listener sees.
-    pub(super) fn visible_value(&self, visible: &VisibleState, asked: &str) -> Option<Arc<Value>> {
-        let is_own = asked == visible.key && !self.gathered().is_foreign(asked);
-        if is_own { visible.own.clone() } else { self.gathered_value(visible, asked) }
+    /// Returns what a rebuild handler reads under a name, in the state that a listener sees.
+    pub(super) fn visible_value(&self, visible: &VisibleState, name: &str) -> Option<Arc<Value>> {
+        let is_own = name == visible.key && !self.gathered().is_foreign(name);
+        if is_own { visible.own.clone() } else { self.gathered_value(visible, name) }
     }
 
-    /// What the rebuild handler makes of an event, where it finds these values.
-    pub(super) fn rebuild(&self, event: &Event, look: &mut Look<'_>) -> Option<CallOutcome<MultiValue>> {
+    /// Calls the rebuild handler of an event, which gets its values from `read`. `None` if there is no such handler.
+    pub(super) fn rebuild(&self, event: &Event, read: &mut Reader<'_>) -> Option<CallOutcome<MultiValue>> {
         let handler = self.vm.registered.rebuilds.get(&event.event_type)?;
-        let outcome = self.call_about(event, Doing::Rebuilding, handler, look, None);
+        let outcome = self.call_handler(event, CallKind::Rebuilding, handler, read, None);
         self.warn_of_large_values(&outcome.run);
         Some(outcome)
     }
 
-    /// Scripts get and set copies, so nothing but another layout can make such a value cheap.
+    /// Scripts get and set copies, so only another data layout can make a large value cheap.
     fn warn_of_large_values(&self, run: &Run) {
         for (name, ValueWrite { value, line }) in &run.writes {
             if value.as_ref().is_some_and(|value| has_more_entries(value, ENTRIES_TO_WARN))
-                && self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("large {line}"))
+                && self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_new(&format!("large {line}"))
             {
                 tracing::warn!(
                     target: "lua",
@@ -83,25 +84,25 @@ impl LuaService {
         }
     }
 
-    /// What the rebuild handler makes of an event with a key's own state: what other events make is not there.
+    /// Calls the rebuild handler with only its key's own value. Also returns whether it tried to read another name.
     pub(super) fn rebuild_own(
         &self,
         value: Option<&Arc<Value>>,
         event: &Event,
     ) -> Option<(CallOutcome<MultiValue>, bool)> {
-        let mut looked_elsewhere = false;
+        let mut read_other = false;
         let outcome = self.rebuild(event, &mut |asked| {
             if asked == event.key.as_str() {
                 return Ok(value.cloned());
             }
-            looked_elsewhere = true;
+            read_other = true;
             Ok(None)
         })?;
-        Some((outcome, looked_elsewhere))
+        Some((outcome, read_other))
     }
 
-    /// Whether the listener of an event has sent another on this key, whose rebuild handler writes it. Then that makes
-    /// the key's value, live and in a rebuild, whatever the listener wrote.
+    /// Whether the listener of an event has sent another event on this key whose rebuild handler writes the key. That handler
+    /// then determines the key's value, live and in a rebuild, whatever the listener wrote.
     pub(super) fn is_sent_on(&self, key: &str, handled: &Event, run: &Run) -> bool {
         let value = run.writes.get(key).and_then(|written| written.value.clone());
         run.sends.iter().filter(|sent| sent.key.as_str() == key).any(|sent| {
@@ -114,7 +115,7 @@ impl LuaService {
         })
     }
 
-    /// A key's value with every event in it but this version's.
+    /// Returns a key's value with all its events except that of this version.
     pub(super) fn own_without(&self, state: &LuaState, version: Version) -> Option<Arc<Value>> {
         let Some((mut value, later)) = state.without(version) else { return state.value.clone() };
         for event in later {
@@ -132,24 +133,24 @@ impl LuaService {
         }
     }
 
-    /// The state in which an event is handled: everything that is known, but not the event itself.
+    /// Returns the state in which an event is handled: everything that is known, except the event itself.
     pub(super) fn visible_state(
         &self,
         event: &Event,
         context: &mut Context<'_, LuaState>,
     ) -> Result<VisibleState, Interrupt> {
         let state = context.state(&event.key)?;
-        if let Some(why) = &state.broken {
-            return Err(Interrupt::Failed(format!("the state of {} cannot be used: {why}", event.key)));
+        if let Some(reason) = &state.broken {
+            return Err(Interrupt::Failed(format!("the state of {} cannot be used: {reason}", event.key)));
         }
         if state.counted_at > dacapo_core::Position::ZERO {
             context.must_have_seen(state.counted_at);
         }
-        if !state.has_forgotten(event.version) {
+        if !state.is_too_old(event.version) {
             state.backlog.clear();
         }
         let own = if self.is_late(state, event) {
-            self.own_without_late(state, event, context)?
+            self.value_without_event(state, event, context)?
         } else {
             self.own_without(state, event.version)
         };
@@ -168,7 +169,7 @@ impl LuaService {
         Ok(visible)
     }
 
-    /// Takes the next event of the log into what gathers over keys.
+    /// Applies the next event of the log to the gathered state.
     pub(super) fn gather(&self, event: &Event) -> Change {
         if self.is_old {
             let mut last = Change::default();
@@ -178,37 +179,36 @@ impl LuaService {
         if event.event_type.as_str() == SCRIPT_COUNTED {
             return self.gather_number(event);
         }
-        let (own, is_asked_for) = (self.gathered().value(event.key.as_str()), self.is_handled(&event.event_type));
-        if let Some(After(value)) = self.remembered(event, own.as_ref()) {
+        let (own, keep_old) = (self.gathered().value(event.key.as_str()), self.is_handled(&event.event_type));
+        if let Some(After(value)) = self.cached_result(event, own.as_ref()) {
             let written = ValueWrite { value, line: String::new() };
-            return self.gathered().take(event, [(event.key.as_str().to_owned(), written)].into(), is_asked_for);
+            return self.gathered().apply(event, [(event.key.as_str().to_owned(), written)].into(), keep_old);
         }
         let mut linked = Vec::new();
         let outcome = self.rebuild(event, &mut |asked| {
             linked.extend((asked != event.key.as_str()).then(|| asked.to_owned()));
             Ok(self.gathered().value(asked))
         });
-        let looked_elsewhere = !linked.is_empty();
-        if looked_elsewhere || outcome.as_ref().is_some_and(|it| it.result.is_err() || it.run.writes_beside(&event.key))
-        {
+        let read_other = !linked.is_empty();
+        if read_other || outcome.as_ref().is_some_and(|it| it.result.is_err() || it.run.writes_others(&event.key)) {
             linked.push(event.key.to_string());
         }
         if let Some(outcome) = &outcome {
-            self.remember(event, own.as_ref(), outcome, looked_elsewhere);
+            self.cache_result(event, own.as_ref(), outcome, read_other);
         }
         let run = match outcome {
             Some(CallOutcome { result: Ok(_), run }) => run,
-            // What it would have made is missing from then on, at every instance alike.
+            // The failed handler's writes are missing from then on, at every instance alike.
             Some(CallOutcome { result: Err(CallError::Failed(sentence)), .. }) => {
                 tracing::error!(target: "lua", key = %event.key, "{sentence}");
-                self.gathered().note_failure(event.position);
+                self.gathered().record_failure(event.position);
                 Run::idle()
             }
             _ => Run::idle(),
         };
-        // A number in the value of the event's key cannot be made from that key's events alone.
+        // A counter's number in the value of the event's key cannot be computed from that key's events alone.
         let key = event.key.as_str();
-        let holds_a_number = looked_elsewhere
+        let holds_a_number = read_other
             && !run.counted.is_empty()
             && run.writes.contains_key(key)
             && self
@@ -216,35 +216,35 @@ impl LuaService {
                 .is_some_and(|(alone, _)| alone.run.writes.get(key) != run.writes.get(key));
         let (changed, registered) = (run.changed(&event.key), &self.vm.registered);
         let mut gathered = self.gathered();
-        let mut change = gathered.take(event, run.writes, is_asked_for);
+        let mut change = gathered.apply(event, run.writes, keep_old);
         for name in linked {
             gathered.link(&name, &mut change);
         }
         if holds_a_number {
             gathered.make_foreign(&event.key, &mut change);
         }
-        if registered.hears(&event.event_type) && !registered.only_folds(&event.event_type) {
+        if registered.listens_to(&event.event_type) && !registered.only_folds(&event.event_type) {
             gathered.save_found(&changed, &mut change);
         }
         change
     }
 
-    /// What the handler made of the event's key, if it was asked before.
-    pub(super) fn remembered(&self, event: &Event, before: Option<&Arc<Value>>) -> Option<After> {
+    /// Returns the cached result of the event's rebuild handler for this value of its key, if there is one.
+    pub(super) fn cached_result(&self, event: &Event, before: Option<&Arc<Value>>) -> Option<After> {
         self.memo.lock().unwrap_or_else(PoisonError::into_inner).take(event.position, before)
     }
 
-    /// Keeps what the handler made of the event's key, if it minded nothing else.
-    pub(super) fn remember(
+    /// Caches the handler's result for the event's key, if the handler touched nothing else.
+    pub(super) fn cache_result(
         &self,
         event: &Event,
         before: Option<&Arc<Value>>,
         outcome: &CallOutcome<MultiValue>,
-        looked_elsewhere: bool,
+        read_other: bool,
     ) {
         let writes = &outcome.run.writes;
         if self.settings.compares
-            || looked_elsewhere
+            || read_other
             || outcome.result.is_err()
             || writes.len() != 1
             || !outcome.run.counted.is_empty()
@@ -253,7 +253,7 @@ impl LuaService {
         }
         if let Some(written) = writes.get(event.key.as_str()) {
             let mut memo = self.memo.lock().unwrap_or_else(PoisonError::into_inner);
-            memo.keep(event.position, before.cloned(), written.value.clone());
+            memo.insert(event.position, before.cloned(), written.value.clone());
         }
     }
 
@@ -261,81 +261,81 @@ impl LuaService {
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn gathered_value(&self, visible: &VisibleState, asked: &str) -> Option<Arc<Value>> {
-        match visible.overlay.get(asked) {
+    pub(super) fn gathered_value(&self, visible: &VisibleState, name: &str) -> Option<Arc<Value>> {
+        match visible.overlay.get(name) {
             Some(value) => value.clone(),
-            None => self.gathered().value(asked),
+            None => self.gathered().value(name),
         }
     }
 
-    /// The value of any key, for a listener or route.
-    pub(super) fn look_at(
+    /// Reads the value of any name for a listener or route.
+    pub(super) fn read_key(
         &self,
         context: &mut Context<'_, LuaState>,
         visible: Option<&VisibleState>,
-        asked: &str,
+        name: &str,
     ) -> Result<Option<Arc<Value>>, Interrupt> {
-        if let Some(key) = asked.strip_prefix(EVENTS_OF) {
+        if let Some(key) = name.strip_prefix(EVENTS_OF) {
             let Ok(key) = Key::new(key.to_owned()) else { return Ok(None) };
             let events: Vec<Value> = context.events(&key)?.iter().map(|event| event_json(event)).collect();
             return Ok(Some(Arc::new(Value::Array(events))));
         }
         context.viewing();
-        self.demand_whole(asked, context)?;
-        if let Some(pattern) = asked.strip_prefix(KEYS_OF) {
+        self.require_complete(name, context)?;
+        if let Some(pattern) = name.strip_prefix(KEYS_OF) {
             return Ok(Some(Arc::new(json!(self.gathered().keys(pattern)))));
         }
         {
             let gathered = self.gathered();
-            if let Some(live) = gathered.live(asked) {
-                context.folds(None);
+            if let Some(live) = gathered.live(name) {
+                context.set_folded_types(None);
                 return Ok(live.value());
             }
-            if gathered.is_foreign(asked) {
+            if gathered.is_foreign(name) {
                 drop(gathered);
-                self.demand_whole(ANY_VALUE, context)?;
+                self.require_complete(ANY_VALUE, context)?;
                 context.viewed_values();
                 return Ok(match visible {
-                    Some(visible) => self.gathered_value(visible, asked),
-                    None => self.gathered().value(asked),
+                    Some(visible) => self.gathered_value(visible, name),
+                    None => self.gathered().value(name),
                 });
             }
         }
-        if let Some(visible) = visible.filter(|visible| visible.key == asked) {
+        if let Some(visible) = visible.filter(|visible| visible.key == name) {
             return Ok(visible.own.clone());
         }
-        let Ok(key) = Key::new(asked.to_owned()) else { return Ok(None) };
+        let Ok(key) = Key::new(name.to_owned()) else { return Ok(None) };
         let (_, folded) = context.version_of_state(&key)?;
-        if self.gathered().version(&key) > folded && !context.is_of_the_past() {
-            // The log, which is followed anyway, tells of what this state does not know yet.
+        if self.gathered().version(&key) > folded && !context.is_historical() {
+            // The followed log has events that this state lacks, so the state must be fetched first.
             return Err(Interrupt::Missing(key));
         }
         let state = context.state(&key)?;
         context.must_have_seen(state.counted_at);
         match &state.broken {
-            Some(why) => Err(Interrupt::Failed(format!("the state of {key} cannot be used: {why}"))),
+            Some(reason) => Err(Interrupt::Failed(format!("the state of {key} cannot be used: {reason}"))),
             None => Ok(state.value.clone()),
         }
     }
 
-    /// Puts what was sent into the batch: with the version that the state has, where that is demanded.
-    pub(super) fn send(&self, left: Left, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+    /// Puts the sent events into the batch. Where a version is expected, it is that of the key's state.
+    pub(super) fn send(&self, left: Intent, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         left.keep_whole(context);
-        let Left { sends, guards, numbers } = left;
+        let Intent { sends, guards, numbers } = left;
         for key in guards {
-            // The version is that of the key's own state; what was followed of it must be as new.
-            self.version(&key, context)?;
+            // The version is that of the key's own state. The gathered values of the key must be just as new.
+            self.checked_version(&key, context)?;
             context.guard(&key)?;
         }
         let mut versions: BTreeMap<Key, Version> = BTreeMap::new();
         for sent in sends.iter().filter(|sent| sent.demand != Demand::Nothing) {
             if !versions.contains_key(&sent.key) {
-                versions.insert(sent.key.clone(), self.version(&sent.key, context)?);
+                versions.insert(sent.key.clone(), self.checked_version(&sent.key, context)?);
             }
         }
         for SentEvent { event_type, key, correlation, data, line, caller, .. } in sends {
             if self.settings.compares {
-                sent_from::note(&event_type, &key, &data, cause, &line);
+                sent_from::record(&event_type, &key, &data, cause, &line);
             }
             invocation::note(|open| {
                 open.add_emit(event_type.as_str(), key.as_str(), caller.stack(self.script()));
@@ -347,9 +347,9 @@ impl LuaService {
         numbers.iter().try_for_each(|number| self.emit_number(number, context))
     }
 
-    /// The version of a key that the state had. Where values were read that the log was followed for, they must be as
-    /// new as the key's own state: it is this version that vouches for them.
-    pub(super) fn version(&self, key: &Key, context: &mut Context<'_, LuaState>) -> Result<Version, Interrupt> {
+    /// Returns the version of a key's state. If the call has read gathered values, those must be as new as the key's own state,
+    /// since it is this version that guards them.
+    pub(super) fn checked_version(&self, key: &Key, context: &mut Context<'_, LuaState>) -> Result<Version, Interrupt> {
         let (version, folded) = context.version_of_state(key)?;
         if context.has_viewed_values() {
             match self.gathered().version(key).cmp(&folded) {

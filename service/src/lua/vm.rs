@@ -19,20 +19,20 @@ use super::{
     bytecode::BytecodeCache,
     limits::{INSTRUCTIONS_STEP, LuaLimits},
     registered::Registrations,
-    run::{Doing, Run, Stop},
+    run::{CallKind, Run, Stop},
     script::{Script, ScriptError},
     value,
 };
 use crate::service::Interrupt;
 
-/// Where a call finds the states that it reads.
-pub(super) type Look<'a> = dyn FnMut(&str) -> Result<Option<Arc<Value>>, Interrupt> + 'a;
+/// The callback through which a call reads values by name.
+pub(super) type Reader<'a> = dyn FnMut(&str) -> Result<Option<Arc<Value>>, Interrupt> + 'a;
 
-/// The call that is being made, shared with the functions that the script calls.
+/// The running call, shared with the host functions that the script calls.
 #[derive(Clone)]
-pub(super) struct Shared(Arc<Mutex<Run>>);
+pub(super) struct SharedRun(Arc<Mutex<Run>>);
 
-impl Shared {
+impl SharedRun {
     pub(super) fn lock(&self) -> MutexGuard<'_, Run> {
         // A panic inside of a call is passed on; the run that it leaves behind is replaced by the next one.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -42,28 +42,28 @@ impl Shared {
 /// Why a call did not return.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum CallError {
-    /// The machine has something to do first.
+    /// The instance must do something first, such as load a state.
     Interrupt(Interrupt),
-    /// The script failed; the sentence begins with file and line.
+    /// The script failed. The message begins with file and line.
     Failed(String),
 }
 
-/// What a call left behind.
+/// The result of a call, with its reads, writes and sends.
 pub(super) struct CallOutcome<R> {
     pub(super) result: Result<R, CallError>,
     pub(super) run: Run,
 }
 
-/// A state of Lua that has loaded its script.
+/// A Lua interpreter that has loaded its script.
 pub(super) struct Vm {
     lua: Lua,
-    shared: Shared,
-    /// Holds, while a call is made, the function that looks at states. It returns whether the state is at hand, since an
-    /// error would cost one more traceback.
-    look: Table,
-    /// Takes its place in calls without states. Making a function for each call costs as much as a short call.
-    finds_nothing: Function,
-    /// That function is in place.
+    shared: SharedRun,
+    /// Holds the function that reads states, during a call. That function returns whether the state is available, since
+    /// raising an error would cost one more traceback.
+    reader: Table,
+    /// Replaces that function in calls without states. Creating a function for each call costs as much as a short call.
+    null_reader: Function,
+    /// Whether `null_reader` is installed.
     is_without_states: AtomicBool,
     pub(super) registered: Registrations,
     pub(super) limits: LuaLimits,
@@ -82,19 +82,19 @@ pub(super) fn is_old(lua: &Lua) -> bool {
 /// Marks an interpreter that only judges a run.
 struct Judge;
 
-/// Whether the interpreter only judges, and so draws no requests.
+/// Whether the interpreter only judges, and so generates no requests.
 pub(super) fn is_judge(lua: &Lua) -> bool {
     lua.app_data_ref::<Judge>().is_some()
 }
 
-/// A judge lives for one run, so its garbage may grow to so many percent of what it uses.
+/// A judge lives for only one run, so its heap may grow to this percentage of what it uses before garbage is collected.
 const JUDGE_PAUSE_PERCENT: i32 = 500;
 
 /// An interpreter without a script.
 fn new_lua() -> Result<Lua, ScriptError> {
     let libraries = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::MATH;
     let first_handle =
-        Lua::new_with(libraries, LuaOptions::default()).map_err(|error| ScriptError::Broken(sentence(&error)))?;
+        Lua::new_with(libraries, LuaOptions::default()).map_err(|error| ScriptError::Broken(message_of(&error)))?;
     // The first handle collects all garbage twice before it closes the interpreter. A copy only closes it.
     Ok(Lua::clone(&first_handle))
 }
@@ -105,7 +105,7 @@ impl Vm {
         Self::load_as(script, limits, false)
     }
 
-    /// Loads the script with one of the two meanings.
+    /// Loads the script with the current meaning, or with that of the old platform.
     pub(super) fn load_as(script: &Script, limits: &LuaLimits, is_old: bool) -> Result<Self, ScriptError> {
         let lua = new_lua()?;
         if is_old {
@@ -123,36 +123,36 @@ impl Vm {
     }
 
     fn load_into(lua: Lua, script: &Script, limits: &LuaLimits) -> Result<Self, ScriptError> {
-        let broken = |error: Error| ScriptError::Broken(sentence(&error));
-        let shared = Shared(Arc::new(Mutex::new(Run::idle())));
-        let look = lua.create_table().map_err(broken)?;
-        let finds_nothing = lua.create_function(|_, ()| Ok(true)).map_err(broken)?;
+        let broken = |error: Error| ScriptError::Broken(message_of(&error));
+        let shared = SharedRun(Arc::new(Mutex::new(Run::idle())));
+        let reader = lua.create_table().map_err(broken)?;
+        let null_reader = lua.create_function(|_, ()| Ok(true)).map_err(broken)?;
         let registered = Arc::new(Mutex::new(Registrations::default()));
         api::install(
             &lua,
             &api::Host {
                 script: script.clone(),
                 shared: shared.clone(),
-                look: look.clone(),
+                reader: reader.clone(),
                 registered: Arc::clone(&registered),
                 limits: limits.clone(),
             },
         )
         .map_err(broken)?;
         lua.set_memory_limit(limits.memory_bytes).map_err(broken)?;
-        watch(&lua, &shared, limits).map_err(broken)?;
+        enforce_limits(&lua, &shared, limits).map_err(broken)?;
         let vm = Self {
             lua,
             shared,
-            look,
-            finds_nothing,
+            reader,
+            null_reader,
             is_without_states: AtomicBool::new(false),
             registered: Registrations::default(),
             limits: limits.clone(),
             initial: Run::idle(),
         };
         let main = script.load_main(&vm.lua).map_err(broken)?;
-        let loading = Run::new(Doing::Loading, 0, dacapo_core::WallTime(0));
+        let loading = Run::new(CallKind::Loading, 0, dacapo_core::WallTime(0));
         let outcome = vm.call::<()>(loading, &mut |_| Ok(None), |_| main.call(()));
         if let Err(ended) = outcome.result {
             return Err(ScriptError::Broken(match ended {
@@ -165,35 +165,35 @@ impl Vm {
         Ok(Self { registered, initial: outcome.run, ..vm })
     }
 
-    /// Makes one call: `body` makes the arguments and calls a function.
+    /// Makes one call: `body` builds the arguments and calls a function.
     pub(super) fn call<R>(
         &self,
         run: Run,
-        look: &mut Look<'_>,
+        read: &mut Reader<'_>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
     ) -> CallOutcome<R> {
-        self.call_with(run, Some(look), body)
+        self.call_with(run, Some(read), body)
     }
 
     fn call_with<R>(
         &self,
         mut run: Run,
-        look: Option<&mut Look<'_>>,
+        read: Option<&mut Reader<'_>>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
     ) -> CallOutcome<R> {
-        if let Some((clock, most)) = &self.limits.time {
-            run.until_us = Some((clock.now().monotonic + *most).0);
+        if let Some((clock, limit)) = &self.limits.time {
+            run.deadline_us = Some((clock.now().monotonic + *limit).0);
         }
         *self.shared.lock() = run;
-        let was_without_states = self.is_without_states.swap(look.is_none(), Ordering::Relaxed);
-        let result = match look {
+        let was_without_states = self.is_without_states.swap(read.is_none(), Ordering::Relaxed);
+        let result = match read {
             None if was_without_states => body(&self.lua),
-            None => self.look.raw_set(1, &self.finds_nothing).and_then(|()| body(&self.lua)),
-            Some(look) => self.lua.scope(|scope| {
+            None => self.reader.raw_set(1, &self.null_reader).and_then(|()| body(&self.lua)),
+            Some(read) => self.lua.scope(|scope| {
                 let shared = self.shared.clone();
-                let looking = scope.create_function_mut(move |_, key: mlua::LuaString| match look(&key.to_str()?) {
+                let reader = scope.create_function_mut(move |_, key: mlua::LuaString| match read(&key.to_str()?) {
                     Ok(value) => {
-                        shared.lock().looked = value;
+                        shared.lock().last_read = value;
                         Ok(true)
                     }
                     Err(interrupt) => {
@@ -201,16 +201,16 @@ impl Vm {
                         Ok(false)
                     }
                 })?;
-                self.look.raw_set(1, looking)?;
+                self.reader.raw_set(1, reader)?;
                 body(&self.lua)
             }),
         };
         let mut run = std::mem::replace(&mut *self.shared.lock(), Run::idle());
         let result = match (run.stop.take(), result) {
             (Some(Stop::Interrupt(interrupt)), _) => Err(CallError::Interrupt(interrupt)),
-            (Some(Stop::Spent(sentence) | Stop::Later(sentence)), _) => Err(CallError::Failed(sentence)),
+            (Some(Stop::Limit(sentence) | Stop::Later(sentence)), _) => Err(CallError::Failed(sentence)),
             (None, Ok(returned)) => Ok(returned),
-            (None, Err(error)) => Err(CallError::Failed(sentence_with_line(&error))),
+            (None, Err(error)) => Err(CallError::Failed(message_with_line(&error))),
         };
         CallOutcome { result, run }
     }
@@ -219,26 +219,26 @@ impl Vm {
     pub(super) fn invoke(
         &self,
         run: Run,
-        look: &mut Look<'_>,
+        read: &mut Reader<'_>,
         function: &Function,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
     ) -> CallOutcome<MultiValue> {
-        self.invoke_noting(run, Some(look), function, arguments, |_| {})
+        self.invoke_with(run, Some(read), function, arguments, |_| {})
     }
 
-    /// Calls a function of the script; `note` sees an error while it still has its stack.
-    pub(super) fn invoke_noting(
+    /// Calls a function of the script. `on_error` sees an error while it still has its stack.
+    pub(super) fn invoke_with(
         &self,
         run: Run,
-        look: Option<&mut Look<'_>>,
+        read: Option<&mut Reader<'_>>,
         function: &Function,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
-        note: impl FnOnce(&Error),
+        on_error: impl FnOnce(&Error),
     ) -> CallOutcome<MultiValue> {
-        self.call_with(run, look, |lua| {
-            function.call(arguments(lua)?).inspect_err(note).map_err(|error| {
-                let sentence = sentence_with_line(&error);
-                if split_place(&sentence, ": ").is_some() {
+        self.call_with(run, read, |lua| {
+            function.call(arguments(lua)?).inspect_err(on_error).map_err(|error| {
+                let sentence = message_with_line(&error);
+                if split_location(&sentence, ": ").is_some() {
                     return Error::RuntimeError(sentence);
                 }
                 // Without memory there is no stack to find the line on, so the called function is named.
@@ -254,37 +254,37 @@ impl Vm {
     }
 }
 
-/// Counts instructions, in every coroutine too, and ends what takes too long.
-fn watch(lua: &Lua, shared: &Shared, limits: &LuaLimits) -> mlua::Result<()> {
+/// Installs a hook that counts instructions, in every coroutine too, and ends a call that takes too long.
+fn enforce_limits(lua: &Lua, shared: &SharedRun, limits: &LuaLimits) -> mlua::Result<()> {
     let (shared, limits) = (shared.clone(), limits.clone());
     let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_STEP);
     lua.set_global_hook(triggers, move |_, debug| {
         let mut run = shared.lock();
         run.instructions += u64::from(INSTRUCTIONS_STEP);
-        let spent = if run.instructions > limits.instructions {
+        let excess = if run.instructions > limits.instructions {
             Some(format!("more than {} instructions", limits.instructions))
         } else {
-            match (&limits.time, run.until_us) {
+            match (&limits.time, run.deadline_us) {
                 (Some((clock, most)), Some(until)) if clock.now().monotonic.0 > until => {
                     Some(format!("more than {} ms", most.as_millis()))
                 }
                 _ => None,
             }
         };
-        let Some(spent) = spent else { return Ok(VmState::Continue) };
+        let Some(excess) = excess else { return Ok(VmState::Continue) };
         let (source, line) = (debug.source(), debug.current_line().unwrap_or_default());
         let file = source.short_src.as_deref().unwrap_or("the script");
         let sentence =
-            format!("{file}:{line}: one call takes {spent}; is there an endless loop? If not, do less in one handler");
-        run.stop.get_or_insert(Stop::Spent(sentence.clone()));
+            format!("{file}:{line}: one call takes {excess}; is there an endless loop? If not, do less in one handler");
+        run.stop.get_or_insert(Stop::Limit(sentence.clone()));
         Err(Error::RuntimeError(sentence))
     })
 }
 
-/// An error of Lua as a sentence that begins with file and line, without the interpreter's own stack.
-pub(super) fn sentence(error: &Error) -> String {
+/// Formats a Lua error as a message that begins with file and line, without the interpreter's own stack.
+pub(super) fn message_of(error: &Error) -> String {
     let text = match error {
-        Error::CallbackError { cause, .. } | Error::WithContext { cause, .. } => return sentence(cause),
+        Error::CallbackError { cause, .. } | Error::WithContext { cause, .. } => return message_of(cause),
         Error::RuntimeError(text) => text.clone(),
         Error::SyntaxError { message, .. } => message.clone(),
         Error::MemoryError(_) => {
@@ -300,7 +300,7 @@ pub(super) fn sentence(error: &Error) -> String {
     text.to_owned()
 }
 
-/// Whether this is how Lua writes a value without a text: by its address, which differs from run to run.
+/// Whether the text is how Lua prints a value that has no text: as its address, which differs from run to run.
 fn is_address(text: &str) -> bool {
     text.split_once(": ").is_some_and(|(kind, address)| {
         matches!(kind, "table" | "list" | "function" | "thread" | "userdata")
@@ -309,19 +309,19 @@ fn is_address(text: &str) -> bool {
     })
 }
 
-/// The sentence for an error that ended a call. What the host or the prelude raised has no line of the script, or the
-/// prelude's own; it gets the line that called them.
-fn sentence_with_line(error: &Error) -> String {
-    let sentence = sentence(error);
-    let said = match split_place(&sentence, ": ") {
-        Some((place, said)) if is_prelude(place) => said,
+/// Formats an error that ended a call. An error that the host or the prelude raised has no line, or a line of the prelude.
+/// It gets the script's line that called them instead.
+fn message_with_line(error: &Error) -> String {
+    let sentence = message_of(error);
+    let text = match split_location(&sentence, ": ") {
+        Some((place, text)) if is_prelude(place) => text,
         Some(_) => return sentence,
         None => sentence.as_str(),
     };
-    script_line(error).map_or_else(|| said.to_owned(), |line| format!("{line}: {said}"))
+    script_line(error).map_or_else(|| text.to_owned(), |line| format!("{line}: {text}"))
 }
 
-/// The script's line that was reached last, from the stack that comes with the error.
+/// Returns the script's innermost line, from the stack that comes with the error.
 fn script_line(error: &Error) -> Option<&str> {
     let text = match error {
         Error::CallbackError { traceback, cause } => match script_line(cause) {
@@ -333,8 +333,8 @@ fn script_line(error: &Error) -> Option<&str> {
         _ => return None,
     };
     let stack = text.lines().skip_while(|line| *line != "stack traceback:");
-    let mut places = stack.filter_map(|frame| split_place(frame.trim_start(), ": in ")).map(|(place, _)| place);
-    places.find(|place| !is_prelude(place))
+    let mut locations = stack.filter_map(|frame| split_location(frame.trim_start(), ": in ")).map(|(place, _)| place);
+    locations.find(|place| !is_prelude(place))
 }
 
 /// Whether the script has raised this error on purpose, by `error` or `assert`.
@@ -347,24 +347,24 @@ pub(super) fn is_raised(error: &Error) -> bool {
         && !frames.next().is_some_and(is_prelude)
 }
 
-/// `shop.lua:12`, and what comes after it.
-pub(super) fn split_place<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
-    let (place, rest) = text.split_once(end)?;
-    let (_, line) = place.rsplit_once(':')?;
-    (!line.is_empty() && line.bytes().all(|byte| byte.is_ascii_digit())).then_some((place, rest))
+/// Splits a text at `end` into a leading location such as `shop.lua:12`, and the rest.
+pub(super) fn split_location<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
+    let (location, rest) = text.split_once(end)?;
+    let (_, line) = location.rsplit_once(':')?;
+    (!line.is_empty() && line.bytes().all(|byte| byte.is_ascii_digit())).then_some((location, rest))
 }
 
-/// A text without the place in the prelude that it begins with; none if it has another beginning.
+/// Strips a leading location in the prelude from a text. `None` if the text begins with something else.
 pub(super) fn after_prelude(text: &str) -> Option<&str> {
-    split_place(text, ": ").filter(|(place, _)| is_prelude(place)).map(|(_, said)| said)
+    split_location(text, ": ").filter(|(place, _)| is_prelude(place)).map(|(_, said)| said)
 }
 
-fn is_prelude(place: &str) -> bool {
-    place.starts_with("prelude:")
+fn is_prelude(location: &str) -> bool {
+    location.starts_with("prelude:")
 }
 
-/// Loads a chunk of the host's own.
-pub(super) fn prelude(lua: &Lua, host: Table) -> mlua::Result<()> {
+/// Runs `prelude.lua`, the host's own Lua code.
+pub(super) fn run_prelude(lua: &Lua, host: Table) -> mlua::Result<()> {
     static PRELUDE: BytecodeCache = BytecodeCache::new();
     value::install(lua)?;
     PRELUDE.load(lua, "=prelude", &[include_str!("prelude.lua")])?.call::<()>(host)

@@ -1,4 +1,4 @@
-//! Invariants of a script's state, `bus:invariant(name, function)`, checked independently of the running service.
+//! Checks the invariants of a script's state, `bus:invariant(name, function)`, independently of the running service.
 //!
 //! A watch has its own variables and state. It applies the log event by event with the rebuild handlers, and calls
 //! every invariant for each value that changed.
@@ -6,10 +6,10 @@
 use dacapo_core::{Event, Position};
 use mlua::IntoLuaMulti as _;
 
-use super::{LuaService, LuaSettings, Script, ScriptError, judging::ask, value};
+use super::{LuaService, LuaSettings, Script, ScriptError, judging::check, value};
 use crate::service::Service as _;
 
-/// Watches what a script promises.
+/// Checks the invariants that a script declares for its state.
 #[derive(Debug, Clone)]
 pub struct LuaWatch {
     service: LuaService,
@@ -17,7 +17,7 @@ pub struct LuaWatch {
 }
 
 impl LuaWatch {
-    /// A watch that has seen nothing.
+    /// Creates a watch that has seen no event.
     pub fn load(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         Ok(Self { service: LuaService::load(script, settings)?, position: Position::ZERO })
     }
@@ -27,14 +27,14 @@ impl LuaWatch {
         self.service.vm.registered.invariants.keys().cloned().collect()
     }
 
-    /// Takes the next event of the log; what is broken of this invariant, in a sentence.
+    /// Applies the next event of the log. Returns a message if that breaks the invariant with this name.
     pub fn observe(&mut self, name: &str, event: &Event) -> Result<(), String> {
-        // What was proved durable later comes once more.
+        // An event may be passed again once it is proved durable.
         if event.position <= self.position || !self.service.view_types().contains(&event.event_type) {
             return Ok(());
         }
         self.position = event.position;
-        // What cannot be read changes no state.
+        // An unreadable event changes no state.
         let Ok(data) = self.service.form(event) else { return Ok(()) };
         let change = self.service.gather(&Event { data, ..event.clone() });
         let vm = &self.service.vm;
@@ -42,7 +42,7 @@ impl LuaWatch {
         for (key, value) in change.values {
             let Some(value) = value.filter(|_| !super::gathered::is_hidden(&key)) else { continue };
             let verdict =
-                ask(vm, handler, event.time, |lua| (key.as_str(), value::to_lua(lua, &value)?).into_lua_multi(lua));
+                check(vm, handler, event.time, |lua| (key.as_str(), value::to_lua(lua, &value)?).into_lua_multi(lua));
             verdict.map_err(|why| {
                 let (event_type, on, version) = (&event.event_type, &event.key, event.version);
                 format!("{key} is {value} after {event_type} on {on}@{version}: {why}")

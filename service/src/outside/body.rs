@@ -1,4 +1,4 @@
-//! The body of an outside's answer: decoded as its headers say, or kept as the bytes that came.
+//! Decodes the body of an external service's response as its headers say, or keeps the raw bytes.
 
 use std::io::Read;
 
@@ -11,16 +11,16 @@ use hyper::{
 
 use super::{BODY_BYTES_MAX, Body};
 
-/// Of a body that came whole.
-pub(super) fn decoded(headers: &HeaderMap, mut bytes: Vec<u8>) -> Body {
+/// Decodes a body that has arrived completely.
+pub(super) fn decode(headers: &HeaderMap, mut bytes: Vec<u8>) -> Body {
     let codings = headers.get_all(CONTENT_ENCODING).iter().flat_map(|value| value.to_str().unwrap_or("?").split(','));
     for coding in codings.rev().map(|coding| coding.trim().to_ascii_lowercase()) {
         let inflated = match coding.as_str() {
             _ if bytes.is_empty() => break,
             "" | "identity" => continue,
-            "gzip" | "x-gzip" => inflated(MultiGzDecoder::new(&bytes[..])),
-            // Many servers leave the frame of zlib out.
-            "deflate" => inflated(ZlibDecoder::new(&bytes[..])).or_else(|| inflated(DeflateDecoder::new(&bytes[..]))),
+            "gzip" | "x-gzip" => inflate(MultiGzDecoder::new(&bytes[..])),
+            // Many servers omit the zlib wrapper.
+            "deflate" => inflate(ZlibDecoder::new(&bytes[..])).or_else(|| inflate(DeflateDecoder::new(&bytes[..]))),
             _ => None,
         };
         match inflated {
@@ -29,12 +29,12 @@ pub(super) fn decoded(headers: &HeaderMap, mut bytes: Vec<u8>) -> Body {
             None => return Body::Bytes(bytes, Some("its Content-Encoding cannot be decoded".to_owned())),
         }
     }
-    let named = charset(headers).map_or(Some(UTF_8), |label| Encoding::for_label(label.as_bytes()));
-    let marked = Encoding::for_bom(&bytes).filter(|(encoding, _)| *encoding == UTF_8 || is_text(headers));
-    let text = marked.or(named.map(|encoding| (encoding, 0))).and_then(|(encoding, mark)| {
+    let declared = charset(headers).map_or(Some(UTF_8), |label| Encoding::for_label(label.as_bytes()));
+    let from_bom = Encoding::for_bom(&bytes).filter(|(encoding, _)| *encoding == UTF_8 || is_text(headers));
+    let text = from_bom.or(declared.map(|encoding| (encoding, 0))).and_then(|(encoding, mark)| {
         encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..]).map(String::from)
     });
-    // An unknown name of a character set does not keep plain letters from being read.
+    // Plain ASCII is still read if the name of the character set is unknown.
     match text.or_else(|| String::from_utf8(bytes.clone()).ok().filter(|text| text.is_ascii())) {
         Some(text) if text.len() > BODY_BYTES_MAX => too_large(),
         Some(text) => Body::Text(text),
@@ -46,8 +46,8 @@ pub(super) fn too_large() -> Body {
     Body::Missing(format!("the body has more bytes than the limit, which is {BODY_BYTES_MAX}"))
 }
 
-/// Up to one byte beyond the limit.
-fn inflated(reader: impl Read) -> Option<Vec<u8>> {
+/// Decompresses up to one byte beyond the limit.
+fn inflate(reader: impl Read) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     reader.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).ok().map(|_| bytes)
 }
@@ -73,11 +73,11 @@ mod tests {
     use super::*;
 
     fn of(header: (&'static str, &'static str), bytes: &[u8]) -> Body {
-        decoded(&HeaderMap::from_iter([(header.0.parse().unwrap(), header.1.parse().unwrap())]), bytes.to_vec())
+        decode(&HeaderMap::from_iter([(header.0.parse().unwrap(), header.1.parse().unwrap())]), bytes.to_vec())
     }
 
     fn zipped(bytes: &[u8]) -> Vec<u8> {
-        inflated(GzEncoder::new(bytes, Compression::fast())).unwrap()
+        inflate(GzEncoder::new(bytes, Compression::fast())).unwrap()
     }
 
     #[test]

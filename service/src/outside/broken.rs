@@ -1,8 +1,8 @@
-//! Calls whose 2xx came with a body that broke off or was late.
+//! Tracks calls whose 2xx response came with a body that broke off or was late.
 //!
-//! * Such a call is asked again if that is safe: it only reads, or its outside remembers the idempotency key.
-//! * It is done whatever follows. Unless a repeat brings a whole 2xx, its response has the first status and no body.
-//! * Its courier keeps the delivery between attempts, since no other would know that it is done.
+//! * Such a call is repeated if that is safe: it only reads, or its external service remembers the idempotency key.
+//! * Its effect is `done`, whatever follows. Unless a repeat brings a complete 2xx, it gets the first status and no body.
+//! * Its courier keeps the delivery between attempts, since no other courier would know that the call is done.
 //! * A provider may break every body. So the third broken one ends the call.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use dacapo_core::{Event, EventId, Position};
 
 use super::Outcome;
 
-/// The most credit that a bus gives by default.
+/// The most calls that are tracked. It is the most credit that a bus gives by default.
 const CALLS_MAX: usize = 1_024;
 
 const BROKEN_BODIES_MAX: u32 = 3;
@@ -27,8 +27,8 @@ struct BrokenResponse {
 }
 
 impl BrokenResponses {
-    /// Counts a broken 2xx. Returns whether the call may be asked again.
-    pub(super) fn note(&mut self, call: &Event, outcome: Outcome) -> bool {
+    /// Counts a broken 2xx. Returns whether the call may be repeated.
+    pub(super) fn record(&mut self, call: &Event, outcome: Outcome) -> bool {
         if self.first_of(call).is_none() {
             if self.0.len() >= CALLS_MAX {
                 self.0.pop_first();

@@ -1,52 +1,52 @@
-//! The bus's wall clock, as a courier knows it. That clock has dated the calls, so only it can tell their ages.
+//! A courier's estimate of the bus's wall clock. That clock has dated the calls, so only it can give their ages.
 //!
-//! * Each delivery says when the bus has sent it. From there, the monotonic clock counts on.
-//! * If the courier's own wall clock shows more, either that is wrong, or the delivery is stale, as after a suspension. Where it
-//!   matters, the courier gives the call back. A lead that is still there at its next delivery is a wrong clock.
-//! * A bus up to 0.5.0 tells no time, so the courier's own wall clock counts.
+//! * Each delivery says when the bus sent it. From then on, the monotonic clock counts.
+//! * If the courier's own wall clock is ahead of that, it is either wrong, or the delivery is stale, as after a suspension. Where
+//!   it matters, the courier gives the call back. If the lead is still there at the redelivery, its own clock is wrong.
+//! * A bus up to 0.5.0 sends no time, so the courier's own wall clock is used.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::{Event, Now, Position, WallTime, call::delivered_at};
 
-/// One answer settles all questions, so further ones need not be kept.
-const QUESTIONS_MAX: usize = 1_024;
+/// The most calls in `given_back`. The redelivery of any one of them settles the question for all.
+const GIVEN_BACK_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct BusClock {
-    /// The time of the last delivery by the bus, and by the monotonic clock.
+    /// The time of the last delivery, by the bus's wall clock and by the courier's monotonic clock.
     latest: Option<Now>,
-    /// By how many microseconds the own wall clock is known to be ahead.
+    /// By how many microseconds the courier's own wall clock is known to be ahead.
     lead_us: i64,
-    /// The calls that were given back, each with the lead that seemed to be there.
-    questions: BTreeMap<Position, i64>,
+    /// The calls that were given back, each with the lead that the own clock seemed to have then.
+    given_back: BTreeMap<Position, i64>,
 }
 
 impl BusClock {
-    pub(super) fn receive(&mut self, own: Now, call: &Event) {
+    pub(super) fn on_delivery(&mut self, own: Now, call: &Event) {
         self.latest = delivered_at(call).map(|wall| Now { wall, ..own });
-        if let Some(&lead_us) = self.questions.get(&call.position) {
+        if let Some(&lead_us) = self.given_back.get(&call.position) {
             self.lead_us = lead_us;
-            self.questions.clear();
+            self.given_back.clear();
         }
         self.lead_us = if self.latest.is_some() { self.lead_us.min(self.apparent_lead_us(own)) } else { 0 };
     }
 
-    /// The own monotonic time with the bus's wall time.
+    /// Returns the courier's monotonic time with the bus's wall time.
     pub(super) fn now(&self, own: Now) -> Now {
         let Some(latest) = self.latest else { return own };
         Now { wall: WallTime(latest.wall.0.saturating_add(own.monotonic.0.saturating_sub(latest.monotonic.0))), ..own }
     }
 
-    /// The bus's time if the last delivery is stale.
-    pub(super) fn at_the_latest(&self, own: Now) -> Now {
+    /// Returns the latest time that the bus's clock may show. That is its time if the last delivery is stale.
+    pub(super) fn upper_bound(&self, own: Now) -> Now {
         Now { wall: WallTime(own.wall.0.saturating_add_signed(self.lead_us.saturating_neg())), ..own }
     }
 
-    /// Notes that this call is given back to learn the time.
-    pub(super) fn ask_again(&mut self, own: Now, call: Position) {
-        if self.questions.len() < QUESTIONS_MAX {
-            self.questions.insert(call, self.apparent_lead_us(own));
+    /// Records that this call is given back to learn the time.
+    pub(super) fn give_back(&mut self, own: Now, call: Position) {
+        if self.given_back.len() < GIVEN_BACK_MAX {
+            self.given_back.insert(call, self.apparent_lead_us(own));
         }
     }
 

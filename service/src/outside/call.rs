@@ -1,4 +1,4 @@
-//! What is asked of an outside, and what comes of it: the data of the two events of a call.
+//! The request to an external service (an *outside*) and its outcome: the data of the two events of a call.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,7 +22,7 @@ use super::{Body, form};
 /// much has to be escaped.
 pub const BODY_BYTES_MAX: usize = 128 << 10;
 
-/// Headers that frame the request, or have a method of their own.
+/// The headers that frame the request, or that are set by a method of their own.
 const RESERVED_HEADERS: [&str; 5] = ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
 
 /// An HTTP request that is to be made. All of it is in the log, so secrets belong into the [`Address`](super::Address).
@@ -55,7 +55,7 @@ impl RequestedCall {
         (self.call.to, self.call.request)
     }
 
-    /// The event that a courier would write after this status and body, or after no response.
+    /// Returns the event that a courier would write after this status and body, or after no response.
     pub(crate) fn answered(self, response: Option<(u16, Data)>) -> Result<(EventType, Outcome), String> {
         let Self { call, answer } = self;
         let Some((status, body)) = response else { return Ok((answer, Outcome::unanswered(call.about))) };
@@ -65,7 +65,7 @@ impl RequestedCall {
         let in_doubt = status >= 300 && call.may_have_acted(status);
         Ok((
             answer,
-            Outcome { in_doubt, ..Outcome::of(Some(status), Body::Text(body.as_str().to_owned()), call.about) },
+            Outcome { in_doubt, ..Outcome::new(Some(status), Body::Text(body.as_str().to_owned()), call.about) },
         ))
     }
 }
@@ -121,7 +121,7 @@ impl Call {
     pub fn query(mut self, name: &str, value: &str) -> Self {
         let path = &mut self.request.path;
         path.push(if path.contains('?') { '&' } else { '?' });
-        path.push_str(&field((name, value)));
+        path.push_str(&field_text((name, value)));
         self
     }
 
@@ -144,7 +144,7 @@ impl Call {
 
     /// Sends these fields as a form.
     pub fn form<'a>(self, fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        self.body("application/x-www-form-urlencoded", fields.into_iter().map(field).collect::<Vec<_>>().join("&"))
+        self.body("application/x-www-form-urlencoded", fields.into_iter().map(field_text).collect::<Vec<_>>().join("&"))
     }
 
     /// Sends a struct or a map as a form whose fields nest in brackets: `metadata[order]=7`, `items[0][price]=p`.
@@ -155,7 +155,7 @@ impl Call {
     #[track_caller]
     pub fn nested_form<T: Serialize + ?Sized>(self, fields: &T) -> Self {
         let Ok(object) = Data::of(fields).to() else { panic!("a form needs named fields; give a struct or a map") };
-        let fields = form::flattened(&object);
+        let fields = form::flatten(&object);
         self.form(fields.iter().map(|(name, text)| (name.as_str(), text.as_str())))
     }
 
@@ -209,8 +209,8 @@ impl Call {
         }
     }
 
-    /// Type and data of the event by which a service with these outsides asks for it.
-    pub(crate) fn requested(
+    /// Returns the type and data of the event by which a service with these outsides requests the call.
+    pub(crate) fn into_event(
         self,
         service: &ServiceName,
         outsides: &[ServiceName],
@@ -226,7 +226,7 @@ impl Call {
             return Err(format!("the type {answer} is reserved for the bus; choose another one for the answer"));
         }
         self.check().map_err(|why| format!("the call to {to} cannot be made: {why}"))?;
-        Ok((type_of(service, outside), Data::of(&RequestedCall { call: self, answer })))
+        Ok((request_type(service, outside), Data::of(&RequestedCall { call: self, answer })))
     }
 
     /// Whether it can be sent as it is, and stays below the address of its outside.
@@ -237,13 +237,13 @@ impl Call {
         }
         let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'#' | b'\\'));
         let mut segments = path.split('?').take(1).flat_map(|path| path.split('/'));
-        let climbs = segments.any(|it| matches!(it.to_ascii_lowercase().replace("%2e", ".").as_str(), "." | ".."));
-        if !path.starts_with('/') || !is_plain || climbs || path.parse::<PathAndQuery>().is_err() {
+        let has_dots = segments.any(|it| matches!(it.to_ascii_lowercase().replace("%2e", ".").as_str(), "." | ".."));
+        if !path.starts_with('/') || !is_plain || has_dots || path.parse::<PathAndQuery>().is_err() {
             return Err(format!(
                 "{path:?} is not a path; begin with a slash, and add other text as segments or a query"
             ));
         }
-        headers.iter().try_for_each(|(name, value)| header(name, value).map(drop))?;
+        headers.iter().try_for_each(|(name, value)| parse_header(name, value).map(drop))?;
         if HeaderValue::from_str(idempotency_key).is_err() {
             return Err("its idempotency key has a control character; remove it".to_owned());
         }
@@ -260,7 +260,7 @@ impl Call {
     }
 }
 
-/// What came of a call: the data of its answer's event.
+/// The result of a call: the data of the event that carries its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Outcome {
@@ -319,7 +319,7 @@ impl Effect {
 }
 
 impl Outcome {
-    pub(super) fn of(status: Option<u16>, body: Body, about: Data) -> Self {
+    pub(super) fn new(status: Option<u16>, body: Body, about: Data) -> Self {
         let (body, base64, error) = match body {
             Body::Text(text) if text.len() > BODY_BYTES_MAX => (
                 String::new(),
@@ -334,7 +334,7 @@ impl Outcome {
     }
 
     pub(crate) fn unanswered(about: Data) -> Self {
-        Self::of(None, Body::Missing("no final answer before the deadline".to_owned()), about)
+        Self::new(None, Body::Missing("no final answer before the deadline".to_owned()), about)
     }
 
     /// Whether the call is done or refused, or whether that is unknown.
@@ -358,12 +358,12 @@ impl Outcome {
     }
 }
 
-pub(super) fn type_of(service: &ServiceName, outside: &ServiceName) -> EventType {
+pub(super) fn request_type(service: &ServiceName, outside: &ServiceName) -> EventType {
     EventType::of(format!("{CALL_REQUESTED}{service}.{outside}"))
 }
 
-/// A header that may be set. The error never shows its value, which may be a secret.
-pub(super) fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
+/// Parses a header that may be set. The error never shows its value, which may be a secret.
+pub(super) fn parse_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
     let name: HeaderName = name.parse().map_err(|_| "a header has an invalid name; use letters, digits and dashes")?;
     if RESERVED_HEADERS.contains(&name.as_str()) {
         return Err(format!("the header {name} is set when the call is made; leave it out"));
@@ -372,7 +372,7 @@ pub(super) fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue
     Ok((name, value))
 }
 
-fn field((name, value): (&str, &str)) -> String {
+fn field_text((name, value): (&str, &str)) -> String {
     format!("{}={}", encoded(name), encoded(value))
 }
 
@@ -408,7 +408,8 @@ mod tests {
             (to("/").expiry(Duration::ZERO), "out of range"),
             (to("/").about(&"x".repeat(BODY_BYTES_MAX)), "keep less"),
         ] {
-            let requested = call.requested(&ServiceName::of("shop"), &[ServiceName::of("mail")], EventType::of("Sent"));
+            let requested =
+                call.into_event(&ServiceName::of("shop"), &[ServiceName::of("mail")], EventType::of("Sent"));
             let error = requested.expect_err(words);
             assert!(error.contains(words), "{error}");
         }

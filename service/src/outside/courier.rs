@@ -1,14 +1,14 @@
-//! The machine that makes the calls of one service to one outside.
+//! The courier: the state machine that makes the calls of one service to one external service (an *outside*).
 //!
-//! To the bus it is a service of its own, which takes the requested calls. It keeps each delivery while it calls, and
-//! completes it with the outcome. So lanes give calls their order, their one owner and their way through crashes, and
-//! an outside that is down holds up neither the service nor its other outsides.
+//! To the bus it is a service of its own, which consumes the events that request calls. It keeps each delivery open while it
+//! calls, and completes it with the outcome. So lanes give calls their order, a single owner, and recovery from crashes.
+//! An outside that is down holds up neither the service nor its other outsides.
 //!
-//! Between two attempts it gives the delivery back as a pause, so that a call that waits takes no credit from other keys.
-//! With a bus that takes no pauses, it keeps the delivery.
+//! Between two attempts it gives the delivery back to the bus as a *pause*, so that a waiting call takes no credit from
+//! other keys. With a bus that does not support pauses, it keeps the delivery.
 //!
 //! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules. [`lateness`] says
-//! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is asked for again, and [`leaving`] how calls are
+//! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is requested again, and [`leaving`] how calls are
 //! given back.
 
 mod lateness;
@@ -34,7 +34,7 @@ use super::{
     Body, HeaderNames, Heard, Reply, Transport,
     broken::BrokenResponses,
     bus_clock::BusClock,
-    call::{Outcome, RequestedCall, type_of},
+    call::{Outcome, RequestedCall, request_type},
     doubt::Doubts,
     earlier_calls::Histories,
     open::{Next, Open, Progress, Retry},
@@ -46,16 +46,16 @@ use crate::{
     service::{Interrupt, Route, Service},
 };
 
-/// A read of earlier calls has this number plus an id from the count of attempts. The instance counts its own from 1.
+/// A read of earlier calls has the request number `READS_FROM` plus the number of its attempt. The instance counts from 1.
 const READS_FROM: u64 = 1 << 51;
 
 /// If the earlier calls of a key are not read by then, a refusal is in doubt.
 const READ_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Paused calls whose progress is remembered. Others go on from the wall clock and the count of their deliveries.
+/// The most paused calls whose progress is remembered. Others continue from the wall clock and their count of deliveries.
 const PAUSED_MAX: usize = 16_384;
 
-/// Outcomes that are kept for events that are delivered again: the most credit that a bus gives by default.
+/// The most outcomes that are cached for redelivered events. It is the most credit that a bus gives by default.
 const OUTCOMES_MAX: usize = 1_024;
 
 /// Why an outside cannot be called at all.
@@ -78,11 +78,11 @@ pub fn courier_name(service: &ServiceName, outside: &ServiceName) -> Result<Serv
         .map_err(|error| OutsideError::new(outside.as_str(), format!("with {service} before it, {error}")))
 }
 
-/// How far the request of an attempt has come.
+/// Whether the request of an attempt was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SendStatus {
-    Perhaps,
-    No,
+    MaybeSent,
+    NotSent,
     LacksHeaders,
 }
 
@@ -91,9 +91,10 @@ enum SendStatus {
 #[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Courier<T> {
-    instance: Instance<Answering>,
+    instance: Instance<CallService>,
     transport: T,
     pace: Pace,
+    /// Whether a call that is not authorised is held and retried, instead of ending with that status.
     holds_unauthorized: bool,
     header_names: Arc<HeaderNames>,
     key_lifetime: Option<Duration>,
@@ -103,8 +104,9 @@ pub struct Courier<T> {
     histories: Histories,
     used_keys: UsedKeys,
     open: BTreeMap<Position, Open>,
-    /// Calls that were given back to the bus, with the ids of their events.
+    /// The calls that were given back to the bus, with the ids of their events.
     paused: BTreeMap<Position, (EventId, Progress)>,
+    /// The number of attempts so far, which is also the id of the latest.
     attempts: u64,
     records: Vec<What>,
     leaving: Option<Leaving>,
@@ -122,8 +124,8 @@ impl<T: Transport> Courier<T> {
     pub fn new(service: &ServiceName, outside: &ServiceName, transport: T, config: InstanceConfig) -> Self {
         let name = courier_name(service, outside).unwrap_or_else(|error| panic!("{error}"));
         let doubts = (!config.planted.is(Bug::ConflictIsFinal)).then(Doubts::default);
-        let (takes, broken) = (type_of(service, outside), BrokenResponses::default());
-        let answering = Answering { name, takes, outcomes: BTreeMap::new(), broken, doubts };
+        let (event_type, broken) = (request_type(service, outside), BrokenResponses::default());
+        let answering = CallService { name, takes: event_type, outcomes: BTreeMap::new(), broken, doubts };
         let ignores_key_lifetime = config.planted.is(Bug::CallOutlivesKey);
         let mut instance = Instance::new(answering, config);
         instance.inner.ask_for_pauses(true);
@@ -163,7 +165,7 @@ impl<T: Transport> Courier<T> {
         Self { header_names: Arc::new(names), ..self }
     }
 
-    /// Judges ages by its own wall clock, and has the bus note nothing. Older plans of the simulator run so.
+    /// Judges ages by its own wall clock, and does not identify itself to the bus as a courier. Older simulator plans need this.
     #[doc(hidden)]
     #[must_use]
     pub fn by_own_clock(mut self) -> Self {
@@ -171,7 +173,7 @@ impl<T: Transport> Courier<T> {
         self
     }
 
-    /// Keeps its deliveries between attempts, whatever the bus takes. Older plans of the simulator run so.
+    /// Keeps its deliveries between attempts, even if the bus supports pauses. Older simulator plans need this.
     #[doc(hidden)]
     #[must_use]
     pub fn without_pauses(mut self) -> Self {
@@ -179,8 +181,8 @@ impl<T: Transport> Courier<T> {
         self
     }
 
-    /// Takes every 409 as final, tells of no doubt, ignores jumps of the wall clock, and shuts down within 2 s.
-    /// Older plans of the simulator run so.
+    /// Treats every 409 as final, reports no doubt, ignores jumps of the wall clock, and shuts down within 2 s.
+    /// Older simulator plans need this.
     #[doc(hidden)]
     #[must_use]
     pub fn without_doubt(mut self) -> Self {
@@ -194,23 +196,23 @@ impl<T: Transport> Courier<T> {
     }
 
     #[cfg(any(feature = "net", test))]
-    pub(crate) fn at_pace(self, pace: Pace) -> Self {
+    pub(crate) fn with_pace(self, pace: Pace) -> Self {
         Self { pace, ..self }
     }
 
-    fn attempts_under_way(&self) -> usize {
+    fn attempts_in_flight(&self) -> usize {
         self.open.values().filter(|open| open.attempt.is_some()).count()
     }
 
-    /// Calls begin and end with their deliveries. An attempt under way is waited for, since its event may come again.
-    fn follow_deliveries(&mut self, now: Now) {
+    /// Opens and drops calls to match the open deliveries. An attempt in flight is kept, since its event may be delivered again.
+    fn sync_with_deliveries(&mut self, now: Now) {
         let deferred: BTreeMap<Position, &Arc<Event>> =
             self.instance.inner.deferred().map(|it| (it.position, it)).collect();
         self.open.retain(|at, open| deferred.get(at).map_or(open.attempt.is_some(), |event| event.id == open.event.id));
         let mut too_early = Vec::new();
         for (position, event) in deferred {
-            let Entry::Vacant(place) = self.open.entry(position) else { continue };
-            let open = place.insert(Open::of(event, self.instance.inner.former_deliveries(position), now));
+            let Entry::Vacant(slot) = self.open.entry(position) else { continue };
+            let open = slot.insert(Open::new(event, self.instance.inner.past_deliveries(position), now));
             if let Some((_, progress)) = self.paused.remove(&position).filter(|(id, _)| *id == event.id) {
                 if progress.not_before > now.monotonic && !self.transport.hurries() {
                     open.due = progress.not_before;
@@ -219,8 +221,8 @@ impl<T: Transport> Courier<T> {
                 open.resume(progress);
             }
         }
-        for (position, left) in too_early {
-            self.pause(position, left);
+        for (position, remaining) in too_early {
+            self.pause(position, remaining);
         }
     }
 
@@ -229,22 +231,24 @@ impl<T: Transport> Courier<T> {
             match heard {
                 Heard::Record(what) => self.records.insert(0, what),
                 Heard::Ended(attempt, Ok(Reply { status, body, retry_after })) => {
-                    self.answered(attempt, (status, retry_after));
-                    self.ended(now, attempt, Body::Text(body), SendStatus::Perhaps);
+                    self.record_status(attempt, (status, retry_after));
+                    self.on_ended(now, attempt, Body::Text(body), SendStatus::MaybeSent);
                 }
-                Heard::Ended(attempt, Err(why)) => self.ended(now, attempt, Body::Missing(why), SendStatus::Perhaps),
-                Heard::Unsent(attempt, why) => self.ended(now, attempt, Body::Missing(why), SendStatus::No),
+                Heard::Ended(attempt, Err(why)) => {
+                    self.on_ended(now, attempt, Body::Missing(why), SendStatus::MaybeSent);
+                }
+                Heard::Unsent(attempt, why) => self.on_ended(now, attempt, Body::Missing(why), SendStatus::NotSent),
                 Heard::NoHeaders(attempt) => {
                     let why = "the function for its headers failed".to_owned();
-                    self.ended(now, attempt, Body::Missing(why), SendStatus::LacksHeaders);
+                    self.on_ended(now, attempt, Body::Missing(why), SendStatus::LacksHeaders);
                 }
                 Heard::Headers(attempt, headers) => {
                     if let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) {
                         open.headers = headers;
                     }
                 }
-                Heard::Status(attempt, status, retry_after) => self.answered(attempt, (status, retry_after)),
-                Heard::Body(attempt, body) => self.ended(now, attempt, body, SendStatus::Perhaps),
+                Heard::Status(attempt, status, retry_after) => self.record_status(attempt, (status, retry_after)),
+                Heard::Body(attempt, body) => self.on_ended(now, attempt, body, SendStatus::MaybeSent),
             }
         }
         let late = self.open.values().filter(|open| open.due <= now.monotonic);
@@ -254,57 +258,58 @@ impl<T: Transport> Courier<T> {
         };
         let late: Vec<(u64, Body)> = late.filter_map(|open| Some((open.attempt?, body(open)))).collect();
         for (attempt, body) in late {
-            self.ended(now, attempt, body, SendStatus::Perhaps);
+            self.on_ended(now, attempt, body, SendStatus::MaybeSent);
         }
     }
 
-    fn answered(&mut self, attempt: u64, status: (u16, Duration)) {
+    fn record_status(&mut self, attempt: u64, status: (u16, Duration)) {
         if let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) {
             open.status = Some(status);
         }
     }
 
-    /// Notes an attempt that has ended with a broken 2xx. Returns whether its call is asked again.
-    fn asks_again_for_body(&mut self, attempt: u64, body: &Body) -> bool {
+    /// Records an attempt that has ended with a broken 2xx. Returns whether its call is repeated.
+    fn retries_broken_body(&mut self, attempt: u64, body: &Body) -> bool {
         let Some(open) = self.open.values().find(|open| open.attempt == Some(attempt)) else { return false };
         let (Some((status @ 200..300, _)), Body::BrokenOff(_)) = (open.status, body) else { return false };
         if !open.call.is_final(status) || !self.is_safe_to_repeat(open) || self.is_of_0_6 {
             return false;
         }
-        self.instance.service_mut().broken.note(&open.event, open.outcome(Some(status), body.clone()))
+        self.instance.service_mut().broken.record(&open.event, open.outcome(Some(status), body.clone()))
     }
 
-    fn ended(&mut self, now: Now, attempt: u64, body: Body, sent: SendStatus) {
-        let asks_again = self.asks_again_for_body(attempt, &body);
+    /// Handles the end of an attempt: finishes its call, schedules a retry, or first reads the key's earlier calls.
+    fn on_ended(&mut self, now: Now, attempt: u64, body: Body, sent: SendStatus) {
+        let retries_body = self.retries_broken_body(attempt, &body);
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
         let body = open.refusal.take().unwrap_or(body);
         if let Some(uses) = open.uses.take() {
-            self.used_keys.keep(&open.event.key, uses);
+            self.used_keys.cache_if_long(&open.event.key, uses);
         }
         let status = open.status.map(|(status, _)| status);
         let is_unauthorized = matches!(status, Some(401 | 403)) || sent == SendStatus::LacksHeaders;
         let mut retry = match status {
             _ if is_unauthorized && self.holds_unauthorized => Retry::Held,
-            _ if asks_again => Retry::AfterConflict,
+            _ if retries_body => Retry::AfterConflict,
             Some(status) if open.call.is_final(status) => Retry::Never,
             _ => Retry::AfterFailure,
         };
         let mut in_doubt = false;
         if let Some(doubts) = &mut self.instance.service_mut().doubts {
-            if status.map_or(sent == SendStatus::Perhaps, |status| open.call.may_have_acted(status)) {
-                doubts.note_possible_effect(&open.event);
+            if status.map_or(sent == SendStatus::MaybeSent, |status| open.call.may_have_acted(status)) {
+                doubts.record_possible_effect(&open.event);
             }
             let needs_read = status.is_some_and(|status| doubts.depends_on_earlier_calls(&open.event, status));
-            if retry == Retry::Never && open.names_its_key && needs_read {
-                // This stands unless the read proves otherwise in time.
+            if retry == Retry::Never && open.has_explicit_key && needs_read {
+                // Assume that an earlier call has used the same idempotency key, unless the read proves otherwise in time.
                 doubts.set_asked_again(&open.event, true);
                 (open.refusal, open.due) = (Some(body), now.monotonic + READ_DEADLINE);
-                let after = open.uses.insert(self.used_keys.take(&open.event.key)).read;
+                let after = open.uses.insert(self.used_keys.take(&open.event.key)).read_up_to;
                 return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, after));
             }
             if retry == Retry::Never
                 && let Some(status @ (409 | 422)) = status
-                && doubts.note_conflict(&open.event, status)
+                && doubts.record_conflict(&open.event, status)
             {
                 retry = Retry::AfterConflict;
             }
@@ -314,7 +319,7 @@ impl<T: Transport> Courier<T> {
             }
         }
         let position = open.event.position;
-        match open.ended(now, body, retry) {
+        match open.end_attempt(now, body, retry) {
             Next::Finish(outcome) => {
                 if let Some(status @ 300..) = outcome.status {
                     let (outside, key) = (open.call.to.as_str(), open.event.key.as_str());
@@ -328,28 +333,28 @@ impl<T: Transport> Courier<T> {
         }
     }
 
-    /// Takes a page of the calls that a refusal waits for.
-    fn earlier_calls_read(&mut self, now: Now, page: &Events) {
+    /// Handles a page of the key's earlier calls, which a refusal waits for.
+    fn on_earlier_calls(&mut self, now: Now, page: &Events) {
         let attempt = page.request - READS_FROM;
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
         let Some(uses) = &mut open.uses else {
-            let after = open.uses.insert(self.used_keys.take(&open.event.key)).read;
+            let after = open.uses.insert(self.used_keys.take(&open.event.key)).read_up_to;
             return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, after));
         };
         uses.add(&page.events);
-        let is_asked_again = uses.may_have(&open.call.request.idempotency_key, open.event.version);
-        if !is_asked_again && page.more && uses.read < open.event.version {
-            return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, uses.read));
+        let is_asked_again = uses.may_have_used(&open.call.request.idempotency_key, open.event.version);
+        if !is_asked_again && page.more && uses.read_up_to < open.event.version {
+            return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, uses.read_up_to));
         }
         if let Some(doubts) = &mut self.instance.service_mut().doubts {
             doubts.set_asked_again(&open.event, is_asked_again);
         }
         if let Some(body) = open.refusal.take() {
-            self.ended(now, attempt, body, SendStatus::Perhaps);
+            self.on_ended(now, attempt, body, SendStatus::MaybeSent);
         }
     }
 
-    fn frame(&mut self, now: Now, frame: FromBus) {
+    fn on_frame(&mut self, now: Now, frame: FromBus) {
         let logs_replaced = self.instance.logs_replaced();
         let answering = self.instance.service_mut();
         if let Some(doubts) = &mut answering.doubts {
@@ -363,18 +368,18 @@ impl<T: Transport> Courier<T> {
             FromBus::Events(Events { request: GIVE_BACK, .. }) => self.is_recalled = true,
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
                 let now = self.clock.now(now);
-                self.history_read(now, page);
-                return self.earlier_calls_read(now, page);
+                self.receive_history_page(now, page);
+                return self.on_earlier_calls(now, page);
             }
             FromBus::Deliver(deliver) => {
                 self.is_recalled = false;
                 if self.leaving.is_some() && !self.is_of_0_6 {
-                    // A new session has the credit of its `hello`.
+                    // A new session starts with the credit of its `hello`, so withdraw that again.
                     self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
                 }
-                self.clock.receive(now, &deliver.event);
+                self.clock.on_delivery(now, &deliver.event);
             }
-            // The log may be another, or have lost personal values.
+            // The log may have been replaced, or may have lost personal values.
             FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => {
                 self.histories.clear();
                 self.used_keys = UsedKeys::default();
@@ -385,7 +390,7 @@ impl<T: Transport> Courier<T> {
         self.instance.handle_input(now, Input::Frame(frame));
     }
 
-    /// Gives a call back to the bus until its next attempt. It stays open if the bus does not take it, or if it is done.
+    /// Gives a call back to the bus until its next attempt. It stays open if the bus takes no pause, or after a broken 2xx.
     fn pause(&mut self, position: Position, pause: Duration) {
         let reason = self.open.get(&position).and_then(|open| open.progress.last_failure.clone());
         self.pause_because(position, pause, &reason.unwrap_or_default());
@@ -408,19 +413,19 @@ impl<T: Transport> Courier<T> {
 
     fn finish(&mut self, position: Position, outcome: Outcome) {
         let Some(open) = self.open.remove(&position) else { return };
-        let Answering { outcomes, broken, .. } = self.instance.service_mut();
+        let CallService { outcomes, broken, .. } = self.instance.service_mut();
         let is_whole_success = outcome.succeeded() && (outcome.error.is_none() || !outcome.body.is_empty());
         let outcome = broken.first_of(&open.event).filter(|_| !is_whole_success).cloned().unwrap_or(outcome);
         if outcomes.len() >= OUTCOMES_MAX {
             outcomes.pop_first();
         }
         outcomes.insert(position, (open.event.id.clone(), outcome));
-        self.instance.inner.go_on(position);
+        self.instance.inner.resume_deferred(position);
     }
 
     fn begin_attempts(&mut self, now: Now) {
         let hurries = self.transport.hurries();
-        let under_way = self.attempts_under_way();
+        let in_flight = self.attempts_in_flight();
         let is_ready = |open: &&mut Open| open.is_ready(now.monotonic, hurries);
         let mut ready: Vec<&mut Open> = self.open.values_mut().filter(is_ready).collect();
         if self.pace.is_limited() {
@@ -428,14 +433,14 @@ impl<T: Transport> Courier<T> {
             ready.sort_by_key(|open| open.due);
         }
         for (begun, open) in ready.into_iter().enumerate() {
-            if !self.pace.admits(now.monotonic, under_way + begun) {
+            if !self.pace.try_admit(now.monotonic, in_flight + begun) {
                 break;
             }
             if self.pace.is_limited() {
-                open.excuse(now.monotonic.since(open.due));
+                open.extend_deadline(now.monotonic.since(open.due));
             }
             self.attempts += 1;
-            let attempt = open.begin(self.attempts, now.monotonic, hurries, Arc::clone(&self.header_names));
+            let attempt = open.begin_attempt(self.attempts, now.monotonic, hurries, Arc::clone(&self.header_names));
             self.transport.send(now, attempt);
         }
     }
@@ -445,20 +450,20 @@ impl<T: Transport> Machine for Courier<T> {
     fn handle_input(&mut self, now: Now, input: Input) {
         match input {
             Input::Shutdown => self.begin_shutdown(now),
-            Input::Frame(frame) => self.frame(now, frame),
+            Input::Frame(frame) => self.on_frame(now, frame),
             input => self.instance.handle_input(now, input),
         }
-        let by_bus = self.clock.now(now);
-        self.poll_transport(by_bus);
-        self.follow_deliveries(by_bus);
+        let bus_now = self.clock.now(now);
+        self.poll_transport(bus_now);
+        self.sync_with_deliveries(bus_now);
         self.hold_back_late_calls(now);
         if self.leaving.is_none() && !self.is_recalled {
-            return self.begin_attempts(by_bus);
+            return self.begin_attempts(bus_now);
         }
         if !self.is_of_0_6 {
             self.give_calls_back();
         }
-        self.leave_if_done(now);
+        self.shut_down_if_done(now);
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -466,8 +471,8 @@ impl<T: Transport> Machine for Courier<T> {
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
-        let others = [self.instance.poll_timeout(), self.transport.due(), self.leaving.map(Leaving::due)];
-        let free_at = self.pace.free_at(self.attempts_under_way());
+        let others = [self.instance.poll_timeout(), self.transport.due(), self.leaving.map(Leaving::next_deadline)];
+        let free_at = self.pace.free_at(self.attempts_in_flight());
         self.open.values().filter_map(|open| open.wake_at(free_at)).chain(others.into_iter().flatten()).min()
     }
 
@@ -509,19 +514,19 @@ fn read_of_calls(call: &Event, attempt: u64, after: Version) -> Read {
     Read { request: READS_FROM + attempt, what }
 }
 
-/// The courier as the bus sees it.
+/// The service that the bus sees. It defers each delivery until the call has an outcome, and then emits that.
 #[derive(Clone)]
-struct Answering {
+struct CallService {
     name: ServiceName,
     takes: EventType,
-    /// With the id of the event that asked, since a replaced log has another at its position.
+    /// The outcomes of finished calls. Each has the id of its request event, since a replaced log has another at that position.
     outcomes: BTreeMap<Position, (EventId, Outcome)>,
     broken: BrokenResponses,
-    /// None in a courier [without doubt](Courier::without_doubt).
+    /// `None` in a courier [without doubt](Courier::without_doubt).
     doubts: Option<Doubts>,
 }
 
-impl Service for Answering {
+impl Service for CallService {
     type State = ();
 
     fn name(&self) -> ServiceName {
@@ -537,20 +542,20 @@ impl Service for Answering {
     fn handle(&self, event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
         let RequestedCall { call, answer } = event.data.to()?;
         let known = self.outcomes.get(&event.position).filter(|(id, _)| *id == event.id);
-        // What a call is about is not sent.
+        // The `about` data of a call is not sent, so it does not matter if that is forgotten.
         let is_gone = |fields: &str| fields.split(',').any(|field| !field.starts_with("call.about"));
         let outcome = match known {
-            // The event has it without what was forgotten meanwhile.
+            // Take `about` from the event, which no longer has the values that were forgotten meanwhile.
             Some((_, outcome)) => Outcome { about: call.about, ..outcome.clone() },
             None if event.attributes.get(FORGOTTEN).is_some_and(is_gone) => {
                 let why =
                     "its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect";
-                let unknown = || Outcome::of(None, Body::Missing(why.to_owned()), dacapo_core::Data::null());
+                let unknown = || Outcome::new(None, Body::Missing(why.to_owned()), dacapo_core::Data::null());
                 Outcome { about: call.about, ..self.broken.first_of(event).cloned().unwrap_or_else(unknown) }
             }
             None => return call.check().map(|()| context.defer()).map_err(Interrupt::Failed),
         };
-        // Another courier may have had the call since this outcome was kept.
+        // Another courier may have attempted the call since this outcome was cached.
         let in_doubt = self.doubts.as_ref().is_some_and(|doubts| doubts.is_in_doubt(event, outcome.status));
         context.emit(answer, event.key.clone(), &Outcome { in_doubt, ..outcome });
         Ok(())

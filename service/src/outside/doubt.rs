@@ -1,4 +1,4 @@
-//! Whether a call may have taken effect although its last status does not say so.
+//! Decides whether a call is *in doubt*: whether it may have taken effect although its last status does not say so.
 //!
 //! A refusal is certain only if the courier can account for all earlier attempts. A call is in doubt if:
 //!
@@ -14,12 +14,12 @@
 //! handler that asks again learns of a decline.
 //!
 //! Some repeats cannot be seen: a call on another key or in another log may share the idempotency key. So every 409 is retried
-//! a few times, and is certain only if it lasts. Any bus but a log's first may run on a restored store. So for a while after
-//! the courier has met it, 400, 401, 403, 409 and 422 are in doubt: an outside gives those without repeating the key's result.
-//! If the courier has noticed a restore, that holds for a day.
+//! a few times, and is certain only if it persists. Any bus but a log's first may run on a restored store. So for a while after
+//! the courier has connected to such a bus, 400, 401, 403, 409 and 422 are in doubt: external services return those without
+//! replaying the idempotency key's result. If the courier has noticed a restore, that holds for a day.
 //!
-//! Some providers say 422 for "still at work", and most for "invalid". So it is retried only on a repeat or after a 409, and
-//! only a few times.
+//! Some providers return 422 for "still in progress", and most for "invalid". So a 422 is retried only on a repeat or after
+//! a 409, and only a few times.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,16 +29,16 @@ use dacapo_core::{
     wire::{Deliver, FromBus, PAUSES_GRANTED, Token},
 };
 
-/// Calls that are accounted for. Any other is in doubt.
+/// At most this many calls are tracked. A call that is not tracked is in doubt.
 const CALLS_MAX: usize = 16_384;
 
-/// For so long after a restore, handlers are taken to ask for lost calls again.
+/// For this long after a restore, handlers are assumed to ask for lost calls again.
 const AFTER_RESTORE: Duration = Duration::from_secs(600);
 
-/// Many providers remember an idempotency key for so long. Until then, a backlog or a customer may ask for a lost call again.
+/// Many providers remember an idempotency key for this long. Until then, a backlog or a customer may ask for a lost call again.
 const KEY_LIFETIME: Duration = Duration::from_secs(86_400);
 
-/// A 409 or 422 lasts if so many attempts get it, which takes 12 to 26 s.
+/// A 409 or 422 is final once this many attempts have got it, which takes 12 to 26 s.
 const CONFLICTS_MAX: u32 = 8;
 
 const PAYMENT_DECLINED: u16 = 402;
@@ -47,8 +47,8 @@ const PAYMENT_DECLINED: u16 = 402;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Doubts {
     calls: BTreeMap<Position, Doubt>,
-    /// A former bus may have delivered the calls up to here.
-    inherited: Position,
+    /// A previous bus may have delivered the calls up to this position.
+    inherited_up_to: Position,
     logs_replaced: u64,
     restored_until: Timestamp,
     term: Term,
@@ -60,12 +60,13 @@ struct Doubt {
     call: EventId,
     last_delivery: Token,
     may_have_acted: bool,
-    /// None until the earlier calls of its key are read.
+    /// `None` until the earlier calls of its key have been read.
     is_asked_again: Option<bool>,
     follows_new_bus: bool,
+    /// The number of attempts that got 409.
     conflicts: u32,
-    /// Attempts that got 422.
-    unprocessed: u32,
+    /// The number of attempts that got 422.
+    unprocessable: u32,
 }
 
 impl Doubt {
@@ -86,10 +87,10 @@ impl Doubts {
                 if welcome.term != self.term && welcome.term > Term(1) {
                     self.new_bus_until = self.new_bus_until.max(now + AFTER_RESTORE);
                 }
-                (self.inherited, self.term) = (welcome.position, welcome.term);
+                (self.inherited_up_to, self.term) = (welcome.position, welcome.term);
             }
-            FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.inherited = grant.position,
-            FromBus::Deliver(deliver) => self.delivered(now, deliver),
+            FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.inherited_up_to = grant.position,
+            FromBus::Deliver(deliver) => self.record_delivery(now, deliver),
             FromBus::Completed(completed) => drop(self.calls.remove(&completed.position)),
             _ => {}
         }
@@ -108,11 +109,11 @@ impl Doubts {
     }
 
     /// Counts a 409 or 422, and returns whether it is retried.
-    pub(super) fn note_conflict(&mut self, call: &Event, status: u16) -> bool {
+    pub(super) fn record_conflict(&mut self, call: &Event, status: u16) -> bool {
         let Some(doubt) = self.get_mut(call) else { return true };
         if status == 422 {
-            doubt.unprocessed = doubt.unprocessed.saturating_add(1);
-            return (doubt.is_repeat() || doubt.conflicts > 0) && doubt.unprocessed < CONFLICTS_MAX;
+            doubt.unprocessable = doubt.unprocessable.saturating_add(1);
+            return (doubt.is_repeat() || doubt.conflicts > 0) && doubt.unprocessable < CONFLICTS_MAX;
         }
         doubt.conflicts = doubt.conflicts.saturating_add(1);
         doubt.is_repeat() || doubt.conflicts < CONFLICTS_MAX
@@ -138,7 +139,7 @@ impl Doubts {
         self.get(call).is_none_or(|doubt| doubt.is_asked_again != Some(false))
     }
 
-    pub(super) fn note_possible_effect(&mut self, call: &Event) {
+    pub(super) fn record_possible_effect(&mut self, call: &Event) {
         if let Some(doubt) = self.get_mut(call) {
             doubt.may_have_acted = true;
         }
@@ -150,18 +151,18 @@ impl Doubts {
         }
     }
 
-    fn delivered(&mut self, now: Timestamp, Deliver { token, previous, event }: &Deliver) {
+    fn record_delivery(&mut self, now: Timestamp, Deliver { token, previous, event }: &Deliver) {
         let is_untried = event.attributes.get(UNTRIED).is_some_and(|attempt| attempt.parse() == Ok(token.attempt));
         if let Some(doubt) = self.get_mut(event) {
             let last = std::mem::replace(&mut doubt.last_delivery, *token);
-            let is_next = token.term == last.term && token.attempt == last.attempt.saturating_add(1);
-            doubt.may_have_acted |= !is_next && !is_untried;
+            let is_next_attempt = token.term == last.term && token.attempt == last.attempt.saturating_add(1);
+            doubt.may_have_acted |= !is_next_attempt && !is_untried;
             return;
         }
         if self.calls.len() >= CALLS_MAX {
             self.calls.pop_first();
         }
-        let may_have_acted = (token.attempt > 1 || event.position <= self.inherited) && !is_untried;
+        let may_have_acted = (token.attempt > 1 || event.position <= self.inherited_up_to) && !is_untried;
         let mut doubt = Doubt {
             call: event.id.clone(),
             last_delivery: *token,
@@ -169,7 +170,7 @@ impl Doubts {
             is_asked_again: None,
             follows_new_bus: now < self.new_bus_until,
             conflicts: 0,
-            unprocessed: 0,
+            unprocessable: 0,
         };
         if now < self.restored_until {
             doubt.is_asked_again = Some(true);

@@ -1,8 +1,8 @@
-//! The calls of one key that may have taken effect, by their idempotency keys.
+//! Finds the earlier calls of a key that may have taken effect, and groups them by their idempotency keys.
 //!
-//! * A call counts unless its response is a certain refusal. Only responses of one type are read: that of the call which asks.
-//! * A call whose request was forgotten has no idempotency key. While its effect is unknown, it counts for its correlation.
-//! * Long histories are kept, so that each further call of a busy key reads only what is new.
+//! * A call counts unless its response is a certain refusal. Only responses of the current call's answer type are read.
+//! * An erased (*forgotten*) request has no idempotency key. While its effect is unknown, the call counts for its correlation.
+//! * Long histories are cached, so that each further call of a busy key reads only what is new.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,38 +12,40 @@ use dacapo_core::{
 
 use super::call::{Effect, Outcome, RequestedCall};
 
-/// Shorter histories are read in one page.
-const KEPT_FROM_CALLS: usize = 250;
+/// A history with fewer calls is not cached, since it is read in one page.
+const CACHE_FROM_CALLS: usize = 250;
 
-/// Calls in all kept histories, which take about 100 MB then.
-const KEPT_CALLS_MAX: usize = 500_000;
+/// The limit for the calls of all cached histories together. That many take about 100 MB.
+const CACHED_CALLS_MAX: usize = 500_000;
 
 /// The calls that a later one repeats.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Earlier {
+pub(super) struct EarlierCalls {
     pub(super) count: usize,
-    /// When the first may have taken effect.
+    /// When the first of them may have taken effect.
     pub(super) since: Option<WallTime>,
 }
 
+/// The calls of one key, as far as its events have been read.
 #[derive(Debug, Clone)]
 pub(super) struct History {
     key: Key,
     call_type: EventType,
-    answer: EventType,
-    read: Version,
-    calls: BTreeMap<(Name, Version), WallTime>,
-    unanswered: BTreeMap<EventId, (Name, Version)>,
+    answer_type: EventType,
+    read_up_to: Version,
+    calls: BTreeMap<(CallIdentity, Version), WallTime>,
+    unanswered: BTreeMap<EventId, (CallIdentity, Version)>,
 }
 
+/// What a call and its repeats have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Name {
+enum CallIdentity {
     IdempotencyKey(String),
     Forgotten(CorrelationId),
 }
 
-impl Name {
-    fn of(call: &Event) -> Self {
+impl CallIdentity {
+    fn from_call(call: &Event) -> Self {
         match call.data.to() {
             Ok(RequestedCall { call, .. }) if !call.request.path.is_empty() => {
                 Self::IdempotencyKey(call.request.idempotency_key)
@@ -57,57 +59,57 @@ impl History {
     pub(super) fn next_page(&self) -> ReadWhat {
         ReadWhat::Key {
             key: self.key.clone(),
-            after: self.read,
-            types: vec![self.call_type.clone(), self.answer.clone()],
+            after: self.read_up_to,
+            types: vec![self.call_type.clone(), self.answer_type.clone()],
         }
     }
 
     pub(super) fn add(&mut self, event: &Event) {
-        self.read = event.version;
+        self.read_up_to = event.version;
         if event.event_type == self.call_type {
-            let call = (Name::of(event), event.version);
+            let call = (CallIdentity::from_call(event), event.version);
             self.calls.insert(call.clone(), repeats_since(event).unwrap_or(event.time));
             self.unanswered.insert(event.id.clone(), call);
         } else if let Some(call) = event.causation.as_ref().and_then(|id| self.unanswered.remove(id)) {
             let effect = event.data.to::<Outcome>().map_or(Effect::Unknown, |outcome| outcome.effect());
-            if matches!((effect, &call.0), (Effect::Refused, _) | (Effect::Done, Name::Forgotten(_))) {
+            if matches!((effect, &call.0), (Effect::Refused, _) | (Effect::Done, CallIdentity::Forgotten(_))) {
                 self.calls.remove(&call);
             }
         }
     }
 
-    pub(super) fn before(&self, call: &Event) -> Earlier {
+    pub(super) fn calls_before(&self, call: &Event) -> EarlierCalls {
         let mut times = Vec::new();
-        for name in [Name::of(call), Name::Forgotten(call.correlation.clone())] {
+        for name in [CallIdentity::from_call(call), CallIdentity::Forgotten(call.correlation.clone())] {
             times.extend(self.calls.range((name.clone(), Version::ZERO)..(name, call.version)).map(|(_, time)| *time));
         }
-        Earlier { count: times.len(), since: times.into_iter().min() }
+        EarlierCalls { count: times.len(), since: times.into_iter().min() }
     }
 }
 
-/// The long histories, the one that was used longest ago first.
+/// A cache of long histories, least recently used first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Histories(VecDeque<History>);
 
 impl Histories {
-    /// What has been read for the key of this call.
+    /// Removes the history of this call's key from the cache and returns it, or returns an empty history.
     pub(super) fn take(&mut self, call: &Event) -> History {
-        let RequestedCall { answer, .. } = call.data.to().expect("it was read before it was deferred");
-        let place = self.0.iter().position(|it| it.key == call.key && it.answer == answer);
-        place.and_then(|place| self.0.remove(place)).unwrap_or_else(|| History {
+        let RequestedCall { answer: answer_type, .. } = call.data.to().expect("it was read before it was deferred");
+        let index = self.0.iter().position(|it| it.key == call.key && it.answer_type == answer_type);
+        index.and_then(|index| self.0.remove(index)).unwrap_or_else(|| History {
             key: call.key.clone(),
             call_type: call.event_type.clone(),
-            answer,
-            read: Version::ZERO,
+            answer_type,
+            read_up_to: Version::ZERO,
             calls: BTreeMap::new(),
             unanswered: BTreeMap::new(),
         })
     }
 
-    pub(super) fn keep(&mut self, history: History) {
-        if history.calls.len() >= KEPT_FROM_CALLS {
+    pub(super) fn cache_if_long(&mut self, history: History) {
+        if history.calls.len() >= CACHE_FROM_CALLS {
             self.0.push_back(history);
-            while self.0.iter().map(|it| it.calls.len()).sum::<usize>() > KEPT_CALLS_MAX {
+            while self.0.iter().map(|it| it.calls.len()).sum::<usize>() > CACHED_CALLS_MAX {
                 self.0.pop_front();
             }
         }

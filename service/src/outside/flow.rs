@@ -1,7 +1,7 @@
-//! Async handlers.
+//! Async handlers, which survive crashes because they are replayed.
 //!
-//! No future is kept. When a handler awaits a call, what it has seen so far goes with the call, and comes back in the
-//! answer. The handler then runs from its beginning, is shown the same, and goes on behind the call.
+//! No future is stored. When a handler awaits a call, a record of what it has seen so far goes with the call, and comes back
+//! in the answer event. The handler then runs from its beginning, gets the recorded results, and continues after the call.
 
 use std::{
     cell::Cell,
@@ -26,7 +26,7 @@ use crate::{
 /// How often a handler may yield and wake itself.
 const POLLS_MAX: usize = 10_000;
 
-/// What a handler has seen.
+/// What a handler has seen: the event that started it, and the result of each of its steps.
 #[derive(Debug, Serialize, Deserialize)]
 struct Past {
     event: Event,
@@ -35,7 +35,7 @@ struct Past {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Step {
-    /// What it asked for, in words.
+    /// A description of the step, such as `reads KEY`. A replay must produce the same text.
     did: String,
     got: Data,
 }
@@ -46,14 +46,14 @@ pub struct Flow<'f, 'a, State> {
     context: &'f mut Context<'a, State>,
     answers: EventType,
     past: Past,
-    /// Steps of the past that it has taken.
-    taken: usize,
+    /// How many of the steps in `past` this run has replayed or recorded.
+    next_step: usize,
     is_calling: &'f Cell<bool>,
 }
 
 impl<State: Clone + Default + Serialize + DeserializeOwned> Context<'_, State> {
-    /// Runs an async handler. Call it for the event that begins it, and for events of the type `answers`, which go on
-    /// with it. What it does between two calls is one decision, so it survives crashes and moves between instances.
+    /// Runs an async handler. Call this for the event that starts the handler, and for events of the type `answers`, which resume
+    /// it. What the handler does between two calls is one decision, so it survives crashes and moves between instances.
     ///
     /// It may await [`Flow::call`], and futures that are ready. If it waits for anything else, such as a socket or a
     /// sleep, it fails with a sentence that says so.
@@ -105,28 +105,28 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Context<'_, State> {
         } else {
             Past { event: event.clone(), steps: Vec::new() }
         };
-        let (first, is_calling) = (past.event.clone(), &Cell::new(false));
-        let mut flow = Flow { context: self, answers, past, taken: 0, is_calling };
-        run(handler(&first, &mut flow), is_calling)?;
-        flow.replayed("ends").map(drop)
+        let (start_event, is_calling) = (past.event.clone(), &Cell::new(false));
+        let mut flow = Flow { context: self, answers, past, next_step: 0, is_calling };
+        drive(handler(&start_event, &mut flow), is_calling)?;
+        flow.replay_step("ends").map(drop)
     }
 }
 
 impl<State: Clone + Default + Serialize + DeserializeOwned> Flow<'_, '_, State> {
     /// As [`Context::state`]. It is guarded up to the next call: read it again after that.
     pub fn state(&mut self, key: &Key) -> Result<State, Interrupt> {
-        let did = format!("reads {key}");
-        if let Some(got) = self.replayed(&did)? {
+        let description = format!("reads {key}");
+        if let Some(got) = self.replay_step(&description)? {
             return Ok(got.to()?);
         }
         let state = self.context.state(key)?;
-        self.note(did, Data::of(&serde_json::value::to_raw_value(state)?));
+        self.record_step(description, Data::of(&serde_json::value::to_raw_value(state)?));
         Ok(state.clone())
     }
 
     /// As [`Context::emit`]. It is committed with the next call, or when the handler ends.
     pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
-        if self.is_in_the_present() {
+        if self.is_replay_over() {
             self.context.emit(event_type, key, data);
         }
     }
@@ -139,64 +139,64 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Flow<'_, '_, State> 
         data: &T,
         due: Due,
     ) -> Result<(), Interrupt> {
-        if self.is_in_the_present() { self.context.schedule(event_type, key, data, due) } else { Ok(()) }
+        if self.is_replay_over() { self.context.schedule(event_type, key, data, due) } else { Ok(()) }
     }
 
     /// As [`Context::cancel`]. It is committed with the next call, or when the handler ends.
     pub fn cancel(&mut self, key: Key, name: &str) -> Result<(), Interrupt> {
-        if self.is_in_the_present() { self.context.cancel(key, name) } else { Ok(()) }
+        if self.is_replay_over() { self.context.cancel(key, name) } else { Ok(()) }
     }
 
     /// Makes a call on the key of the event, and waits for its outcome. Other events of the key are handled meanwhile.
     pub async fn call(&mut self, call: Call) -> Result<Outcome, Interrupt> {
         if self.is_calling.get() {
-            return Err(abandoned());
+            return Err(dropped_call_error());
         }
-        let did = format!("calls {} {} of {}", call.request.method, call.request.path, call.to);
-        if let Some(got) = self.replayed(&did)? {
+        let description = format!("calls {} {} of {}", call.request.method, call.request.path, call.to);
+        if let Some(got) = self.replay_step(&description)? {
             return Ok(Outcome { about: call.about, ..got.to()? });
         }
-        self.note(did, Data::null());
+        self.record_step(description, Data::null());
         self.context.call(self.past.event.key.clone(), call.about(&self.past), self.answers.clone())?;
         self.is_calling.set(true);
         pending().await
     }
 
-    /// Whether it has come past its last call. What it did before that is committed already.
-    fn is_in_the_present(&self) -> bool {
-        self.taken == self.past.steps.len()
+    /// Whether the replay has passed the last recorded call. What the handler did before that call is committed already.
+    fn is_replay_over(&self) -> bool {
+        self.next_step == self.past.steps.len()
     }
 
-    /// What it got when it took this step before, if it did.
-    fn replayed(&mut self, does: &str) -> Result<Option<&Data>, Interrupt> {
-        let Some(Step { did, got }) = self.past.steps.get(self.taken) else { return Ok(None) };
+    /// Returns the recorded result of the next step, or `None` if the replay is over. Fails if the recorded step is another one.
+    fn replay_step(&mut self, does: &str) -> Result<Option<&Data>, Interrupt> {
+        let Some(Step { did, got }) = self.past.steps.get(self.next_step) else { return Ok(None) };
         if did != does {
             return Err(Interrupt::Failed(format!(
                 "an async handler that goes on {does}, where its former run {did}; let it depend on its event, states \
                  and outcomes alone, and give a changed handler another type of answers"
             )));
         }
-        self.taken += 1;
+        self.next_step += 1;
         Ok(Some(got))
     }
 
-    fn note(&mut self, did: String, got: Data) {
+    fn record_step(&mut self, did: String, got: Data) {
         self.past.steps.push(Step { did, got });
-        self.taken += 1;
+        self.next_step += 1;
     }
 }
 
-fn abandoned() -> Interrupt {
+fn dropped_call_error() -> Interrupt {
     Interrupt::Failed("an async handler has dropped a call; await it, and limit it by `Call::deadline`".to_owned())
 }
 
 /// Runs a handler up to its end or its next call.
-fn run(handler: impl Future<Output = Result<(), Interrupt>>, is_calling: &Cell<bool>) -> Result<(), Interrupt> {
+fn drive(handler: impl Future<Output = Result<(), Interrupt>>, is_calling: &Cell<bool>) -> Result<(), Interrupt> {
     let woken = Arc::new(Woken::default());
     let (mut handler, waker) = (pin!(handler), Waker::from(Arc::clone(&woken)));
     for _ in 0..POLLS_MAX {
         match handler.as_mut().poll(&mut task::Context::from_waker(&waker)) {
-            Poll::Ready(_) if is_calling.get() => return Err(abandoned()),
+            Poll::Ready(_) if is_calling.get() => return Err(dropped_call_error()),
             Poll::Ready(result) => return result,
             Poll::Pending if is_calling.get() => return Ok(()),
             Poll::Pending if woken.0.swap(false, Ordering::Relaxed) => {}

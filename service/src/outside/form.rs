@@ -1,18 +1,18 @@
-//! Forms whose fields nest, as `metadata[order]=7`. The clients for Python and TypeScript have the same rules.
+//! Flattens nested JSON into form fields, such as `metadata[order]=7`. The clients for Python and TypeScript have the same rules.
 
 use serde_json::{Map, Value};
 
-/// The names and texts of all fields.
-pub(super) fn flattened(form: &Map<String, Value>) -> Vec<(String, String)> {
+/// Returns the name and value of each field.
+pub(super) fn flatten(form: &Map<String, Value>) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     for (name, value) in form {
         match value {
             Value::Array(items) if !items.iter().any(is_nested) => {
                 for item in items {
-                    add(&mut fields, name.clone(), item);
+                    add_fields(&mut fields, name.clone(), item);
                 }
             }
-            _ => add(&mut fields, name.clone(), value),
+            _ => add_fields(&mut fields, name.clone(), value),
         }
     }
     fields
@@ -23,19 +23,19 @@ pub(crate) fn is_nested(value: &Value) -> bool {
     value.is_object() || value.is_array()
 }
 
-fn add(fields: &mut Vec<(String, String)>, name: String, value: &Value) {
+fn add_fields(fields: &mut Vec<(String, String)>, name: String, value: &Value) {
     match value {
         Value::Null => {}
         Value::String(text) => fields.push((name, text.clone())),
         Value::Bool(_) | Value::Number(_) => fields.push((name, value.to_string())),
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                add(fields, format!("{name}[{index}]"), item);
+                add_fields(fields, format!("{name}[{index}]"), item);
             }
         }
         Value::Object(members) => {
             for (member, item) in members {
-                add(fields, format!("{name}[{member}]"), item);
+                add_fields(fields, format!("{name}[{member}]"), item);
             }
         }
     }

@@ -1,6 +1,6 @@
-//! The headers that a service names for an outside: the one for the idempotency key, and those of responses that it keeps.
+//! The header names configured for an external service: which carries the idempotency key, and which response headers are stored.
 //!
-//! A response may carry cookies and tokens, and the log keeps an outcome for ever. So no header is kept unasked.
+//! A response may carry cookies and tokens, and the log keeps an outcome for ever. So a header is stored only on request.
 
 use std::collections::BTreeMap;
 
@@ -8,51 +8,51 @@ use dacapo_core::{Event, call::Served};
 use http::HeaderName;
 use serde::{Deserialize, Serialize};
 
-use super::call::header;
+use super::call::parse_header;
 
 /// The header that carries the idempotency key, unless a service names another.
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// The attribute of a call that names another header for its key. Only the simulator reads it.
+/// The attribute of a call that names a custom header for its idempotency key. Only the simulator reads it.
 pub(crate) const KEY_HEADER: &str = "dacapokeyheader";
 
 /// With these two limits, an outcome fits into one event, however much has to be escaped.
 const KEPT_HEADERS_MAX: usize = 8;
 const KEPT_CHARS_MAX: usize = 2_048;
 
-/// The names are in lower case.
+/// The idempotency key's header, and the response headers to store. All names are in lower case.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeaderNames {
     pub(crate) key: Option<String>,
-    pub(crate) of_responses: Vec<String>,
+    pub(crate) response_headers: Vec<String>,
 }
 
 impl HeaderNames {
-    pub(crate) fn new(key: Option<String>, mut of_responses: Vec<String>) -> Self {
-        for name in &mut of_responses {
+    pub(crate) fn new(key: Option<String>, mut response_headers: Vec<String>) -> Self {
+        for name in &mut response_headers {
             name.make_ascii_lowercase();
         }
-        Self { key: key.map(|name| name.to_ascii_lowercase()), of_responses }
+        Self { key: key.map(|name| name.to_ascii_lowercase()), response_headers }
     }
 
-    /// Says why the names cannot be used.
+    /// Returns the reason if the names cannot be used.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let key = self.of_key();
-        if key != IDEMPOTENCY_KEY && header(key, "").is_err() {
+        let key = self.key_header();
+        if key != IDEMPOTENCY_KEY && parse_header(key, "").is_err() {
             return Err(format!("{key:?} cannot carry its idempotency key; name a header such as PayPal-Request-Id"));
         }
-        if let Some(name) = self.of_responses.iter().find(|name| name.parse::<HeaderName>().is_err()) {
+        if let Some(name) = self.response_headers.iter().find(|name| name.parse::<HeaderName>().is_err()) {
             return Err(format!("{name:?} is no name of a header; use letters, digits and dashes"));
         }
-        match self.of_responses.len() {
+        match self.response_headers.len() {
             0..=KEPT_HEADERS_MAX => Ok(()),
             count => Err(format!("it keeps {count} headers of responses, the limit is {KEPT_HEADERS_MAX}; name fewer")),
         }
     }
 
     /// The header that carries the idempotency key.
-    pub(crate) fn of_key(&self) -> &str {
+    pub(crate) fn key_header(&self) -> &str {
         self.key.as_deref().unwrap_or(IDEMPOTENCY_KEY)
     }
 
@@ -60,7 +60,7 @@ impl HeaderNames {
     pub fn kept<'a>(&self, headers: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> BTreeMap<String, String> {
         let mut kept = BTreeMap::<String, String>::new();
         for (name, bytes) in headers {
-            let Some(name) = self.of_responses.iter().find(|it| it.eq_ignore_ascii_case(name)) else { continue };
+            let Some(name) = self.response_headers.iter().find(|it| it.eq_ignore_ascii_case(name)) else { continue };
             let value = kept.entry(name.clone()).and_modify(|value| value.push_str(", ")).or_default();
             value.extend(bytes.iter().copied().map(char::from));
         }
@@ -88,7 +88,7 @@ pub fn key_header_of(call: &Event) -> Option<&str> {
 pub struct MockResponse {
     /// What the run records.
     pub served: Served,
-    /// By their names in lower case.
+    /// The response's headers, by their names in lower case.
     pub headers: BTreeMap<String, String>,
 }
 
@@ -96,7 +96,7 @@ impl MockResponse {
     /// Adds a header, unless it frames the response or cannot be sent.
     #[must_use]
     pub fn with_header(mut self, name: &str, value: String) -> Self {
-        if let Ok((name, _)) = header(name, &value) {
+        if let Ok((name, _)) = parse_header(name, &value) {
             self.headers.insert(name.as_str().to_owned(), value);
         }
         self

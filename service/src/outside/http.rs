@@ -1,4 +1,4 @@
-//! Real outsides: where they are, and attempts over HTTP.
+//! The `Address` of a real external service, and the transport that makes a call's attempts over HTTP.
 
 use std::{
     collections::VecDeque,
@@ -22,12 +22,12 @@ use tokio::{sync::Notify, time::timeout};
 
 use super::{
     Attempt, BODY_BYTES_MAX, Body, Heard, Transport, body,
-    call::header,
+    call::parse_header,
     header_file::{HeaderFile, Headers},
 };
 use crate::{
     client::http::{Ask, Deadlines, Http, Streaming},
-    reach::Reach,
+    reach::ConnectOptions,
 };
 
 type HeaderFunction = Box<dyn Fn() -> BoxFuture<'static, Result<Headers, String>> + Send + Sync>;
@@ -35,11 +35,11 @@ type HeaderFunction = Box<dyn Fn() -> BoxFuture<'static, Result<Headers, String>
 /// The wrapper keeps [`Address`] unwind safe.
 type HeaderSource = Arc<AssertUnwindSafe<HeaderFunction>>;
 
-/// Where an outside is, and what every request to it carries. Nothing of it enters the log of the bus.
+/// Where an external service is, and what every request to it carries. None of this enters the log of the bus.
 #[derive(Clone)]
 #[must_use]
 pub struct Address {
-    reach: Reach,
+    reach: ConnectOptions,
     headers: Headers,
     sources: Vec<HeaderSource>,
     pub(crate) holds_unauthorized: bool,
@@ -48,10 +48,10 @@ pub struct Address {
 }
 
 impl Address {
-    /// What stands before the paths of calls, such as `https://pay.example/v1`. `https` needs the feature `tls`.
+    /// Takes the URL before the paths of calls, such as `https://pay.example/v1`. `https` needs the feature `tls`.
     pub fn new(url: &str) -> Self {
         Self {
-            reach: Reach::new(url.trim()),
+            reach: ConnectOptions::new(url.trim()),
             headers: Vec::new(),
             sources: Vec::new(),
             holds_unauthorized: false,
@@ -97,7 +97,7 @@ impl Address {
         Self { rate: Some(per_second), ..self }
     }
 
-    /// The most attempts that this instance has under way, from 1 to 1,024. The default is its credit.
+    /// The most attempts that this instance has in flight, from 1 to 1,024. The default is its credit.
     pub fn at_once(self, attempts: u32) -> Self {
         Self { at_once: Some(attempts), ..self }
     }
@@ -110,46 +110,49 @@ impl Address {
     }
 }
 
-/// Paths and headers may hold secrets.
+/// Prints no fields, since paths and headers may hold secrets.
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Address").finish_non_exhaustive()
     }
 }
 
-/// Each attempt is a task, which wakes the courier's driver when it has ended.
+/// The HTTP transport. Each attempt is a task, which wakes the courier's driver when it has ended.
 #[derive(Clone)]
 pub(crate) struct OverHttp(Arc<Shared>);
 
 struct Shared {
     http: Http,
-    /// The path of the address.
-    base: String,
+    base_path: String,
     headers: HeaderMap,
     sources: Vec<HeaderSource>,
-    heard: Mutex<VecDeque<Heard>>,
+    /// What the attempts have reported, until the courier polls it.
+    reports: Mutex<VecDeque<Heard>>,
     wake: Arc<Notify>,
 }
 
 impl OverHttp {
-    pub(crate) fn new(Address { mut reach, headers, sources, .. }: Address, wake: Arc<Notify>) -> Result<Self, String> {
+    pub(crate) fn new(
+        Address { mut reach, headers, sources: header_sources, .. }: Address,
+        wake: Arc<Notify>,
+    ) -> Result<Self, String> {
         let invalid = "its address is not valid; write one like https://pay.example/v1, without a query or a password";
         let url: Uri = reach.url.parse().map_err(|_| invalid)?;
         reach.url = match (url.scheme_str(), url.authority(), url.query()) {
-            (Some(scheme @ ("http" | "https")), Some(at), None) if !at.as_str().contains('@') => {
-                format!("{scheme}://{at}")
+            (Some(scheme @ ("http" | "https")), Some(authority), None) if !authority.as_str().contains('@') => {
+                format!("{scheme}://{authority}")
             }
             _ => return Err(invalid.to_owned()),
         };
         let connector = reach.connector().map_err(|error| error.to_string())?;
-        // Each attempt has its own.
-        let unlimited = Deadlines { attempt: Duration::MAX, altogether: Duration::MAX };
+        // The client needs no deadlines, since each attempt has its own timeout.
+        let unlimited = Deadlines { attempt: Duration::MAX, total: Duration::MAX };
         Ok(Self(Arc::new(Shared {
             http: Http::of_outside(connector, unlimited),
-            base: url.path().to_owned(),
+            base_path: url.path().to_owned(),
             headers: header_map(&headers)?,
-            sources,
-            heard: Mutex::default(),
+            sources: header_sources,
+            reports: Mutex::default(),
             wake,
         })))
     }
@@ -157,11 +160,11 @@ impl OverHttp {
 
 impl Shared {
     fn report(&self, heard: Heard) {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).push_back(heard);
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner).push_back(heard);
         self.wake.notify_one();
     }
 
-    /// The headers of the address as they are now.
+    /// Returns the address's fixed headers, together with the current ones from its header sources.
     async fn current_headers(&self) -> Result<HeaderMap, String> {
         let mut headers = self.headers.clone();
         for source in &self.sources {
@@ -171,17 +174,17 @@ impl Shared {
         Ok(headers)
     }
 
-    /// Tells the status as soon as it is in, and returns how the attempt has ended.
-    async fn ask(&self, now: Now, Attempt { id, request, timeout, header_names, .. }: Attempt) -> Heard {
-        // A little sooner than the courier, so that a function or a head that never ends is told as that.
+    /// Makes one attempt. Reports the status as soon as it arrives, and returns how the attempt has ended.
+    async fn run_attempt(&self, now: Now, Attempt { id, request, timeout, header_names, .. }: Attempt) -> Heard {
+        // Times out a little before the courier does, so that a hanging header function or response head is reported as such.
         let timeout = timeout.saturating_sub(timeout / 50);
         let headers = tokio::time::timeout(timeout, self.current_headers()).await;
         let headers = headers.unwrap_or_else(|_| Err("it took longer than the call's timeout".to_owned()));
-        let ask = match headers.map(|headers| self.as_sent(request, headers, header_names.of_key())) {
+        let ask = match headers.map(|headers| self.to_http(request, headers, header_names.key_header())) {
             Ok(Ok(ask)) => ask,
             Ok(Err(why)) => return Heard::Unsent(id, why),
             Err(why) => {
-                // It may name a secret, so it stays out of the log of the bus.
+                // The error may contain a secret, so it stays out of the log of the bus.
                 tracing::error!("the function for the headers of a call failed: {why}");
                 return Heard::NoHeaders(id);
             }
@@ -189,7 +192,7 @@ impl Shared {
         let answer = match self.http.send(&ask, timeout).await {
             Ok(answer) => answer,
             Err(failure) => {
-                // The advice behind the cause is about buses.
+                // Only the cause is used: the advice after the semicolon is about buses.
                 let why: String = failure.why.split("; ").take(1).collect();
                 let Some(status) = failure.status else {
                     return if failure.may_have_arrived { Heard::Ended(id, Err(why)) } else { Heard::Unsent(id, why) };
@@ -199,37 +202,37 @@ impl Shared {
             }
         };
         let headers = answer.response.headers();
-        let kept = header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
-        if !kept.is_empty() {
-            self.report(Heard::Headers(id, kept));
+        let stored_headers = header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
+        if !stored_headers.is_empty() {
+            self.report(Heard::Headers(id, stored_headers));
         }
         self.report(Heard::Status(id, answer.response.status().as_u16(), retry_after(headers, now)));
-        Heard::Body(id, self.body_of(answer).await)
+        Heard::Body(id, self.read_body(answer).await)
     }
 
-    async fn body_of(&self, mut answer: Streaming) -> Body {
+    async fn read_body(&self, mut answer: Streaming) -> Body {
         let announced = answer.response.body().size_hint().lower();
         if announced > BODY_BYTES_MAX as u64 {
             return Body::Missing(format!("the body has {announced} bytes, the limit is {BODY_BYTES_MAX}"));
         }
         let mut bytes = Vec::new();
         loop {
-            match answer.piece().await {
+            match answer.chunk().await {
                 Ok(Some(piece)) if bytes.len() + piece.len() > BODY_BYTES_MAX => return body::too_large(),
                 Ok(Some(piece)) => bytes.extend(piece),
                 Ok(None) => break,
                 Err(why) => return Body::BrokenOff(format!("the body broke off: {why}")),
             }
         }
-        let body = body::decoded(answer.response.headers(), bytes);
-        self.http.finish(answer);
+        let body = body::decode(answer.response.headers(), bytes);
+        self.http.release(answer);
         body
     }
 
-    fn as_sent(&self, request: CallRequest, of_address: HeaderMap, key_header: &str) -> Result<Ask, String> {
-        let own = request.headers.iter().map(|(name, value)| header(name, value));
-        let mut headers: HeaderMap = own.collect::<Result<_, _>>()?;
-        headers.extend(of_address);
+    fn to_http(&self, request: CallRequest, address_headers: HeaderMap, key_header: &str) -> Result<Ask, String> {
+        let call_headers = request.headers.iter().map(|(name, value)| parse_header(name, value));
+        let mut headers: HeaderMap = call_headers.collect::<Result<_, _>>()?;
+        headers.extend(address_headers);
         let agent = HeaderValue::try_from(format!("dacapo/{}", dacapo_core::RELEASE));
         headers.entry(USER_AGENT).or_insert(agent.expect("a version is ASCII"));
         let key_header: HeaderName = key_header.parse().map_err(|_| "invalid header for the idempotency key")?;
@@ -240,8 +243,8 @@ impl Shared {
         }
         // The path `/` is the address itself, such as that of a webhook.
         let target = match request.path.strip_prefix('/') {
-            Some(rest) if rest.is_empty() || rest.starts_with('?') => format!("{}{rest}", self.base),
-            _ => format!("{}{}", self.base.trim_end_matches('/'), request.path),
+            Some(rest) if rest.is_empty() || rest.starts_with('?') => format!("{}{rest}", self.base_path),
+            _ => format!("{}{}", self.base_path.trim_end_matches('/'), request.path),
         };
         let method = request.method.parse().map_err(|_| "invalid method")?;
         Ok(Ask { method, target, headers, body: request.body.into(), is_idempotent: true })
@@ -249,10 +252,10 @@ impl Shared {
 }
 
 fn header_map(headers: &[(String, String)]) -> Result<HeaderMap, String> {
-    headers.iter().map(|(name, value)| header(name, value)).collect()
+    headers.iter().map(|(name, value)| parse_header(name, value)).collect()
 }
 
-/// Seconds, or a date. That is on the outside's clock, if the answer has one.
+/// Parses `Retry-After`, which holds seconds or a date. A date is compared with the response's `Date`, if there is one.
 fn retry_after(headers: &HeaderMap, now: Now) -> Duration {
     let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
     let date = |name| httpdate::parse_http_date(text(name)?).ok();
@@ -265,15 +268,15 @@ impl Transport for OverHttp {
     fn send(&mut self, now: Now, attempt: Attempt) {
         let shared = Arc::clone(&self.0);
         tokio::spawn(async move {
-            // The courier notices by itself that the time is over.
-            if let Ok(ended) = timeout(attempt.timeout, shared.ask(now, attempt)).await {
+            // A timeout is not reported, since the courier notices it by itself.
+            if let Ok(ended) = timeout(attempt.timeout, shared.run_attempt(now, attempt)).await {
                 shared.report(ended);
             }
         });
     }
 
     fn poll(&mut self, _: Now) -> Option<Heard> {
-        self.0.heard.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+        self.0.reports.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
     }
 }
 

@@ -1,14 +1,14 @@
-//! The default `Idempotency-Key` of a call. It names the call, whatever else its step emits.
+//! Derives the default `Idempotency-Key` of a call. It identifies the call, whatever else the same step emits.
 //!
-//! * It derives from service and outside, the [`Cause`], and the call's key, method and path. The body does not count, since
-//!   it may differ when the step runs again after a restore.
-//! * A handled event counts by its [`lineage`], so what earlier steps have emitted beside it does not count either.
-//!   A public event counts by its [keyed fact](keyed_facts), or else by its fact.
-//! * The place counts only among the calls that agree in all of those, and have no keys of their own.
-//! * The versions of a public event stand on different keys, and must share the keys of their calls. So there, the handled
-//!   event's key and version do not count within the call's key. Its key counts as a part only if it has no version.
-//! * It is written into an attribute, so the data stays as the handler gave it. But it would confirm a guess at a personal
-//!   value in the path. So in a log with personal fields it is written into the request, and is forgotten with that.
+//! * The key is a hash of the service, the external service, the [`Cause`], and the call's key, method and path. The body is left
+//!   out, since it may differ when the step runs again after a restore.
+//! * A handled event is identified by its [`lineage`], so what earlier steps have emitted beside it makes no difference either.
+//!   A public event is identified by its [keyed fact](keyed_facts), or else by its fact.
+//! * Calls of a step that agree in all of this, and have no idempotency keys of their own, are told apart by their order.
+//! * The versions of a public event are on different keys, but their calls must share idempotency keys. So there, the handled
+//!   event's key and version are ignored within the call's key. Its key is recognised as a part only if it has no version.
+//! * The result is stored in an attribute, so the data stays as the handler gave it. But the hash would confirm a guess at a
+//!   personal value in the path. So a log with personal fields stores it in the request, and forgets it with the request.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ use crate::instance::{
     keyed_facts,
 };
 
-/// What a step has run for.
+/// What has triggered a step.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Cause<'a> {
     Event(&'a Event),
@@ -42,18 +42,18 @@ pub(crate) enum Slot {
 }
 
 impl<'a> Cause<'a> {
-    fn name(self, taken: &[EventType]) -> &'a str {
+    fn name(self, handled_types: &[EventType]) -> &'a str {
         match self {
             Self::Event(event) => match event.attributes.get(FACT) {
-                Some(fact) => keyed_facts::of(event, taken).unwrap_or(fact),
+                Some(fact) => keyed_facts::of(event, handled_types).unwrap_or(fact),
                 None => lineage::of(event).unwrap_or(event.id.as_str()),
             },
             Self::Request(correlation) | Self::Tick(correlation) => correlation.as_str(),
         }
     }
 
-    /// What counts of a call's key.
-    fn subject(self, key: &Key) -> String {
+    /// The form in which a call's key enters the hash.
+    fn normalised_key(self, key: &Key) -> String {
         match self {
             Self::Event(public) if public.attributes.get(FACT).is_some() => in_any_version(key.as_str(), public),
             _ => key.to_string(),
@@ -61,24 +61,25 @@ impl<'a> Cause<'a> {
     }
 }
 
-/// Gives a key to each call of a step that has none of its own. `taken` has the types of the step's service.
-pub(crate) fn assign(cause: Cause<'_>, taken: &[EventType], slot: Slot, events: &mut [NewEvent]) {
-    let mut places = BTreeMap::new();
+/// Gives an idempotency key to each call of a step that has none. `handled_types` are the event types of the step's service.
+pub(crate) fn assign(cause: Cause<'_>, handled_types: &[EventType], slot: Slot, events: &mut [NewEvent]) {
+    let mut counts = BTreeMap::new();
     for event in events {
-        let Some(requested) = requested_by(event) else { continue };
+        let Some(requested) = decode_call(event) else { continue };
         let CallRequest { method, path, idempotency_key, .. } = &requested.call.request;
         if !idempotency_key.is_empty() {
             continue;
         }
-        let name = ("call", &event.event_type, cause.name(taken), cause.subject(&event.key), method, path);
-        let place: &mut usize = places.entry(wide(&name)).or_default();
-        let key = hex(wide(&(name, *place)));
-        write(event, requested, key, *place, slot);
-        *place += 1;
+        let identity =
+            ("call", &event.event_type, cause.name(handled_types), cause.normalised_key(&event.key), method, path);
+        let index: &mut usize = counts.entry(wide(&identity)).or_default();
+        let key = hex(wide(&(identity, *index)));
+        store_key(event, requested, key, *index, slot);
+        *index += 1;
     }
 }
 
-/// The data of a call as its handler gave it. None if the event has no default key.
+/// Returns the data of a call as its handler gave it, or `None` if the event has no default key.
 pub(crate) fn without_default(event: &Event) -> Option<Data> {
     event.attributes.get(PLACE)?;
     let mut requested: RequestedCall = event.data.to().ok()?;
@@ -86,9 +87,9 @@ pub(crate) fn without_default(event: &Event) -> Option<Data> {
     Some(Data::of(&requested))
 }
 
-/// What counts of a call in its lineage. It is empty if the event is no call.
+/// Returns the parts of a call that enter its lineage, or nothing if the event is not a call.
 pub(crate) fn details(event: &NewEvent, slot: Slot) -> Vec<String> {
-    let Some(requested) = requested_by(event) else { return Vec::new() };
+    let Some(requested) = decode_call(event) else { return Vec::new() };
     let answer = requested.answer.as_str().to_owned();
     let CallRequest { method, path, idempotency_key, .. } = requested.call.request;
     match slot {
@@ -97,12 +98,12 @@ pub(crate) fn details(event: &NewEvent, slot: Slot) -> Vec<String> {
     }
 }
 
-fn requested_by(event: &NewEvent) -> Option<RequestedCall> {
+fn decode_call(event: &NewEvent) -> Option<RequestedCall> {
     if event.event_type.as_str().starts_with(CALL_REQUESTED) { event.data.to().ok() } else { None }
 }
 
-fn write(event: &mut NewEvent, mut requested: RequestedCall, key: String, place: usize, slot: Slot) {
-    let mut attributes = BTreeMap::from([(PLACE.to_owned(), place.to_string())]);
+fn store_key(event: &mut NewEvent, mut requested: RequestedCall, key: String, index: usize, slot: Slot) {
+    let mut attributes = BTreeMap::from([(PLACE.to_owned(), index.to_string())]);
     match slot {
         Slot::Attribute => _ = attributes.insert(FACT.to_owned(), key),
         Slot::Request => {
@@ -125,7 +126,7 @@ mod tests {
         let public = public.with_source(dacapo_core::Source::of("orders")).with_correlation(CorrelationId::of("c"));
         let attributes = Attributes::of(BTreeMap::from([(FACT.to_owned(), "fact".to_owned())])).unwrap();
         Cause::Event(&Event { attributes, ..public.accepted(Position(1), Version(1), WallTime(1)) })
-            .subject(&Key::of(called))
+            .normalised_key(&Key::of(called))
     }
 
     #[test]

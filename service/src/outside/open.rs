@@ -12,7 +12,7 @@ use dacapo_core::{
 use super::{
     Attempt, Body, HeaderNames,
     call::{Call, Outcome, RequestedCall},
-    earlier_calls::{Earlier, History},
+    earlier_calls::{EarlierCalls, History},
     used_keys::Uses,
 };
 
@@ -23,10 +23,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The longest `Retry-After` that a held call obeys, since no deadline bounds it.
 const HELD_PAUSE_MAX: Duration = Duration::from_secs(600);
 
-/// Attempts that a call has left once its transport [hurries](super::Transport::hurries).
+/// How many more attempts a call gets once its transport [hurries](super::Transport::hurries).
 const HURRIED_ATTEMPTS_MAX: u32 = 8;
 
-/// What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
+/// W3C Trace Context asks for this many bytes to be passed on. A provider may refuse a call with a much longer header.
 const TRACE_BYTES_MAX: usize = 512;
 
 /// A call that is being made.
@@ -36,37 +36,37 @@ pub(super) struct Open {
     pub(super) call: Call,
     pub(super) progress: Progress,
     hurried_attempts: u32,
-    /// The attempt under way.
+    /// The id of the attempt in flight.
     pub(super) attempt: Option<u64>,
-    /// Its status and the pause that it asks for, once they are in.
+    /// That attempt's status and its `Retry-After`, once they have arrived.
     pub(super) status: Option<(u16, Duration)>,
-    /// What is kept of the headers that came with that status.
+    /// The response headers to store, which came with that status.
     pub(super) headers: BTreeMap<String, String>,
-    /// When that attempt is given up, or else when the next begins.
+    /// When that attempt times out. Between attempts, when the next one begins.
     pub(super) due: Timestamp,
-    /// Its request names its idempotency key, so an earlier call may have the same.
-    pub(super) names_its_key: bool,
-    /// The body of a refusal, while the earlier calls of its key are read. The attempt counts as under way until then.
+    /// Whether the handler chose the idempotency key, so that an earlier call may have the same one.
+    pub(super) has_explicit_key: bool,
+    /// The body of a refusal, held while the earlier calls of its key are read. The attempt counts as in flight until then.
     pub(super) refusal: Option<Body>,
-    /// What it has read of those. None if that may be outdated.
+    /// What has been read of those earlier calls. `None` if that may be outdated.
     pub(super) uses: Option<Uses>,
-    /// The read that its first attempt waits for, and what the pages before it had.
+    /// The id of the read that the first attempt waits for, and the history from the pages before it.
     pub(super) reading: Option<(u64, History)>,
 }
 
-/// What outlasts a pause at the bus. Without it, a wall clock that is behind would renew the deadline with each delivery.
+/// The state that survives a pause at the bus. Without it, a wall clock that is behind would renew the deadline at each delivery.
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     deadline: Timestamp,
     /// The age of the call at that deadline, by the wall clock.
     deadline_age: Duration,
     expiry: Option<Timestamp>,
-    /// What `Retry-After` has asked for. The bus may end a pause sooner.
+    /// The time that `Retry-After` has asked to wait for. The bus may end a pause sooner.
     pub(super) not_before: Timestamp,
     pub(super) attempts: u32,
     pub(super) last_failure: Option<String>,
-    /// None unless the calls of its key were read.
-    pub(super) earlier: Option<Earlier>,
+    /// `None` unless the earlier calls of its key were read.
+    pub(super) earlier: Option<EarlierCalls>,
     pub(super) has_delayed_response: bool,
     pub(super) has_warned: bool,
 }
@@ -76,9 +76,9 @@ pub(super) struct Progress {
 pub(super) enum Retry {
     /// Its status is final.
     Never,
-    /// At the deadline, the response has no status.
+    /// The attempt failed. If the deadline is reached, the outcome has no status.
     AfterFailure,
-    /// The outside may be busy with an earlier attempt, or its 2xx has broken off. At the deadline, the response has its status.
+    /// The provider may be busy with an earlier attempt, or a 2xx has broken off. At the deadline, the outcome has this status.
     AfterConflict,
     /// The credentials do not work. The deadline begins anew.
     Held,
@@ -91,16 +91,16 @@ pub(super) enum Next {
 }
 
 impl Open {
-    pub(super) fn of(event: &Arc<Event>, attempts: u32, now: Now) -> Self {
+    pub(super) fn new(event: &Arc<Event>, attempts: u32, now: Now) -> Self {
         let RequestedCall { mut call, .. } = event.data.to().expect("it was read before it was deferred");
-        let names_its_key = !call.request.idempotency_key.is_empty();
-        if !names_its_key {
+        let has_explicit_key = !call.request.idempotency_key.is_empty();
+        if !has_explicit_key {
             // Providers allow 45 characters or more; an id may have 256.
-            let own = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
-            call.request.idempotency_key = event.attributes.get(FACT).map_or_else(own, str::to_owned);
+            let from_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+            call.request.idempotency_key = event.attributes.get(FACT).map_or_else(from_id, str::to_owned);
         }
         continue_trace(event, &mut call.request);
-        // If the wall clock is wrong, each end is still between now and its whole length.
+        // Even if the wall clock is wrong, a deadline or expiry lies between now and now plus its full length.
         let end_of = |length_ms| now.monotonic + Duration::from_millis(length_ms).saturating_sub(age_of(event, now));
         let (deadline, expiry) = (end_of(call.deadline_ms), call.expiry_ms.map(end_of));
         let deadline_age = Duration::from_millis(call.deadline_ms);
@@ -125,14 +125,14 @@ impl Open {
             status: None,
             headers: BTreeMap::new(),
             due: now.monotonic,
-            names_its_key,
+            has_explicit_key,
             refusal: None,
             uses: None,
             reading: None,
         }
     }
 
-    /// Whether no attempt is under way, and none may begin. Either clock suffices, since the monotonic one stands still
+    /// Whether the call has expired, and no attempt is in flight. Either clock suffices, since the monotonic one stands still
     /// while a machine is suspended.
     pub(super) fn has_expired(&self, now: Now) -> bool {
         let (Some(expiry), Some(expiry_ms)) = (self.progress.expiry, self.call.expiry_ms) else { return false };
@@ -145,7 +145,7 @@ impl Open {
         self.attempt.is_none() && self.reading.is_none() && (is_hurried || self.due <= now)
     }
 
-    /// When it needs the courier next, if another attempt may begin at `free_at`.
+    /// When this call next needs the courier. `free_at` is when the rate limit allows another attempt, if that is known.
     pub(super) fn wake_at(&self, free_at: Option<Timestamp>) -> Option<Timestamp> {
         if self.attempt.is_some() {
             return Some(self.due);
@@ -154,7 +154,7 @@ impl Open {
         Some(waits_until.max(self.due))
     }
 
-    /// The outcome of a call that has expired.
+    /// Logs that the call has expired, and returns its outcome.
     pub(super) fn expired(&self) -> Outcome {
         let why = match &self.progress.last_failure {
             Some(failure) => format!("expired without a final answer; last: {failure}"),
@@ -168,7 +168,7 @@ impl Open {
         self.outcome(None, Body::Missing(why))
     }
 
-    pub(super) fn begin(
+    pub(super) fn begin_attempt(
         &mut self,
         id: u64,
         now: Timestamp,
@@ -184,15 +184,15 @@ impl Open {
         Attempt { id, number: self.progress.attempts, event, request, timeout, header_names }
     }
 
-    /// Goes on from an earlier delivery. The bus has added to the deadline what the call has waited since.
+    /// Continues from an earlier delivery. The bus has added to the deadline the time that the call has waited since.
     pub(super) fn resume(&mut self, progress: Progress) {
         let waited = self.progress.deadline_age.saturating_sub(progress.deadline_age);
         self.progress = progress;
-        self.excuse(waited);
+        self.extend_deadline(waited);
     }
 
-    /// Moves the deadline by a time in which no attempt could be made.
-    pub(super) fn excuse(&mut self, waited: Duration) {
+    /// Postpones the deadline by a time in which no attempt could be made.
+    pub(super) fn extend_deadline(&mut self, waited: Duration) {
         self.progress.deadline = self.progress.deadline + waited;
         self.progress.deadline_age += waited;
     }
@@ -203,15 +203,15 @@ impl Open {
         self.progress.deadline = self.progress.deadline.min(now.monotonic + left);
     }
 
-    /// Takes the end of an attempt.
-    pub(super) fn ended(&mut self, now: Now, body: Body, retry: Retry) -> Next {
+    /// Handles the end of an attempt: finishes the call, or schedules the next attempt.
+    pub(super) fn end_attempt(&mut self, now: Now, body: Body, retry: Retry) -> Next {
         let (age, now) = (age_of(&self.event, now), now.monotonic);
         self.attempt = None;
-        let (status, at_least) = self.status.take().unzip();
-        let at_least = at_least.unwrap_or_default();
-        let is_last = self.progress.deadline.since(now) <= at_least || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX;
+        let (status, retry_after) = self.status.take().unzip();
+        let retry_after = retry_after.unwrap_or_default();
+        let is_last = self.progress.deadline.since(now) <= retry_after || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX;
         let until_expiry = self.progress.expiry.map(|expiry| expiry.since(now));
-        let expires_first = until_expiry.is_some_and(|left| left <= self.back_off().max(at_least));
+        let expires_first = until_expiry.is_some_and(|left| left <= self.back_off().max(retry_after));
         if retry == Retry::Never || (retry == Retry::AfterConflict && (is_last || expires_first)) {
             return Next::Finish(self.outcome(status, body));
         }
@@ -233,18 +233,18 @@ impl Open {
             return Next::Finish(self.without_status(why));
         }
         let pause = if retry == Retry::Held {
-            let pause = self.back_off().max(at_least.min(HELD_PAUSE_MAX));
+            let pause = self.back_off().max(retry_after.min(HELD_PAUSE_MAX));
             self.progress.deadline = now + pause + Duration::from_millis(self.call.deadline_ms);
             self.progress.deadline_age = age + self.progress.deadline.since(now);
             pause
         } else {
-            self.back_off().clamp(at_least, self.progress.deadline.since(now))
+            self.back_off().clamp(retry_after, self.progress.deadline.since(now))
         };
         let pause = pause.min(until_expiry.unwrap_or(Duration::MAX));
         let next = if Some(pause) == until_expiry { "expires" } else { "is repeated" };
         tracing::warn!(outside, key, attempt, "a call failed, and {next} in {} ms: {why}", pause.as_millis());
         self.due = now + pause;
-        self.progress.not_before = now + at_least.min(pause);
+        self.progress.not_before = now + retry_after.min(pause);
         Next::Pause(pause)
     }
 
@@ -257,7 +257,7 @@ impl Open {
 
     pub(super) fn outcome(&self, status: Option<u16>, body: Body) -> Outcome {
         let headers = if status.is_some() { self.headers.clone() } else { BTreeMap::new() };
-        Outcome { headers, ..Outcome::of(status, body, self.call.about.clone()) }
+        Outcome { headers, ..Outcome::new(status, body, self.call.about.clone()) }
     }
 }
 

@@ -1,18 +1,18 @@
-//! How many attempts a courier may make: in a second, and at once.
+//! Limits how many attempts a courier makes: per second, and at once.
 //!
-//! Attempts are spaced evenly, and idle time earns no burst, since outsides count in windows that we do not know. A call that
-//! waits for its turn keeps its delivery.
+//! Attempts are spaced evenly, and idle time earns no burst, since providers count requests in windows that we do not know.
+//! A call that waits for its turn keeps its delivery.
 
 use std::time::Duration;
 
 use dacapo_core::Timestamp;
 
-/// By default there is no limit.
+/// The limits of one courier. By default there are none.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Pace {
-    gap: Duration,
+    interval: Duration,
     at_once: Option<u32>,
-    next: Timestamp,
+    next_slot: Timestamp,
 }
 
 impl Pace {
@@ -29,24 +29,24 @@ impl Pace {
         if at_once.is_some_and(|at_once| !(1..=AT_ONCE_MAX).contains(&at_once)) {
             return Err(format!("its number of calls at once is out of range; choose between 1 and {AT_ONCE_MAX}"));
         }
-        let gap = rate.map_or(Duration::ZERO, |rate| Duration::from_secs_f64(rate.recip()));
-        Ok(Self { gap, at_once, next: Timestamp::ZERO })
+        let interval = rate.map_or(Duration::ZERO, |rate| Duration::from_secs_f64(rate.recip()));
+        Ok(Self { interval, at_once, next_slot: Timestamp::ZERO })
     }
 
     pub(super) fn is_limited(&self) -> bool {
-        self.at_once.is_some() || !self.gap.is_zero()
+        self.at_once.is_some() || !self.interval.is_zero()
     }
 
-    /// From when on an attempt may begin beside those under way. None if one of them must end first.
-    pub(super) fn free_at(&self, under_way: usize) -> Option<Timestamp> {
-        self.at_once.is_none_or(|at_once| under_way < at_once as usize).then_some(self.next)
+    /// Returns the earliest time at which another attempt may begin, or `None` if one of those in flight must end first.
+    pub(super) fn free_at(&self, in_flight: usize) -> Option<Timestamp> {
+        self.at_once.is_none_or(|at_once| in_flight < at_once as usize).then_some(self.next_slot)
     }
 
-    /// Counts an attempt, if it may begin now.
-    pub(super) fn admits(&mut self, now: Timestamp, under_way: usize) -> bool {
-        let is_free = self.free_at(under_way).is_some_and(|at| at <= now);
-        if is_free && !self.gap.is_zero() {
-            self.next = now + self.gap;
+    /// Returns whether an attempt may begin now, and if so, counts it.
+    pub(super) fn try_admit(&mut self, now: Timestamp, in_flight: usize) -> bool {
+        let is_free = self.free_at(in_flight).is_some_and(|at| at <= now);
+        if is_free && !self.interval.is_zero() {
+            self.next_slot = now + self.interval;
         }
         is_free
     }

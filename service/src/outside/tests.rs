@@ -50,7 +50,7 @@ impl Rig {
 
     fn scripted(call: Call, bus_takes_pauses: bool, endings: Vec<Ending>) -> Self {
         let (shop, outsides) = (ServiceName::of("shop"), [ServiceName::of("mail")]);
-        let (event_type, data) = call.requested(&shop, &outsides, EventType::of("Sent")).expect("is valid");
+        let (event_type, data) = call.into_event(&shop, &outsides, EventType::of("Sent")).expect("is valid");
         let event = Arc::new(Event {
             position: Position(1),
             id: EventId::of("call"),
@@ -230,7 +230,7 @@ fn a_call_that_waits_for_its_turn_is_given_back_as_untried_unless_an_attempt_may
         [(|id| Heard::Unsent(id, "connection refused".to_owned()), true), (status::<503>, false)];
     for (first, is_untried) in endings {
         let mut rig = Rig::scripted(call(), true, vec![first]);
-        rig.courier = rig.courier.at_pace(Pace::new(Some(0.1), None).expect("is valid"));
+        rig.courier = rig.courier.with_pace(Pace::new(Some(0.1), None).expect("is valid"));
         rig.deliver(1);
         rig.now.monotonic = Timestamp::ZERO + 2 * SECOND;
         assert_eq!(rig.deliver(2), None);
@@ -251,7 +251,7 @@ fn retry_after_holds_although_the_bus_ends_a_pause_early() {
 fn a_retry_sleeps_until_the_rate_allows_it_or_it_expires() {
     for (call, wakes_after) in [(call(), 10 * SECOND), (call().expiry(5 * SECOND), 5 * SECOND)] {
         let mut rig = Rig::new(call, true);
-        rig.courier = rig.courier.at_pace(Pace::new(Some(0.1), None).expect("is valid"));
+        rig.courier = rig.courier.with_pace(Pace::new(Some(0.1), None).expect("is valid"));
         rig.now.monotonic = Timestamp::ZERO + pause_of(rig.deliver(1));
         assert_eq!((rig.deliver(2), rig.courier.poll_timeout()), (None, Some(Timestamp::ZERO + wakes_after)));
     }

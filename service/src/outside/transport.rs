@@ -1,4 +1,4 @@
-//! What a courier hands to the network, and what it hears from there.
+//! The interface between a courier and the network: the attempts that the courier sends, and the reports that it receives.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -6,11 +6,11 @@ use dacapo_core::{Event, Now, Timestamp, call::CallRequest, trace::What};
 
 use super::HeaderNames;
 
-/// How requests reach an outside: over HTTP, or in a simulation.
+/// How requests reach an external service: over HTTP, or in a simulation.
 pub trait Transport: Clone + Send + 'static {
     /// Begins an attempt.
     fn send(&mut self, now: Now, attempt: Attempt);
-    /// The next thing that has happened by now.
+    /// Returns the next report that is ready by `now`.
     fn poll(&mut self, now: Now) -> Option<Heard>;
     /// When something happens next, if that is known.
     fn due(&self) -> Option<Timestamp> {
@@ -30,58 +30,58 @@ pub trait Transport: Clone + Send + 'static {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Attempt {
-    /// Unique in the life of the courier.
+    /// Unique among all attempts of this courier.
     pub id: u64,
-    /// Within its call, from 1.
+    /// The attempt's number within its call, from 1.
     pub number: u32,
     /// The event that asks for the call.
     pub event: Arc<Event>,
     /// What is sent.
     pub request: CallRequest,
-    /// A later answer is not wanted.
+    /// A response that takes longer is ignored.
     pub timeout: Duration,
-    /// Which header carries its key, and which of the response's are wanted.
+    /// Which header carries the idempotency key, and which response headers are stored.
     #[doc(hidden)]
     pub header_names: Arc<HeaderNames>,
 }
 
-/// What a [`Transport`] tells.
+/// What a [`Transport`] reports about its attempts.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Heard {
-    /// The attempt with this id has ended: its answer, or why there is none.
+    /// The attempt with this id has ended with a response, or with the reason why there is none.
     Ended(u64, Result<Reply, String>),
     /// The attempt with this id has its status, and the pause that `Retry-After` asks for. The status counts, whatever
     /// becomes of the body.
     Status(u64, u16, Duration),
-    /// That attempt has ended with this body.
+    /// The attempt with this id, whose status was reported before, has ended with this body.
     Body(u64, Body),
-    /// For the trace.
+    /// An entry for the trace.
     Record(What),
     /// The attempt with this id has ended before anything was sent, and why.
     Unsent(u64, String),
     /// The attempt with this id was not sent, since the function for its headers has failed.
     NoHeaders(u64),
-    /// The outcome of the attempt with this id keeps these headers. They are told before it ends.
+    /// The response headers to store in the outcome of the attempt with this id. They are reported before the attempt ends.
     #[doc(hidden)]
     Headers(u64, BTreeMap<String, String>),
 }
 
-/// What came behind a status.
+/// The body of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Body {
     /// A text.
     Text(String),
-    /// No text; with the reason, if it was meant to be decoded.
+    /// A body that is not text, with the reason if decoding was tried and has failed.
     Bytes(Vec<u8>, Option<String>),
-    /// Nothing that could be kept, and why.
+    /// There is no body that could be stored, for this reason.
     Missing(String),
-    /// It did not arrive whole, and why. A repeat of the request may bring it.
+    /// The body did not arrive whole, for this reason. A repeat of the request may bring it.
     BrokenOff(String),
 }
 
-/// An answer of an outside.
+/// A response of an external service.
 #[derive(Debug, Clone)]
 pub struct Reply {
     /// The HTTP status.

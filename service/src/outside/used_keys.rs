@@ -1,6 +1,6 @@
 //! The idempotency keys that the calls of a key have used, refused or not. A refusal is in doubt if its call repeats one.
 //!
-//! They are kept for keys with many calls, so that each further refusal reads only what is new.
+//! They are cached for keys with many calls, so that each further refusal reads only what is new.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,11 +8,11 @@ use dacapo_core::{Event, Key, Version};
 
 use super::call::RequestedCall;
 
-/// Fewer calls cost little to read again.
-const KEPT_FROM_CALLS: usize = 64;
+/// A key with fewer calls is not cached, since they cost little to read again.
+const CACHE_FROM_CALLS: usize = 64;
 
-/// Calls of all keys together, which take about 50 MB then.
-const KEPT_CALLS_MAX: usize = 500_000;
+/// The limit for the cached calls of all keys together. That many take about 50 MB.
+const CACHED_CALLS_MAX: usize = 500_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct UsedKeys {
@@ -20,13 +20,13 @@ pub(super) struct UsedKeys {
     calls: usize,
 }
 
-/// What was read of one key.
+/// The idempotency keys in the calls of one key, as far as those have been read.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Uses {
-    pub(super) read: Version,
+    pub(super) read_up_to: Version,
     calls: usize,
     /// The version of the first call with each idempotency key. A forgotten request has none.
-    first: BTreeMap<Option<String>, Version>,
+    first_use: BTreeMap<Option<String>, Version>,
 }
 
 impl Uses {
@@ -34,15 +34,15 @@ impl Uses {
         for call in calls {
             let request = call.data.to::<RequestedCall>().ok().map(|requested| requested.call.request);
             let key = request.filter(|request| !request.path.is_empty()).map(|request| request.idempotency_key);
-            self.first.entry(key).or_insert(call.version);
-            self.read = call.version;
+            self.first_use.entry(key).or_insert(call.version);
+            self.read_up_to = call.version;
             self.calls += 1;
         }
     }
 
     /// Whether a call before this version has this idempotency key, or a forgotten one.
-    pub(super) fn may_have(&self, key: &str, before: Version) -> bool {
-        [Some(key.to_owned()), None].iter().any(|key| self.first.get(key).is_some_and(|first| *first < before))
+    pub(super) fn may_have_used(&self, key: &str, before: Version) -> bool {
+        [Some(key.to_owned()), None].iter().any(|key| self.first_use.get(key).is_some_and(|first| *first < before))
     }
 }
 
@@ -53,11 +53,11 @@ impl UsedKeys {
         uses
     }
 
-    pub(super) fn keep(&mut self, key: &Key, uses: Uses) {
-        if !(KEPT_FROM_CALLS..=KEPT_CALLS_MAX).contains(&uses.calls) {
+    pub(super) fn cache_if_long(&mut self, key: &Key, uses: Uses) {
+        if !(CACHE_FROM_CALLS..=CACHED_CALLS_MAX).contains(&uses.calls) {
             return;
         }
-        if self.calls + uses.calls > KEPT_CALLS_MAX {
+        if self.calls + uses.calls > CACHED_CALLS_MAX {
             *self = Self::default();
         }
         self.calls += uses.calls;

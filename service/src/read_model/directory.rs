@@ -12,22 +12,22 @@ use tempfile::TempDir;
 /// Linux keeps this directory in memory, so the syncs of a simulation cost nothing there.
 const IN_MEMORY: &str = "/dev/shm";
 
-/// The root of the directories of read models. By default it is made at its first use, and deleted with its last clone.
+/// The root of the directories of read models. By default it is created at its first use, and deleted with its last clone.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct DataDirectory {
-    lasting: Option<PathBuf>,
+    persistent: Option<PathBuf>,
     temporary: Arc<OnceLock<std::io::Result<TempDir>>>,
 }
 
 impl DataDirectory {
     #[cfg(feature = "net")]
     pub(crate) fn at(path: PathBuf) -> Self {
-        Self { lasting: Some(path), ..Self::default() }
+        Self { persistent: Some(path), ..Self::default() }
     }
 
-    /// Makes the directory of a service, an instance and a read model.
-    pub(crate) fn make(&self, names: [&str; 3]) -> Result<PathBuf, String> {
+    /// Creates the directory for these names of a service, an instance and a read model.
+    pub(crate) fn create(&self, names: [&str; 3]) -> Result<PathBuf, String> {
         let mut path = self.root()?;
         // A name may have slashes and dots.
         path.extend(names.map(|name| encoded(name).replace('.', "%2E")));
@@ -38,11 +38,11 @@ impl DataDirectory {
     }
 
     fn root(&self) -> Result<PathBuf, String> {
-        if let Some(path) = &self.lasting {
+        if let Some(path) = &self.persistent {
             return Ok(path.clone());
         }
-        let make = || TempDir::with_prefix_in("dacapo-", IN_MEMORY).or_else(|_| TempDir::with_prefix("dacapo-"));
-        match self.temporary.get_or_init(make) {
+        let create = || TempDir::with_prefix_in("dacapo-", IN_MEMORY).or_else(|_| TempDir::with_prefix("dacapo-"));
+        match self.temporary.get_or_init(create) {
             Ok(directory) => Ok(directory.path().to_owned()),
             Err(error) => Err(format!("cannot make a temporary directory: {error}; set TMPDIR")),
         }

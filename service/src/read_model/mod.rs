@@ -4,8 +4,8 @@
 //! [`Typed::read_model`](crate::typed::Typed::read_model). A route queries it by
 //! [`Step::read_model`](crate::typed::Step::read_model), and then sees every write that came before the request.
 //!
-//! * Each instance has its own storage, in its own directory. A simulation keeps that directory over the crashes of one run.
-//! * Events come in the order of the log, and in today's form. Up to a page of them is one transaction, with its checkpoint.
+//! * Each instance has its own storage, in its own directory. A simulation keeps that directory across the crashes of one run.
+//! * Events come in the order of the log, and in their current schema. Up to a page of them is one transaction, with its checkpoint.
 //! * After an error or a panic, the storage is dropped, opened again, and continued from its checkpoint. A simulation fails.
 //! * After a restore, and when the read model's types change, the storage is cleared and filled again.
 //! * `/readyz` fails until the read model has caught up, while it fails, and while it is more than 10 seconds behind.
@@ -41,7 +41,7 @@ pub trait Storage: Any + Send {
     /// Stores this checkpoint in the transaction, and commits it.
     fn commit(&mut self, checkpoint: &str) -> Result<(), Stop>;
 
-    /// Deletes all rows. The log follows from its beginning.
+    /// Deletes all rows. The log is then replayed from its beginning.
     fn clear(&mut self) -> Result<(), Stop>;
 
     /// Deletes the personal values of a person, who is named as they were to `dacapo forget`: as `7` or as `customer-7`.
@@ -56,17 +56,17 @@ pub struct ReadModel<T> {
     storage: PhantomData<fn(T)>,
 }
 
-type Open = Arc<dyn Fn(&Path) -> Result<Box<dyn Storage>, Stop> + Send + Sync>;
+type OpenStorage = Arc<dyn Fn(&Path) -> Result<Box<dyn Storage>, Stop> + Send + Sync>;
 type Handler = Arc<dyn Fn(&mut dyn Any, &Event) -> Result<(), Stop> + Send + Sync>;
 
-/// A [`ReadModel`] in any storage, for [`Service::read_models`](crate::Service::read_models). `into` makes it.
+/// A [`ReadModel`] in any storage, for [`Service::read_models`](crate::Service::read_models). Create it with `into`.
 #[derive(Clone)]
 pub struct AnyReadModel {
     pub(crate) name: ServiceName,
     pub(crate) storage: TypeId,
-    pub(crate) taken: Subscriptions,
-    pub(crate) open: Open,
-    /// Each has the prefix of its enum.
+    pub(crate) types: Subscriptions,
+    pub(crate) open: OpenStorage,
+    /// Each handler comes with the key prefix of its enum of events.
     pub(crate) handlers: Vec<(&'static str, Handler)>,
 }
 
@@ -78,7 +78,7 @@ impl<T: Storage> ReadModel<T> {
         let any = AnyReadModel {
             name: ServiceName::of(name),
             storage: TypeId::of::<T>(),
-            taken: Subscriptions::default(),
+            types: Subscriptions::default(),
             open: Arc::new(move |directory| Ok(Box::new(open(directory)?))),
             handlers: Vec::new(),
         };
@@ -90,7 +90,7 @@ impl<T: Storage> ReadModel<T> {
         mut self,
         handler: impl Fn(&mut T, Id<V>, V, &Event) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
-        self.any.taken.add::<V>();
+        self.any.types.add::<V>();
         let handler: Handler = Arc::new(move |storage, stored| {
             let Some((id, event)) = V::read(stored)? else { return Ok(()) };
             handler(storage.downcast_mut().expect("`open` has made it"), id, event, stored)
@@ -101,8 +101,8 @@ impl<T: Storage> ReadModel<T> {
 }
 
 impl AnyReadModel {
-    /// Makes the handlers pass over the keys that their service knows as those of another enum.
-    pub(crate) fn on_own_keys(mut self, known: &Arc<KnownTypes>) -> Self {
+    /// Makes each handler skip the keys that, as far as its service knows, belong to another enum.
+    pub(crate) fn limit_to_own_keys(mut self, known: &Arc<KnownTypes>) -> Self {
         for (prefix, handler) in &mut self.handlers {
             let (known, prefix, on_any_key) = (Arc::clone(known), *prefix, Arc::clone(handler));
             *handler =

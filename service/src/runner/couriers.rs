@@ -1,4 +1,4 @@
-//! The couriers that run beside an instance.
+//! Builds the couriers that run beside an instance.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,16 +10,16 @@ use crate::{
     outside::{Address, Courier, OutsideError, OverHttp, courier_name, pace::Pace},
 };
 
-/// A machine, and what wakes its driver.
-pub(super) type Woken = (Box<dyn Machine>, Arc<Notify>);
+/// A machine, and the notifier that wakes its driver.
+pub(super) type MachineAndWaker = (Box<dyn Machine>, Arc<Notify>);
 
-/// One for each outside of the service. Each must have an address.
-pub(super) fn of(
+/// Builds one courier for each external service that the instance calls. Each must have an address.
+pub(super) fn build(
     service: &ServiceName,
     instance: &dyn Machine,
     mut addresses: BTreeMap<String, Address>,
     config: &InstanceConfig,
-) -> Result<Vec<Woken>, OutsideError> {
+) -> Result<Vec<MachineAndWaker>, OutsideError> {
     let outsides = instance.outsides();
     if let Some(name) = addresses.keys().find(|name| outsides.iter().all(|outside| outside.as_str() != *name)) {
         tracing::warn!("the outside {name} has an address, but {service} does not call it");
@@ -36,9 +36,9 @@ pub(super) fn of(
         let credit = config.credit.max(address.at_once.unwrap_or(0));
         let holds = address.holds_unauthorized;
         let transport = OverHttp::new(address, wake.clone()).map_err(error)?;
-        // It has no states to rebuild or to compare.
+        // A courier has no states to rebuild or to compare.
         let config = InstanceConfig { credit, rebuild_at_start: false, reconcile_every: None, ..config.clone() };
-        let courier = Courier::new(service, outside, transport, config).at_pace(pace).holding_unauthorized(holds);
+        let courier = Courier::new(service, outside, transport, config).with_pace(pace).holding_unauthorized(holds);
         let courier = courier.with_key_lifetime(instance.key_lifetime(outside)).with_header_names(header_names);
         let machine: Box<dyn Machine> = Box::new(courier);
         Ok((machine, wake))

@@ -1,16 +1,16 @@
-//! Warns when a release lacks a type that another release of its service has taken. Its states then lack those events.
+//! Warns when a release lacks an event type that another release of its service subscribed to. Its states then miss those events.
 
 use dacapo_core::{
     ServiceName,
     wire::{FromBus, Read},
 };
 
-use crate::known_types::{KnownTypes, TakenTypes, dropped_in_words};
+use crate::known_types::{KnownTypes, TakenTypes, dropped_message};
 
-/// The number of the reads of the service's types.
+/// The request id for reading the service's types.
 const REQUEST: u64 = super::notices::REQUEST + 2;
 
-/// Warns once in the life of an instance. A type that is added later is of a newer release.
+/// Warns only once for each instance, since a type that is added later belongs to a newer release.
 #[derive(Debug, Clone)]
 pub(super) struct DroppedTypes {
     known: KnownTypes,
@@ -28,7 +28,7 @@ impl DroppedTypes {
         std::mem::take(&mut self.must_read).then(|| self.taken.read(service, REQUEST))
     }
 
-    /// Looks at a frame, and returns whether it answers one of these reads.
+    /// Handles a frame, and returns whether it answers one of this module's reads.
     pub(super) fn receive(&mut self, service: &ServiceName, frame: &FromBus) -> bool {
         match frame {
             FromBus::Welcome(_) => {
@@ -53,7 +53,7 @@ impl DroppedTypes {
 
     fn warn(&self, service: &ServiceName) {
         for event_type in self.taken.types.iter().filter(|event_type| self.known.lacks(event_type)) {
-            tracing::warn!("{}", dropped_in_words(service, event_type));
+            tracing::warn!("{}", dropped_message(service, event_type));
         }
     }
 }

@@ -18,10 +18,10 @@ use crate::{
     service::{Response, Route},
 };
 
-/// Deliveries whose names are kept. Those behind a failed one end without a frame, so the oldest are dropped.
+/// At most this many deliveries are remembered. Those behind a failed one end without a frame, so the oldest are dropped.
 const DELIVERED_MAX: usize = 16_384;
 
-/// How often an instance that reads the log tells how far it is.
+/// How often an instance that is catching up with the log reports its progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
 /// A machine whose errors are logged through `tracing`.
@@ -30,20 +30,20 @@ pub(super) struct LoggingMachine {
     logger: Logger,
 }
 
-/// What is known from the frames so far.
+/// What the logger knows from the frames so far.
 #[derive(Clone, Default)]
 struct Logger {
     now: Timestamp,
     service: Option<ServiceName>,
     delivered: BTreeMap<Position, (EventId, EventType, Key)>,
-    /// While there is a session.
+    /// Set while there is a session.
     notices: Option<Notices>,
-    /// If the service makes calls.
+    /// Set if the service makes calls.
     old_events: Option<OldEvents>,
     counts_passed_over: bool,
-    /// If so, and the service starts "now".
+    /// Set if `counts_passed_over` is, and the service starts "now".
     passed_over: Option<PassedOver>,
-    /// If the service has states.
+    /// Set if the service has states.
     dropped_types: Option<DroppedTypes>,
     /// The routes of the open requests, if their failures are logged here.
     routes: Option<BTreeMap<u64, Route>>,
@@ -60,14 +60,14 @@ impl LoggingMachine {
             tracing::warn!("{sentence}");
         }
         let (dropped_types, routes) =
-            (known.folds().then(|| DroppedTypes::new(known)), logs_failures.then(BTreeMap::new));
+            (known.has_states().then(|| DroppedTypes::new(known)), logs_failures.then(BTreeMap::new));
         Self { machine, logger: Logger { old_events, counts_passed_over, dropped_types, routes, ..Logger::default() } }
     }
 }
 
 impl Logger {
-    /// Logs a frame, and says whether it is for the machine.
-    fn frame(&mut self, frame: &FromBus) -> bool {
+    /// Logs a frame from the bus. Returns whether it goes on to the machine, which it does not if it answers the logger's own read.
+    fn receive(&mut self, frame: &FromBus) -> bool {
         if self.passed_over.as_mut().is_some_and(|passed_over| passed_over.receive(frame)) {
             return false;
         }
@@ -111,9 +111,9 @@ impl Logger {
             (FromBus::Completed(completed), _) => drop(self.delivered.remove(&completed.position)),
             (FromBus::Fenced(fenced), _) => tracing::warn!(
                 position = %fenced.position,
-                "the bus has taken {} back in attempt {}: {}", self.name(fenced.position), fenced.token.attempt, fenced.reason
+                "the bus has taken {} back in attempt {}: {}", self.describe(fenced.position), fenced.token.attempt, fenced.reason
             ),
-            // Without a session it is a refusal, which the driver tells.
+            // Without a session, an error is a refusal, which the driver reports.
             (FromBus::Error(error), Some(_)) => {
                 tracing::warn!(code = ?error.code, "error from the bus: {}; {}", error.message, error.help);
             }
@@ -142,15 +142,15 @@ impl Logger {
         }
     }
 
-    /// The next read that only the log needs, while there is a session.
+    /// Returns the next read that the logger itself needs, while there is a session.
     fn read_if_due(&mut self) -> Option<Read> {
-        let of_notices = self.notices.as_mut()?.read_if_due(self.now);
-        of_notices
+        let notices_read = self.notices.as_mut()?.read_if_due(self.now);
+        notices_read
             .or_else(|| self.old_events.as_mut()?.read_if_due(self.service.as_ref()?))
             .or_else(|| self.dropped_types.as_mut()?.read_if_due(self.service.as_ref()?))
     }
 
-    /// The next frame that only the log needs, while there is a session.
+    /// Returns the next frame that the logger itself needs to send, while there is a session.
     fn frame_if_due(&mut self) -> Option<ToBus> {
         self.notices.as_ref()?;
         self.read_if_due().map(ToBus::from).or_else(|| self.passed_over.as_mut()?.poll_frame())
@@ -160,14 +160,14 @@ impl Logger {
         self.routes.as_mut()?.remove(&id)
     }
 
-    /// The body of a 500 has the error, with all that caused it.
-    fn responded(&mut self, id: u64, response: &Response) {
+    /// Logs a response with status 500. Its body has the error, with all its causes.
+    fn log_response(&mut self, id: u64, response: &Response) {
         if let Some(route) = self.end_request(id).filter(|_| response.status == 500) {
             tracing::error!("{} {} fails with 500: {}", route.method_name(), route.template(), response.body);
         }
     }
 
-    fn nacked(&mut self, nack: &Nack) {
+    fn log_nack(&mut self, nack: &Nack) {
         // The courier has logged why it pauses.
         if nack.pause().is_some() {
             self.delivered.remove(&nack.position);
@@ -177,7 +177,7 @@ impl Logger {
             position = %nack.position,
             "a handler failed on {} in attempt {}: {}; the key waits, and the event is retried after a back-off, or parked if \
              it has failed too often",
-            self.name(nack.position), nack.token.attempt, nack.reason
+            self.describe(nack.position), nack.token.attempt, nack.reason
         );
         self.delivered.remove(&nack.position);
         if let Some(notices) = &mut self.notices {
@@ -185,7 +185,7 @@ impl Logger {
         }
     }
 
-    fn name(&self, position: Position) -> String {
+    fn describe(&self, position: Position) -> String {
         match self.delivered.get(&position) {
             Some((id, event_type, key)) => format!("event {id} ({event_type}, key {key})"),
             None => format!("the event at position {position}"),
@@ -203,11 +203,11 @@ impl Machine for LoggingMachine {
     fn handle_input(&mut self, now: Now, input: Input) {
         self.logger.now = now.monotonic;
         match &input {
-            Input::Frame(frame) if !self.logger.frame(frame) => return,
+            Input::Frame(frame) if !self.logger.receive(frame) => return,
             Input::Disconnected => self.logger.notices = None,
             Input::Request { id, request } => {
                 if let Some(routes) = &mut self.logger.routes {
-                    routes.insert(*id, request.routed());
+                    routes.insert(*id, request.matched_route());
                 }
             }
             Input::RequestGone { id } => _ = self.logger.end_request(*id),
@@ -231,8 +231,8 @@ impl Machine for LoggingMachine {
                 let counts = self.logger.counts_passed_over && hello.start == Start::Now;
                 self.logger.passed_over = counts.then(|| PassedOver::new(hello));
             }
-            Output::Send(ToBus::Nack(nack)) => self.logger.nacked(nack),
-            Output::Respond { id, response } => self.logger.responded(*id, response),
+            Output::Send(ToBus::Nack(nack)) => self.logger.log_nack(nack),
+            Output::Respond { id, response } => self.logger.log_response(*id, response),
             Output::Close => self.logger.notices = None,
             _ => {}
         }

@@ -39,7 +39,7 @@ use crate::{
     driver::{self, DriverError},
     instance::{Instance, InstanceConfig, Machine},
     outside::{Address, OutsideError},
-    reach::{Reach, ReachError},
+    reach::{ConnectOptions, ReachError},
     read_model::DataDirectory,
     service::{Route, Service},
 };
@@ -69,7 +69,7 @@ pub enum RunError {
     /// The signals cannot be received.
     #[error("cannot listen for Ctrl-C and SIGTERM: {0}; use `ServiceRunner::shutdown` instead")]
     Signals(#[source] io::Error),
-    /// The bus refuses the instance, and only a person can help.
+    /// The bus refuses the instance, and an operator must fix the cause.
     #[error(transparent)]
     Refused(driver::Refusal),
     /// The driver stopped.
@@ -89,9 +89,9 @@ impl RunError {
 
 /// Runs a service on the bus at this address, until Ctrl-C or SIGTERM.
 ///
-/// It reconnects when the bus was away, logs through `tracing`, and shuts down in order: it finishes its open requests,
-/// and the bus gives its work to other instances at once. If the bus requires a token, it is taken from the environment variable `DACAPO_TOKEN`. To
-/// serve HTTP routes, and for other settings, use [`ServiceRunner`].
+/// It reconnects after it has lost the bus, and logs through `tracing`. It shuts down gracefully: it finishes its open
+/// requests, and the bus gives its work to other instances at once. If the bus requires a token, that is taken from the
+/// environment variable `DACAPO_TOKEN`. To serve HTTP routes, and for other settings, use [`ServiceRunner`].
 ///
 /// ```no_run
 /// # use dacapo_service::prelude::*;
@@ -124,23 +124,23 @@ pub async fn serve<S: Service>(service: S, url: &str) -> Result<(), RunError> {
 /// | [`shutdown`](Self::shutdown) | Ctrl-C and SIGTERM |
 pub struct ServiceRunner {
     service: ServiceName,
-    make: Box<dyn FnOnce(InstanceConfig) -> Box<dyn Machine> + Send>,
-    reach: Reach,
+    make_machine: Box<dyn FnOnce(InstanceConfig) -> Box<dyn Machine> + Send>,
+    reach: ConnectOptions,
     listen: Option<Listen>,
     outsides: BTreeMap<String, Address>,
     instance: Option<String>,
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
-    shutdown: Option<Asked>,
-    gives_up: bool,
+    shutdown: Option<ShutdownSignal>,
+    exits_if_refused: bool,
     counts_passed_over: bool,
-    /// None if only the machine knows them.
+    /// `None` if only the machine knows the routes, as with a script.
     routes: Option<Vec<Route>>,
     requests: driver::Requests,
     data_directory: std::path::PathBuf,
 }
 
 /// Completes when the service is to be shut down.
-type Asked = Pin<Box<dyn Future<Output = ()> + Send>>;
+type ShutdownSignal = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 enum Listen {
     At(String),
@@ -163,14 +163,14 @@ impl ServiceRunner {
     ) -> Self {
         Self {
             service,
-            make: Box::new(make),
-            reach: Reach::new(url),
+            make_machine: Box::new(make),
+            reach: ConnectOptions::new(url),
             listen: None,
             outsides: BTreeMap::new(),
             instance: None,
             configure: Vec::new(),
             shutdown: None,
-            gives_up: true,
+            exits_if_refused: true,
             counts_passed_over: true,
             routes: None,
             requests: driver::Requests::default(),
@@ -202,7 +202,7 @@ impl ServiceRunner {
         self
     }
 
-    /// Where one of the service's [`outsides`](Service::outsides) is. It does not start without all of them.
+    /// Sets the address of one of the service's [`outsides`](Service::outsides). The service starts only if each has one.
     #[must_use]
     pub fn outside(mut self, name: &str, address: Address) -> Self {
         self.outsides.insert(name.to_owned(), address);
@@ -252,14 +252,14 @@ impl ServiceRunner {
         self
     }
 
-    /// Goes on trying when the bus refuses the instance, such as a standby that waits for its name.
+    /// Keeps trying when the bus refuses the instance, such as a standby that waits for its name to become free.
     #[must_use]
     pub fn keep_trying(mut self) -> Self {
-        self.gives_up = false;
+        self.exits_if_refused = false;
         self
     }
 
-    /// Makes no read to count what a start "now" has passed over. Saved plans of hosted scripts depend on each frame.
+    /// Omits the read that counts the events which a start "now" has skipped. Saved plans of hosted scripts depend on each frame.
     #[doc(hidden)]
     #[must_use]
     pub fn without_count_of_passed_over(mut self) -> Self {
@@ -271,8 +271,8 @@ impl ServiceRunner {
     pub async fn run(self) -> Result<(), RunError> {
         let buses = &self.reach.buses()?;
         let bearer = self.reach.secret()?;
-        let asked: Asked = match self.shutdown {
-            Some(asked) => asked,
+        let signal: ShutdownSignal = match self.shutdown {
+            Some(signal) => signal,
             None => Box::pin(signals().map_err(RunError::Signals)?),
         };
         let (name, _claimed) = if let Some(name) = self.instance {
@@ -281,7 +281,7 @@ impl ServiceRunner {
             let claimed = Claimed::of(&self.service);
             (claimed.name.clone(), Some(claimed))
         };
-        let listener = if let Some(listen) = self.listen { Some(open(listen).await?) } else { None };
+        let listener = if let Some(listen) = self.listen { Some(open_listener(listen).await?) } else { None };
         let http = listener.as_ref().and_then(|listener| listener.local_addr().ok());
         let http = http.map(|address| tracing::field::display(format!("http://{address}")));
         tracing::info!(service = %self.service, instance = %name, bus = buses.names(), http, "the service is running");
@@ -289,21 +289,21 @@ impl ServiceRunner {
         let world = system::world(NodeName::of(name.as_str()));
         let config = InstanceConfig { bearer, ..InstanceConfig::new(name, world.entropy.next_u64()) };
         let config = self.configure.into_iter().fold(config, |config, change| change(config));
-        let mut machine = (self.make)(config.clone());
+        let mut machine = (self.make_machine)(config.clone());
         machine.keep_data_in(&DataDirectory::at(self.data_directory));
-        let couriers = couriers::of(&self.service, &*machine, self.outsides, &config)?;
-        // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
+        let couriers = couriers::build(&self.service, &*machine, self.outsides, &config)?;
+        // Responses are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, ending) = watch::channel(false);
         // The port stays open until the couriers have ended too, so that no caller finds it closed while the process lives.
         let server = listener.map(|listener| driver::HttpServer::start(listener, &self.requests, &*machine, &world));
-        // The first one takes the requests.
+        // Only the first driver, which runs the instance, gets the HTTP requests.
         let mut http = self.requests;
         // A script logs its own failures.
         let logs_failures = self.routes.is_some();
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
             let machine = Box::new(LoggingMachine::new(machine, logs_failures, self.counts_passed_over));
-            let (http, gives_up) = (std::mem::take(&mut http), self.gives_up);
+            let (http, gives_up) = (std::mem::take(&mut http), self.exits_if_refused);
             let (world, ending) = (world.clone(), ending.clone());
             async move {
                 let refused = driver::run_woken(machine, buses, http, world, ending, &wake, gives_up).await?;
@@ -319,7 +319,7 @@ impl ServiceRunner {
                 }
                 return ended.map(drop);
             }
-            () = asked => {}
+            () = signal => {}
         }
         tracing::info!(service = %self.service, "the service is shutting down");
         shutdown.send_replace(true);
@@ -331,7 +331,7 @@ impl ServiceRunner {
     }
 }
 
-async fn open(listen: Listen) -> Result<TcpListener, RunError> {
+async fn open_listener(listen: Listen) -> Result<TcpListener, RunError> {
     let to_error = |address: String| move |error| RunError::Listen { address, error };
     match listen {
         Listen::At(address) => TcpListener::bind(&address).await.map_err(to_error(address)),
@@ -343,7 +343,7 @@ async fn open(listen: Listen) -> Result<TcpListener, RunError> {
     }
 }
 
-/// Listens from now on. The future completes when the process is asked to end.
+/// Starts to listen for signals. The future completes when the process is asked to end.
 #[cfg(unix)]
 fn signals() -> io::Result<impl Future<Output = ()> + Send> {
     use tokio::signal::unix::{SignalKind, signal};
@@ -357,7 +357,7 @@ fn signals() -> io::Result<impl Future<Output = ()> + Send> {
     })
 }
 
-/// Listens from now on. The future completes when the process is asked to end.
+/// Starts to listen for Ctrl-C. The future completes when the process is asked to end.
 #[cfg(windows)]
 fn signals() -> io::Result<impl Future<Output = ()> + Send> {
     let mut interrupted = tokio::signal::windows::ctrl_c()?;

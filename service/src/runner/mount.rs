@@ -1,6 +1,6 @@
-//! A service's routes within a router of the program's own.
+//! Mounts a service's routes in the program's own axum router.
 //!
-//! Each is a route of axum, and runs only when axum has matched it. So middleware that looks at the matched path is not misled.
+//! Each becomes an axum route, and runs only when axum has matched it. So middleware that reads the matched path is not misled.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -49,7 +49,7 @@ impl ServiceRunner {
     /// ```
     ///
     /// # Panics
-    /// For a runner that [`of`](Self::of) has made, whose routes are not known before it runs.
+    /// If the runner was created by [`of`](Self::of), since its routes are not known before it runs.
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         let routes = self.routes.as_ref().expect("only the routes of `ServiceRunner::new` can be mounted");
         let mut router = Router::new().without_v07_checks();

@@ -13,8 +13,8 @@
 
 use dacapo_core::{InstanceName, ServiceName, digest::digest_of};
 
-/// The default limit of instances per service.
-const NUMBERS: u32 = 256;
+/// The highest number that is tried. It is the default limit of instances per service.
+const NUMBER_MAX: u32 = 256;
 
 /// The longest host name that leaves room for a hyphen and a number.
 const HOST_BYTES_MAX: usize = InstanceName::BYTES_MAX - 11;
@@ -22,7 +22,7 @@ const HOST_BYTES_MAX: usize = InstanceName::BYTES_MAX - 11;
 /// How much of a longer host name is kept, before a hyphen and a hash of all of it.
 const HOST_BYTES_KEPT: usize = HOST_BYTES_MAX - 17;
 
-/// A name that is reserved until this is dropped.
+/// An instance name that is reserved until this is dropped.
 pub struct Claimed {
     /// The name.
     pub name: InstanceName,
@@ -32,15 +32,15 @@ pub struct Claimed {
 impl Claimed {
     /// Reserves the first name that is free.
     pub fn of(service: &ServiceName) -> Self {
-        let host = shortened(&host());
-        let free = (1..=NUMBERS).find_map(|number| Some((number, held::Number::take(service, number)?)));
+        let host = shorten(&host());
+        let free = (1..=NUMBER_MAX).find_map(|number| Some((number, held::Number::take(service, number)?)));
         let (number, held) = free.map_or_else(|| (std::process::id(), None), |(number, held)| (number, Some(held)));
         Self { name: InstanceName::of(format!("{host}-{number}")), _held: held }
     }
 }
 
 /// Shortens a long host name. Two names with the same beginning stay different.
-fn shortened(host: &str) -> String {
+fn shorten(host: &str) -> String {
     let host: String = host.trim().chars().filter(|character| !character.is_control()).collect();
     if host.len() <= HOST_BYTES_MAX {
         return if host.is_empty() { "instance".to_owned() } else { host };
@@ -118,9 +118,9 @@ mod tests {
 
     #[test]
     fn long_host_names_are_shortened_and_stay_different() {
-        let long = |end: &str| shortened(&format!("{}{end}", "ä".repeat(40)));
+        let long = |end: &str| shorten(&format!("{}{end}", "ä".repeat(40)));
         assert_ne!(long("a"), long("b"));
         InstanceName::new(format!("{}-{}", long("a"), u32::MAX)).expect("fits");
-        assert_eq!(shortened("alpha\n"), "alpha");
+        assert_eq!(shorten("alpha\n"), "alpha");
     }
 }

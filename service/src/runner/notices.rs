@@ -1,7 +1,7 @@
-//! Brings what the bus has decided about a service into the service's own log: a parked key, a type without an instance.
+//! Logs, in the service's own process, what the bus has decided about it, such as a parked key or a type without an instance.
 //!
-//! They are events on the service's reserved key, which is read now and then. A stream would cost a frame for each
-//! commit of the bus.
+//! These *notices* are events on the service's reserved key, which is polled. A stream would cost a frame for each commit
+//! of the bus.
 
 use std::time::Duration;
 
@@ -12,28 +12,28 @@ use dacapo_core::{
     wire::{Events, Read, ReadWhat},
 };
 
-/// The number of these reads. A machine counts its own from 1.
+/// The request id of these reads. It is far above the ids of the machine, which counts from 1.
 pub(super) const REQUEST: u64 = 1 << 52;
 
 const READ_EVERY: Duration = Duration::from_secs(2);
 
-/// Time for the commit that may park a key.
+/// How long to wait after a handler has failed, so that the commit that may park its key comes first.
 const READ_AFTER_FAILURE: Duration = Duration::from_millis(250);
 
-/// The first read of a session asks for the head alone.
+/// The first read of a session starts after this version, so it returns only the key's head.
 const BEYOND_THE_HEAD: Version = Version(1 << 52);
 
-/// The second begins so far before it, for what has happened since the `hello`.
+/// The second read starts this many versions before the head, to find what has happened since the `hello`.
 const VERSIONS_BACK: u64 = 16;
 
-/// Of one session.
+/// Polls and logs the notices during one session.
 #[derive(Debug, Clone)]
 pub(super) struct Notices {
     key: Key,
     /// The end of the log at the `welcome`. The event there may be the change that the `hello` has made.
     from: Position,
     after: Version,
-    /// None while a read is open.
+    /// When the next read is due. `None` while a read is in flight.
     pub(super) due: Option<Timestamp>,
 }
 
@@ -58,10 +58,10 @@ impl Notices {
 
     pub(super) fn log(&mut self, page: &Events, now: Timestamp) {
         let from = self.from;
-        let news = page.events.iter().filter(|event| {
+        let new_events = page.events.iter().filter(|event| {
             event.position > from || (event.position == from && event.event_type.as_str() == "$TypesChanged")
         });
-        for notice in news.filter_map(|event| Notice::of(event)) {
+        for notice in new_events.filter_map(|event| Notice::of(event)) {
             if notice.needs_action {
                 tracing::error!("{}", notice.sentence);
             } else {

@@ -1,5 +1,5 @@
-//! Warns when a service with calls is given an event from before it first registered. To the bus, a renamed service is a new
-//! one, so it would make all calls of its former name again.
+//! Warns when a service that makes calls gets an event from before it first registered. To the bus, a renamed service is a new
+//! one, so it would repeat all calls that it made under its previous name.
 
 use std::time::Duration;
 
@@ -9,28 +9,28 @@ use dacapo_core::{
     wire::{FromBus, Read, ReadWhat},
 };
 
-/// The number of the read of the registration.
+/// The request id for reading the service's registration.
 const REQUEST: u64 = super::notices::REQUEST + 1;
 
-/// Warns once in the life of an instance.
+/// Warns only once for each instance.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OldEvents {
     has_warned: bool,
     must_read: bool,
-    registration: Option<Heading>,
-    /// The earliest event that this session was given. It may come before the registration is read.
-    earliest: Option<Heading>,
+    registration: Option<EventSummary>,
+    /// The earliest event that was delivered in this session. It may arrive before the registration is read.
+    earliest: Option<EventSummary>,
 }
 
-/// An event without its data, which may have to be forgotten.
+/// An event without its data, since the data may have to be forgotten.
 #[derive(Debug, Clone)]
-struct Heading {
+struct EventSummary {
     event_type: EventType,
     position: Position,
     time: WallTime,
 }
 
-impl Heading {
+impl EventSummary {
     fn of(event: &Event) -> Self {
         Self { event_type: event.event_type.clone(), position: event.position, time: event.time }
     }
@@ -44,19 +44,19 @@ impl OldEvents {
         })
     }
 
-    /// Looks at a frame, and returns whether it answers the read of the registration.
+    /// Handles a frame, and returns whether it answers the read of the registration.
     pub(super) fn receive(&mut self, service: &ServiceName, frame: &FromBus) -> bool {
         match frame {
-            // The log may be another one.
+            // A new session may be with another log, so everything is read again.
             FromBus::Welcome(_) if !self.has_warned => *self = Self { must_read: true, ..Self::default() },
             FromBus::Deliver(deliver)
                 if self.earliest.as_ref().is_none_or(|it| deliver.event.position < it.position) =>
             {
-                self.earliest = Some(Heading::of(&deliver.event));
+                self.earliest = Some(EventSummary::of(&deliver.event));
                 self.warn_if_old(service);
             }
             FromBus::Events(page) if page.request == REQUEST => {
-                self.registration = page.events.first().map(|event| Heading::of(event));
+                self.registration = page.events.first().map(|event| EventSummary::of(event));
                 self.warn_if_old(service);
                 return true;
             }

@@ -1,7 +1,7 @@
-//! Tells how many events a service has passed over because it starts "now". Without that, they would be lost in silence.
+//! Warns how many events a service has skipped because it starts "now". Without that, they would be lost silently.
 //!
-//! Only the session that has registered the service counts them, so a restart says nothing. The log ends with the
-//! registration when that session is welcomed.
+//! Only the session that has registered the service counts them, so a restart logs nothing. That session is recognised by its
+//! `welcome`, at which the registration is the last event of the log.
 
 use dacapo_core::{
     EventType, Position, ServiceName, Version,
@@ -9,14 +9,14 @@ use dacapo_core::{
     wire::{Credit, Events, FromBus, Hello, Read, ReadWhat, Rebuild, ToBus},
 };
 
-/// The numbers of the read of the registration, and of the stream of earlier events.
+/// The request ids for reading the registration, and for the stream of earlier events.
 const READ: u64 = super::notices::REQUEST + 3;
 const STREAM: u64 = super::notices::REQUEST + 4;
 
-/// Counting reads the events, so it stops at so many.
+/// Counting reads the events, so it stops at this many.
 const COUNTED_MAX: usize = 10_000;
 
-/// The count of one session.
+/// Counts the skipped events during one session.
 #[derive(Debug, Clone)]
 pub(super) struct PassedOver {
     service: ServiceName,
@@ -36,7 +36,7 @@ impl PassedOver {
         self.to_send.take()
     }
 
-    /// Looks at a frame, and returns whether it answers one of its own.
+    /// Handles a frame, and returns whether it answers one of this module's requests.
     pub(super) fn receive(&mut self, frame: &FromBus) -> bool {
         match frame {
             // A stream without types would have all events.
@@ -68,12 +68,12 @@ impl PassedOver {
     fn count_page(&mut self, page: &Events) {
         self.count += page.events.iter().filter(|event| event.position < self.welcomed_at).count();
         let has_more = page.more && page.position < self.welcomed_at;
-        let goes_on = has_more && self.count < COUNTED_MAX;
+        let continues = has_more && self.count < COUNTED_MAX;
         if page.more {
             // A credit of 0 ends the stream.
-            self.to_send = Some(Credit { request: Some(STREAM), credit: goes_on.into() }.into());
+            self.to_send = Some(Credit { request: Some(STREAM), credit: continues.into() }.into());
         }
-        if !goes_on && self.count > 0 {
+        if !continues && self.count > 0 {
             let Self { service, count, .. } = self;
             let at_least = if has_more { "at least " } else { "" };
             tracing::warn!(

@@ -15,12 +15,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, de::Deserializ
 use super::{Events, Seal, Subscriptions, naming};
 use crate::known_types::KnownTypes;
 
-/// What a service makes of the events of one key. A key without events has the default value.
+/// The state that a service computes from the events of one key. A key without events has the default value.
 ///
 /// Derive `Debug`, `Clone`, `Default`, `Hash`, `Serialize` and `Deserialize`. The simulator compares the hashes of instances,
 /// so use `BTreeMap` and whole numbers.
 pub trait Entity: Clone + Default + Debug + Hash + Serialize + DeserializeOwned + Send + Sync + 'static {
-    /// The events that it folds. Its service takes all of them.
+    /// The events that it folds. Its service subscribes to all of them.
     type Event: Events;
 
     /// Folds one event. An entity changes nowhere else.
@@ -33,7 +33,7 @@ pub trait Entities: Clone + Default + Debug + Hash + Send + Sync + 'static {
     fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity));
 }
 
-/// Says that one of these [`Entities`] folds the events `V`. The compiler finds its place `AT`. It is sealed.
+/// Says that one of these [`Entities`] folds the events `V`. The compiler infers that entity's index `AT`. It is sealed.
 #[diagnostic::on_unimplemented(message = "none of the entities `{Self}` folds `{V}`; add one that does")]
 pub trait Folds<V, const AT: usize> {
     /// That entity.
@@ -63,8 +63,8 @@ pub(crate) fn short_name<T>() -> &'static str {
     if path.contains('<') { path } else { path.rsplit(':').next().unwrap_or(path) }
 }
 
-/// A story finds the line of a fold by the name of its entity.
-fn note_fold(entity: &'static str) {
+/// Records which entity the running fold belongs to, so that a story can find the fold's source line.
+fn record_fold(entity: &'static str) {
     invocation::note(|open| {
         if open.kind == Kind::Fold {
             open.rust_type = entity;
@@ -91,7 +91,7 @@ impl<E: Entity> AnyEntity for E {
 
     fn fold(&mut self, stored: &Event) -> Result<bool, String> {
         let Some((_, event)) = E::Event::read(stored)? else { return Ok(false) };
-        note_fold(std::any::type_name::<E>());
+        record_fold(std::any::type_name::<E>());
         self.apply(event);
         Ok(true)
     }
@@ -165,7 +165,7 @@ pub struct Folded<E> {
     used: u16,
 }
 
-/// The digests of states are in the fingerprints of saved plans, where the bits of up to eight entities are one byte.
+/// Hashes `used` as one byte if it fits. Digests of states enter the fingerprints of saved plans, which depend on that.
 impl<E: Hash> Hash for Folded<E> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.entities.hash(state);
@@ -183,23 +183,23 @@ impl<E: Entities> Folded<E> {
     }
 
     pub(super) fn fold(&mut self, stored: &Event, known: &KnownTypes) {
-        self.entities.each(&mut |place, entity| {
+        self.entities.each(&mut |index, entity| {
             let is_own = known.owns(entity.prefix(), stored.key.as_str());
             if is_own && entity.fold(stored).expect("`form` has read the event") {
-                self.used |= 1 << place;
+                self.used |= 1 << index;
             }
         });
     }
 
-    /// Folds an event into the entity at a place. The error says why it cannot be read.
-    pub(crate) fn try_fold(&mut self, place: usize, stored: &Event) -> Result<(), String> {
+    /// Folds an event into the entity at this index. The error says why the event cannot be read.
+    pub(crate) fn try_fold(&mut self, index: usize, stored: &Event) -> Result<(), String> {
         let mut is_folded = Ok(false);
-        self.entities.each(&mut |own, entity| {
-            if own == place {
+        self.entities.each(&mut |own_index, entity| {
+            if own_index == index {
                 is_folded = entity.fold(stored);
             }
         });
-        self.used |= u16::from(is_folded?) << place;
+        self.used |= u16::from(is_folded?) << index;
         Ok(())
     }
 }
@@ -207,8 +207,8 @@ impl<E: Entities> Folded<E> {
 impl<E: Entities> Serialize for Folded<E> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut saved = Vec::new();
-        self.entities.clone().each(&mut |place, entity| {
-            if self.used & (1 << place) != 0 {
+        self.entities.clone().each(&mut |index, entity| {
+            if self.used & (1 << index) != 0 {
                 saved.push(entity.save().map(|data| (entity.name(), data)));
             }
         });
@@ -221,9 +221,9 @@ impl<'de, E: Entities> Deserialize<'de> for Folded<E> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let saved = BTreeMap::<String, Data>::deserialize(deserializer)?;
         let (mut folded, mut errors) = (Self::default(), Vec::new());
-        folded.entities.each(&mut |place, entity| {
+        folded.entities.each(&mut |index, entity| {
             if let Some(data) = saved.get(entity.name()) {
-                folded.used |= 1 << place;
+                folded.used |= 1 << index;
                 errors.extend(entity.load(data).err());
             }
         });

@@ -6,7 +6,7 @@ use dacapo_core::{Data, Event, EventId, EventType, NewEvent, personal::FORGOTTEN
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Id, Variant, flaw::Flaw, forgotten, probe};
-use crate::form::in_words;
+use crate::form::describe_error;
 
 /// An enum of what happens on one kind of key.
 ///
@@ -21,12 +21,12 @@ use crate::form::in_words;
 ///
 /// A step that emits an event which its service could not read back fails, and names the field.
 ///
-/// Give it [`PREFIX`](Self::PREFIX), and perhaps [`upgrade`](Self::upgrade). The other methods are there to be called.
+/// Define [`PREFIX`](Self::PREFIX), and perhaps [`upgrade`](Self::upgrade). Call the other methods, but do not override them.
 pub trait Events: Serialize + DeserializeOwned + 'static {
-    /// How the keys begin, such as `order-`. The rest of a key is its [`Id`]. Events on other keys are passed over.
+    /// How the keys begin, such as `order-`. The rest of a key is its [`Id`]. Events on other keys are skipped.
     const PREFIX: &'static str;
 
-    /// Reads an event that an older release has written. It is called if the data does not fit today's variant.
+    /// Reads an event that an older release has written. It is called if the data does not fit the current variant.
     /// If it returns `None`, the event is unreadable, and stops its key.
     ///
     /// ```
@@ -70,7 +70,7 @@ pub trait Events: Serialize + DeserializeOwned + 'static {
     }
 }
 
-/// An event whose data does not fit today's variant; see [`Events::upgrade`].
+/// An event whose data does not fit the current variant; see [`Events::upgrade`].
 #[derive(Debug)]
 pub struct OldForm<'a, V> {
     content: Content<'a>,
@@ -88,7 +88,7 @@ impl<V: Events> OldForm<'_, V> {
     }
 }
 
-/// What an enum reads of an event.
+/// The parts of a stored event that are needed to decode it into an enum.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Content<'a> {
     pub(super) event_type: &'a EventType,
@@ -102,7 +102,7 @@ impl<'a> Content<'a> {
         Self { event_type: &stored.event_type, data: &stored.data, forgotten: stored.attributes.get(FORGOTTEN) }
     }
 
-    /// The name of its variant as JSON, and the whole variant as serde writes it.
+    /// Returns the variant's name as JSON, and the whole variant as serde writes it: `{"Name":data}`.
     fn tagged(self) -> (Data, String) {
         let name = Data::of(self.event_type);
         let tagged = ["{", name.as_str(), ":", self.data.as_str(), "}"].concat();
@@ -121,18 +121,18 @@ pub(crate) fn encode<V: Events>(event: &V) -> (EventType, Data) {
 pub(crate) fn try_encode<V: Events>(event: &V) -> Result<(EventType, Data), String> {
     let mut written = Vec::new();
     let result = serde_json::to_writer(&mut written, event);
-    split(&written, result, probe::names::<V>(), std::any::type_name::<V>())
+    split_tagged(&written, result, probe::names::<V>(), std::any::type_name::<V>())
 }
 
-/// The type and the data of what serde has written for a variant of an enum with these names.
-fn split(
+/// Splits the JSON that serde has written for a variant into the event's type and data. `names` are those that the enum reads.
+fn split_tagged(
     written: &[u8],
     result: serde_json::Result<()>,
     names: &[&str],
     enum_name: &str,
 ) -> Result<(EventType, Data), String> {
     let tagged = String::from_utf8_lossy(written);
-    result.map_err(|error| why_no_json(&tagged, &error))?;
+    result.map_err(|error| explain_json_error(&tagged, &error))?;
     let parts = if tagged.starts_with('"') {
         serde_json::from_str(&tagged).ok().map(|event_type| (event_type, Data::null()))
     } else {
@@ -142,27 +142,27 @@ fn split(
     known.ok_or_else(|| format!("{enum_name} writes a variant that it cannot read; give it one name for both"))
 }
 
-/// The text that was written before the error ends in the field that has caused it.
-fn why_no_json(written: &str, error: &serde_json::Error) -> String {
+/// Explains a serialisation error. The text that was written before the error ends in the field that has caused it.
+fn explain_json_error(written: &str, error: &serde_json::Error) -> String {
     let field = written.rsplit_once("\":").and_then(|(before, _)| before.rsplit('"').next()).unwrap_or_default();
     format!("the payload cannot be JSON: in `{field}`, {error}; give that field another type")
 }
 
-/// Checks an event against an enum. It returns today's data if that differs from the stored data.
+/// Checks that the enum can read an event. If the event had to be upgraded, returns its data in the current form.
 pub(super) fn check_form<V: Events>(content: Content<'_>) -> Result<Option<Data>, String> {
     let Reading::Upgraded(event) = read::<V>(content)? else { return Ok(None) };
     let (event_type, data) = encode(&event);
-    // A form cannot change the type. Such an event stays as it is, and is upgraded whenever it is read.
+    // A form cannot change the type. An event that is upgraded to another variant stays as it is, and is upgraded at each read.
     Ok((event_type == *content.event_type).then_some(data))
 }
 
 enum Reading<V> {
-    /// The stored data stands for it.
+    /// The stored data needs no rewriting.
     AsStored(V),
     Upgraded(V),
 }
 
-/// `upgrade` may have its own way to read placeholders, so it sees them before they are changed.
+/// Decodes an event, or else upgrades it. `upgrade` may read placeholders in its own way, so it sees them before they are changed.
 fn read<V: Events>(content: Content<'_>) -> Result<Reading<V>, String> {
     let why = match decode(content) {
         Ok(event) => return Ok(Reading::AsStored(event)),
@@ -188,5 +188,5 @@ fn decode<V: Events>(content: Content<'_>) -> Result<V, String> {
         return Ok(event);
     }
     // `Data` also reads what other languages write, such as `100.0` for a whole number.
-    Data::from_text(tagged).and_then(|tagged| tagged.to()).map_err(|error| in_words(&error))
+    Data::from_text(tagged).and_then(|tagged| tagged.to()).map_err(|error| describe_error(&error))
 }

@@ -1,4 +1,4 @@
-//! Where in its data an event cannot be read.
+//! A deserialisation error, together with the path in the event's data at which it occurred.
 
 use std::fmt;
 
@@ -6,29 +6,29 @@ use dacapo_core::{Data, EventType};
 use serde::de::DeserializeOwned;
 use serde_path_to_error::{Error, Segment};
 
-use crate::form::in_words;
+use crate::form::describe_error;
 
-/// An error of serde with its place. In a struct with `flatten`, and in an enum with `tag` or `untagged`, serde reads from a
-/// buffer. The place is then only that struct or enum.
+/// An error of serde with its path. In a struct with `flatten`, and in an enum with `tag` or `untagged`, serde reads from a
+/// buffer. The path then leads only to that struct or enum.
 #[derive(Debug)]
 pub(crate) struct Flaw {
-    /// The names of members and the numbers of items that lead there.
+    /// The member names and list indices that lead to the error.
     pub(super) path: Vec<String>,
     error: serde_json::Error,
 }
 
 impl Flaw {
     pub(super) fn read<T: DeserializeOwned>(json: &str) -> Result<T, Self> {
-        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json)).map_err(Self::of)
+        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json)).map_err(Self::from_error)
     }
 
     pub(super) fn read_variant<V: DeserializeOwned>(event_type: &EventType, data: &str) -> Result<V, Self> {
-        Self::read(&["{", Data::of(event_type).as_str(), ":", data, "}"].concat()).map_err(Self::within_variant)
+        Self::read(&["{", Data::of(event_type).as_str(), ":", data, "}"].concat()).map_err(Self::without_tag)
     }
 
     pub(super) fn missing_field(&self) -> Option<String> {
-        let words = self.error.to_string();
-        Some(words.strip_prefix("missing field `")?.rsplit_once('`')?.0.to_owned())
+        let message = self.error.to_string();
+        Some(message.strip_prefix("missing field `")?.rsplit_once('`')?.0.to_owned())
     }
 
     pub(super) fn lacks_items(&self) -> bool {
@@ -39,7 +39,7 @@ impl Flaw {
         self.error.to_string().starts_with("unknown field")
     }
 
-    fn of(error: Error<serde_json::Error>) -> Self {
+    fn from_error(error: Error<serde_json::Error>) -> Self {
         let name = |segment: &Segment| match segment {
             Segment::Seq { index } => Some(index.to_string()),
             Segment::Map { key: name } | Segment::Enum { variant: name } => Some(name.clone()),
@@ -48,7 +48,7 @@ impl Flaw {
         Self { path: error.path().iter().map_while(name).collect(), error: error.into_inner() }
     }
 
-    fn within_variant(self) -> Self {
+    fn without_tag(self) -> Self {
         Self { path: self.path.into_iter().skip(1).collect(), ..self }
     }
 }
@@ -58,6 +58,6 @@ impl fmt::Display for Flaw {
         if !self.path.is_empty() {
             write!(f, "in `{}`, ", self.path.join("."))?;
         }
-        f.write_str(&in_words(&self.error))
+        f.write_str(&describe_error(&self.error))
     }
 }

@@ -1,4 +1,4 @@
-//! Reading data in which personal values were replaced by placeholders that their types cannot hold.
+//! Reads data in which forgotten personal values were replaced by placeholders that their Rust types cannot hold.
 //!
 //! Only forgotten values change, and as little as possible. Each is tried in this order:
 //!
@@ -6,7 +6,7 @@
 //! 2. As `null`, which an `Option` reads.
 //! 3. If it was an object or a list, field by field. Each field that serde demands gets the first placeholder that it reads.
 //!
-//! Serde does not tell the type of a field, so its errors lead the search.
+//! Serde does not reveal the type of a field, so its errors guide the search. Each candidate for the data is a `Draft`.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -17,7 +17,7 @@ use dacapo_core::{Data, personal::STAND_IN};
 
 use super::flaw::Flaw;
 
-/// Ends a search that errors cannot lead. A plain struct needs about three attempts for each field.
+/// Ends a search that the errors cannot guide. A plain struct needs about three attempts for each field.
 const ATTEMPTS_MAX: usize = 1_000;
 
 /// Reads data whose forgotten fields are listed with commas between them.
@@ -32,17 +32,17 @@ fn try_drafts(data: &Data, fields: &str, attempt: &mut dyn FnMut(&str) -> Result
     Draft::of(data, &fields.split(',').collect::<Vec<_>>()).search(attempt);
 }
 
-/// The data as it reads once these fields are forgotten.
+/// Returns the data as it will be once these fields are forgotten.
 pub(super) fn with_placeholders(data: &Data, fields: &[&str]) -> Data {
     Data::from_text(Draft::of(data, fields).to_string()).expect("a draft is JSON")
 }
 
-/// Whether the type of a field reads no placeholder at all. It needs no event, and says no where it cannot tell.
-pub(super) fn is_hopeless(field: &str, attempt: impl Fn(&str) -> Result<(), Flaw>) -> bool {
+/// Whether the type of a field accepts no placeholder at all. It needs no event, and returns false if it cannot tell.
+pub(super) fn accepts_no_placeholder(field: &str, attempt: impl Fn(&str) -> Result<(), Flaw>) -> bool {
     let path: Vec<String> = field.split('.').map(str::to_owned).collect();
     let wrap = |inner, name: &String| Draft::Outer(vec![(name.clone(), inner)]);
-    let alone = path.iter().rev().fold(Draft::blank(OF_ANY_TYPE), wrap);
-    // Serde misses the other fields only after it has read this one.
+    let alone = path.iter().rev().fold(Draft::blank(ALL_GUESSES), wrap);
+    // Serde reports the other fields as missing only after it has read this one, so any other error means success.
     let read = alone.search(|json| match attempt(json) {
         Err(flaw) if flaw.path.starts_with(&path) && !flaw.is_unknown_field() => Err(flaw),
         _ => Ok(()),
@@ -50,6 +50,7 @@ pub(super) fn is_hopeless(field: &str, attempt: impl Fn(&str) -> Result<(), Flaw
     read.is_none()
 }
 
+/// What to try for a forgotten value. `Fields` and `Items` are an object and a list that grow as serde demands.
 #[derive(Debug, Clone, Copy)]
 enum Guess {
     Text,
@@ -59,22 +60,22 @@ enum Guess {
 }
 
 const NULL: Guess = Guess::Json("null");
-const OF_ANY_TYPE: &[Guess] = &[Guess::Text, Guess::Json("0"), Guess::Json("false"), NULL, Guess::Fields, Guess::Items];
+const ALL_GUESSES: &[Guess] = &[Guess::Text, Guess::Json("0"), Guess::Json("false"), NULL, Guess::Fields, Guess::Items];
 
 type Members = Vec<(String, Draft)>;
 
-/// Data that may be readable.
+/// A candidate for the data, which the type may be able to read.
 #[derive(Debug, Clone)]
 enum Draft {
     Intact(Data),
     /// An object with a forgotten value in it.
     Outer(Members),
-    /// A forgotten value: the guesses that are left, the present one first, and the members of that one.
+    /// A forgotten value: the guesses that are left, the current one first, and the members of the current one.
     Blank(&'static [Guess], Members),
 }
 
 impl Draft {
-    /// As in the bus, a path ends where it meets no object, and a member's own name may have a dot.
+    /// Builds the first draft for these forgotten paths. As in the bus, a path ends at a non-object, and a name may contain a dot.
     fn of(value: &Data, paths: &[&str]) -> Self {
         if paths.is_empty() {
             return Self::Intact(value.clone());
@@ -110,30 +111,30 @@ impl Draft {
 
     /// Tries the drafts with the fewest changes first.
     fn search<T>(self, mut attempt: impl FnMut(&str) -> Result<T, Flaw>) -> Option<T> {
-        let (mut open, mut seen) = (VecDeque::from([self]), BTreeSet::new());
+        let (mut queue, mut seen) = (VecDeque::from([self]), BTreeSet::new());
         for _ in 0..ATTEMPTS_MAX {
-            let draft = open.pop_front()?;
+            let draft = queue.pop_front()?;
             let flaw = match attempt(&draft.to_string()) {
                 Ok(value) => return Some(value),
                 Err(flaw) => flaw,
             };
             for fixed in draft.fixes(&flaw, &flaw.path) {
-                if seen.insert(fixed.progress()) {
-                    open.push_back(fixed);
+                if seen.insert(fixed.signature()) {
+                    queue.push_back(fixed);
                 }
             }
         }
         None
     }
 
-    /// Tells drafts of the same data apart. Two of them may be the same JSON, and have other guesses left.
-    fn progress(&self) -> String {
+    /// Identifies a draft among those of the same data. Its JSON would not do: two drafts may differ only in the guesses left.
+    fn signature(&self) -> String {
         let (left, members) = match self {
             Self::Intact(_) => return String::new(),
             Self::Outer(members) => (0, members),
             Self::Blank(guesses, members) => (guesses.len(), members),
         };
-        let members: Vec<String> = members.iter().map(|(name, member)| name.clone() + &member.progress()).collect();
+        let members: Vec<String> = members.iter().map(|(name, member)| name.clone() + &member.signature()).collect();
         format!("({left} {})", members.join(" "))
     }
 
@@ -154,7 +155,7 @@ impl Draft {
         };
         if let Some(name) = lacking {
             let mut members = members.clone();
-            members.push((name, Self::blank(OF_ANY_TYPE)));
+            members.push((name, Self::blank(ALL_GUESSES)));
             return vec![Self::Blank(guesses, members)];
         }
         let fixed = fix_members(members, flaw, path).into_iter().map(|members| Self::Blank(guesses, members));
@@ -163,10 +164,10 @@ impl Draft {
     }
 }
 
-/// Where the path ends, any member may have the flaw.
+/// Returns the lists of members with one change that may remove the flaw. If the path is empty, any member may have the flaw.
 fn fix_members(members: &Members, flaw: &Flaw, path: &[String]) -> Vec<Members> {
     let mut all = Vec::new();
-    for (place, (name, member)) in members.iter().enumerate() {
+    for (index, (name, member)) in members.iter().enumerate() {
         let rest = match path {
             [first, rest @ ..] if first == name => rest,
             [] => path,
@@ -174,7 +175,7 @@ fn fix_members(members: &Members, flaw: &Flaw, path: &[String]) -> Vec<Members> 
         };
         for fixed in member.fixes(flaw, rest) {
             let mut members = members.clone();
-            members[place].1 = fixed;
+            members[index].1 = fixed;
             all.push(members);
         }
     }

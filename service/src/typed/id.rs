@@ -1,4 +1,4 @@
-//! Keys that know their events.
+//! `Id<V>`: a key that is typed by the enum of its events.
 
 use std::{
     cmp::Ordering,
@@ -24,7 +24,7 @@ pub struct Id<V> {
     events: PhantomData<fn(V)>,
 }
 
-/// A text that cannot be an [`Id`]. In a route, `?` makes a 400 of it.
+/// A text that cannot be an [`Id`]. In a route, `?` turns it into a 400.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid id: {0}")]
 pub struct InvalidId(pub(super) String);
@@ -98,7 +98,7 @@ impl<'de, V: Events> Deserialize<'de> for Id<V> {
     }
 }
 
-// Derived, the following would demand the same traits of `V`.
+// These traits are written by hand, since deriving them would demand the same traits of `V`.
 
 impl<V> fmt::Debug for Id<V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

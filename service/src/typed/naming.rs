@@ -1,11 +1,11 @@
-//! Which of the names that an enum reads belong to a variant, and which of them it writes.
+//! Finds out which of the names that an enum reads belong to a given variant, and which of them the enum writes.
 //!
-//! Serde may have renamed a variant, and tells that only of a value. So these decide, in this order:
+//! Serde may have renamed a variant, and reveals that only for a value of it. So a variant is identified, in this order:
 //!
-//! 1. A sample of the variant.
-//! 2. The identifier that serde gives a variant with named fields, or with several.
-//! 3. It is the only variant that is left.
-//! 4. One name is its identifier, or ends in that, whatever its case and punctuation.
+//! 1. By a sample value of the variant.
+//! 2. By the Rust identifier, which serde reveals for a variant with named fields, or with several.
+//! 3. As the only variant that is left.
+//! 4. By a name that equals its identifier, or ends in it, whatever the case and punctuation.
 
 use dacapo_core::EventType;
 
@@ -13,24 +13,24 @@ use super::{Events, events::try_encode, probe};
 
 /// The type of the variant that has this identifier in Rust, and that `matches` accepts.
 pub(super) fn type_of<V: Events>(identifier: &str, matches: fn(V) -> bool) -> Option<&'static str> {
-    let mut left = Vec::new();
+    let mut candidates = Vec::new();
     for names in probe::variants::<V>() {
         match probe::sample::<V>(names[0]).map(matches) {
-            Some(true) => return written::<V>(&names, identifier),
+            Some(true) => return written_name::<V>(&names, identifier),
             Some(false) => {}
-            None => left.push(names),
+            None => candidates.push(names),
         }
     }
     let identifier_of = |names: &[&'static str]| probe::identifier::<V>(names[0]);
-    if let Some(names) = left.iter().find(|names| identifier_of(names).as_deref() == Some(identifier)) {
-        return written::<V>(names, identifier);
+    if let Some(names) = candidates.iter().find(|names| identifier_of(names).as_deref() == Some(identifier)) {
+        return written_name::<V>(names, identifier);
     }
-    if left.len() > 1 {
-        left.retain(|names| identifier_of(names).is_none());
+    if candidates.len() > 1 {
+        candidates.retain(|names| identifier_of(names).is_none());
     }
-    match &left[..] {
-        [only] => written::<V>(only, identifier),
-        _ => nearest(&left.concat(), identifier),
+    match &candidates[..] {
+        [only] => written_name::<V>(only, identifier),
+        _ => closest_name(&candidates.concat(), identifier),
     }
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn variants<V: Events>() -> Vec<(EventType, Vec<EventType>)> {
     let mut variants = Vec::new();
     for names in probe::variants::<V>() {
         let identifier = probe::identifier::<V>(names[0]).unwrap_or_default();
-        let event_type = written::<V>(&names, &identifier).unwrap_or(names[0]);
+        let event_type = written_name::<V>(&names, &identifier).unwrap_or(names[0]);
         variants.push((EventType::of(event_type), names.into_iter().map(EventType::of).collect()));
     }
     variants
@@ -54,25 +54,25 @@ pub(super) fn aliases<V: Events>() -> Vec<EventType> {
     aliases
 }
 
-/// Among the names of one variant, the one that is no alias.
-fn written<V: Events>(names: &[&'static str], identifier: &str) -> Option<&'static str> {
+/// Among the names of one variant, returns the one that serde writes, which is not an alias.
+fn written_name<V: Events>(names: &[&'static str], identifier: &str) -> Option<&'static str> {
     if let [only] = names {
         return Some(only);
     }
     match probe::sample::<V>(names[0]).and_then(|sample| try_encode(&sample).ok()) {
         Some((event_type, _)) => names.iter().copied().find(|name| *name == event_type.as_str()),
-        None => nearest(names, identifier),
+        None => closest_name(names, identifier),
     }
 }
 
 /// The one name that is most like an identifier, as `order_placed` or `orders.v1.OrderPlaced` are like `OrderPlaced`.
-fn nearest(names: &[&'static str], identifier: &str) -> Option<&'static str> {
+fn closest_name(names: &[&'static str], identifier: &str) -> Option<&'static str> {
     let letters = |name: &str| name.replace(|letter: char| !letter.is_alphanumeric(), "").to_lowercase();
-    let likenesses: [&dyn Fn(&str) -> bool; 3] =
+    let matchers: [&dyn Fn(&str) -> bool; 3] =
         [&|name| name == identifier, &|name| letters(name) == letters(identifier), &|name| {
             name.rsplit(['.', '/', ':']).next().is_some_and(|last| letters(last) == letters(identifier))
         }];
-    likenesses.into_iter().find_map(|is_like| {
+    matchers.into_iter().find_map(|is_like| {
         let mut alike = names.iter().copied().filter(|name| is_like(name));
         alike.next().filter(|_| alike.next().is_none())
     })

@@ -1,7 +1,7 @@
-//! Which enum the name of a type has come from.
+//! Traces the name of an event type back to the enum that it has come from.
 //!
-//! Workflows and invariants take the types of enums as plain texts, and their released signatures cannot change. So each
-//! variant hands out a text of its own, whose address identifies it. An equal text from elsewhere has no origin.
+//! Workflows and invariants take the types of enums as plain strings, and their released signatures cannot change. So each
+//! variant hands out a string of its own, whose address in memory identifies it. An equal string from elsewhere has no origin.
 
 use std::{
     any::TypeId,
@@ -12,10 +12,10 @@ use dacapo_core::EventType;
 
 use super::{Events, probe};
 
-/// It has one entry for each variant that the program names.
+/// Has one entry for each variant that the program names.
 static ORIGINS: Mutex<Vec<Origin>> = Mutex::new(Vec::new());
 
-/// The variant that a text has come from.
+/// The variant that a string has come from.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
     events: TypeId,
@@ -30,14 +30,14 @@ impl Origin {
         origins.iter().find(|origin| std::ptr::eq(origin.name, name)).copied()
     }
 
-    /// Its type and its aliases.
+    /// The variant's type and its aliases.
     pub(crate) fn types(self) -> Vec<EventType> {
         (self.types_of)(self.name)
     }
 }
 
-/// Returns the name as the text of this enum's variant.
-pub(super) fn marked<V: Events>(name: &str) -> &'static str {
+/// Returns this variant's own copy of the name, whose address `Origin::of` recognises.
+pub(super) fn intern<V: Events>(name: &str) -> &'static str {
     let (events, mut origins) = (TypeId::of::<V>(), ORIGINS.lock().unwrap_or_else(PoisonError::into_inner));
     if let Some(origin) = origins.iter().find(|origin| origin.events == events && origin.name == name) {
         return origin.name;
@@ -47,7 +47,7 @@ pub(super) fn marked<V: Events>(name: &str) -> &'static str {
     name
 }
 
-/// All names of the variant that has this one.
+/// Returns all names of the variant that has this name.
 pub(super) fn types_of<V: Events>(name: &'static str) -> Vec<EventType> {
     let names = probe::variants::<V>().into_iter().find(|names| names.contains(&name));
     names.into_iter().flatten().map(EventType::of).collect()

@@ -1,6 +1,6 @@
-//! Asks a derived `Deserialize` what it knows: the names of variants and fields, and a sample of a variant.
+//! Learns the names of variants and fields, and builds sample values, by running a derived `Deserialize` on a fake deserialiser.
 //!
-//! This takes the place of a derive macro. A type that checks its content has a sample only if it takes a usual text.
+//! This replaces a derive macro. A type that validates its content has a sample only if it accepts one of `TEXTS`.
 
 use std::{
     cell::{Cell, RefCell},
@@ -16,10 +16,10 @@ use serde::de::{
 
 type Names = &'static [&'static str];
 
-/// Ends the sample of a recursive type.
+/// Limits the depth of a sample, since its type may be recursive.
 const DEPTH_MAX: usize = 16;
 
-/// What a sample tries where a text is wanted.
+/// The strings that a sample tries, in this order, wherever a string is needed.
 const TEXTS: [&str; 11] = [
     "1",
     "00000000-0000-4000-8000-000000000000",
@@ -34,7 +34,7 @@ const TEXTS: [&str; 11] = [
     "a@example.com",
 ];
 
-/// The types that an enum reads.
+/// Returns all names of variants that an enum reads, including aliases.
 pub(super) fn names<V: DeserializeOwned>() -> Names {
     let notes = ProbeNotes::default();
     let _ = V::deserialize(Probe { notes: &notes, variant: None, path: &[], depth: 0 });
@@ -44,14 +44,14 @@ pub(super) fn names<V: DeserializeOwned>() -> Names {
     names
 }
 
-/// Any value of this variant.
+/// Returns some value of this variant, if one can be built.
 pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
     let notes = ProbeNotes::default();
     loop {
         if let Ok(sample) = V::deserialize(Probe { notes: &notes, variant: Some(variant), path: &[], depth: 0 }) {
             return Some(sample);
         }
-        // Serde stops at the first value that it refuses.
+        // Serde stops at the first value that it refuses, so the last string that it got is replaced by the next candidate.
         let last_text = notes.texts_given.take().checked_sub(1)?;
         let choice = &mut notes.text_choices.borrow_mut()[last_text];
         *choice = Some(*choice + 1).filter(|next| *next < TEXTS.len())?;
@@ -60,10 +60,10 @@ pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
 
 /// The names of each variant: its type and its aliases, in any order.
 pub(super) fn variants<V: DeserializeOwned>() -> Vec<Vec<&'static str>> {
-    let identity = |name| offer::<V>(name, &[], "").variant_identity.get();
+    let id_of = |name| probe_field::<V>(name, &[], "").variant_identity.get();
     let mut variants: Vec<(u64, Vec<&str>)> = Vec::new();
     for name in names::<V>() {
-        let own = identity(name);
+        let own = id_of(name);
         match variants.iter_mut().find(|(other, _)| *other == own) {
             Some((_, names)) => names.push(name),
             None => variants.push((own, vec![name])),
@@ -72,54 +72,56 @@ pub(super) fn variants<V: DeserializeOwned>() -> Vec<Vec<&'static str>> {
     variants.into_iter().map(|(_, names)| names).collect()
 }
 
-/// The name of a variant in Rust. Serde tells it, for its errors, of a variant with named fields or with several.
+/// The name of a variant in Rust. Serde reveals it, in its error texts, for a variant with named fields or with several.
 pub(super) fn identifier<V: DeserializeOwned>(variant: &'static str) -> Option<String> {
-    let expected = offer::<V>(variant, &[], "").expected.take()?;
+    let expected = probe_field::<V>(variant, &[], "").expected.take()?;
     let path = expected.strip_prefix("struct variant ").or(expected.strip_prefix("tuple variant "))?;
     path.rsplit(':').next().map(str::to_owned)
 }
 
-/// The fields of the value at a path into a variant's data, if only structs lead there and it is one too.
+/// Returns the field names of the struct at a path in a variant's data. `None` unless the path leads only through structs.
 pub(super) fn fields<V: DeserializeOwned>(variant: &'static str, outer: &[&str]) -> Option<Names> {
-    offer::<V>(variant, outer, "").fields.get()
+    probe_field::<V>(variant, outer, "").fields.get()
 }
 
 /// The other names under which serde reads the last field of a path into a variant's data.
 pub(super) fn aliases<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> Vec<&'static str> {
-    let identity = |field: &str| offer::<V>(variant, outer, field).field_identity.get();
+    let identity = |field: &str| probe_field::<V>(variant, outer, field).field_identity.get();
     let Some((siblings, own)) = fields::<V>(variant, outer).zip(identity(field)) else { return Vec::new() };
     siblings.iter().copied().filter(|other| *other != field && identity(other) == Some(own)).collect()
 }
 
-/// Goes along a path into a variant's data, and offers a field to the struct that is there.
-fn offer<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> ProbeNotes {
+/// Follows a path into a variant's data, offers `field` to the struct there, and returns what was observed.
+fn probe_field<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> ProbeNotes {
     let (notes, path) = (ProbeNotes::default(), [outer, &[field]].concat());
     let _ = V::deserialize(Probe { notes: &notes, variant: Some(variant), path: &path, depth: 0 });
     notes
 }
 
+/// What a probe has observed, and its choice of strings for a sample.
 #[derive(Default)]
 struct ProbeNotes {
-    /// Tells the chosen variant from the others. Serde reads its name into an enum of its own.
+    /// Identifies the chosen variant: a hash of the discriminant in the private enum into which serde reads the name.
     variant_identity: Cell<u64>,
     variants: Cell<Option<Names>>,
     /// The fields of the struct in which the path ends.
     fields: Cell<Option<Names>>,
-    /// Tells the path's last field from the others.
+    /// Identifies the path's last field in the same way, so that aliases have the same value.
     field_identity: Cell<Option<u64>>,
     /// How serde describes the data of the chosen variant.
     expected: Cell<Option<String>>,
-    /// For each text of a sample, its place in [`TEXTS`].
+    /// For each string of a sample, its index in [`TEXTS`].
     text_choices: RefCell<Vec<usize>>,
-    /// How many texts the present attempt at a sample has got.
+    /// How many strings the current attempt at a sample has been given.
     texts_given: Cell<usize>,
 }
 
+/// The fake deserialiser. It builds a sample of `variant`, or follows `path`.
 #[derive(Clone, Copy)]
 struct Probe<'a> {
     notes: &'a ProbeNotes,
     variant: Option<&'static str>,
-    /// The fields to go into, instead of making a sample. It leads only through structs.
+    /// The fields to descend into. If it is empty, a sample is built instead. It leads only through structs.
     path: &'a [&'a str],
     /// The enum of events is at 0, and its data at 1.
     depth: usize,
@@ -130,19 +132,19 @@ impl Probe<'_> {
         if self.depth < DEPTH_MAX { Ok(Self { depth: self.depth + 1, ..self }) } else { Err(no_sample()) }
     }
 
-    fn note_expected(self, visitor: &dyn Expected) {
+    fn record_expected(self, visitor: &dyn Expected) {
         if self.depth == 1 {
             self.notes.expected.set(Some(visitor.to_string()));
         }
     }
 
     fn next_text(self) -> &'static str {
-        let place = self.notes.texts_given.replace(self.notes.texts_given.get() + 1);
+        let index = self.notes.texts_given.replace(self.notes.texts_given.get() + 1);
         let mut choices = self.notes.text_choices.borrow_mut();
-        if choices.len() == place {
+        if choices.len() == index {
             choices.push(0);
         }
-        TEXTS[choices[place]]
+        TEXTS[choices[index]]
     }
 }
 
@@ -185,7 +187,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_map<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
-        self.note_expected(&visitor);
+        self.record_expected(&visitor);
         visitor.visit_map(MapDeserializer::new(iter::empty::<((), ())>()))
     }
 
@@ -198,7 +200,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_tuple<T: Visitor<'de>>(self, length: usize, visitor: T) -> Result<T::Value, Error> {
-        self.note_expected(&visitor);
+        self.record_expected(&visitor);
         if !self.path.is_empty() {
             return Err(no_sample());
         }
@@ -206,12 +208,12 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_struct<T: Visitor<'de>>(self, _: &str, fields: Names, visitor: T) -> Result<T::Value, Error> {
-        self.note_expected(&visitor);
+        self.record_expected(&visitor);
         let [name, path @ ..] = self.path else { return self.deserialize_tuple(fields.len(), visitor) };
         if path.is_empty() {
             self.notes.fields.set(Some(fields));
         }
-        visitor.visit_map(OneField { name, within: Self { path, ..self.deeper()? } })
+        visitor.visit_map(OneField { name, inner: Self { path, ..self.deeper()? } })
     }
 
     fn deserialize_enum<T: Visitor<'de>>(self, _: &str, variants: Names, visitor: T) -> Result<T::Value, Error> {
@@ -229,7 +231,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
 /// Offers a struct the next field of a path. That always ends with an error, since no sample is wanted.
 struct OneField<'a> {
     name: &'a str,
-    within: Probe<'a>,
+    inner: Probe<'a>,
 }
 
 impl<'de> MapAccess<'de> for OneField<'_> {
@@ -237,15 +239,15 @@ impl<'de> MapAccess<'de> for OneField<'_> {
 
     fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         let chosen = seed.deserialize(de::value::StrDeserializer::new(self.name))?;
-        if self.within.path.is_empty() {
-            self.within.notes.field_identity.set(Some(digest_of(0, &mem::discriminant(&chosen))));
+        if self.inner.path.is_empty() {
+            self.inner.notes.field_identity.set(Some(digest_of(0, &mem::discriminant(&chosen))));
             return Err(no_sample());
         }
         Ok(Some(chosen))
     }
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
-        seed.deserialize(self.within).and(Err(no_sample()))
+        seed.deserialize(self.inner).and(Err(no_sample()))
     }
 }
 

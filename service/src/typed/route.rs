@@ -6,7 +6,7 @@ use dacapo_core::Data;
 use serde::de::DeserializeOwned;
 
 use super::{Events, Id, Seal, Step, Stop, refuse};
-use crate::{Caller, Request, Response, driver::routing::placeholders, form::in_words};
+use crate::{Caller, Request, Response, driver::routing::placeholders, form::describe_error};
 
 /// An argument of a route. It is sealed: for anything else, take the [`Request`].
 ///
@@ -15,7 +15,7 @@ use crate::{Caller, Request, Response, driver::routing::placeholders, form::in_w
 /// | [`Id<V>`], [`Path<T>`] | the next `{…}` of the path | 400 |
 /// | [`Query<T>`] | the query | 400 |
 /// | [`Json<T>`] | the body | 400 |
-/// | [`Caller`], `Option<Caller>` | who asks | 401, or `None` |
+/// | [`Caller`], `Option<Caller>` | who sends the request | 401, or `None` |
 /// | [`Request`] | all of the request | |
 pub trait FromRequest: Sized {
     /// How many `{…}` of the path it takes.
@@ -63,7 +63,7 @@ impl<T: DeserializeOwned> FromRequest for Query<T> {
         for name in placeholders(request.route) {
             fields.remove(name);
         }
-        // These are of the path of a `nest`.
+        // Removes the parameters that come from the path of an axum `nest`, whose names are in braces.
         fields.retain(|name, _| placeholders(name).next().is_none());
         let parsed = serde_urlencoded::from_str(&serde_urlencoded::to_string(fields)?);
         parsed.map(Self).map_err(|error| refuse(400, format!("the query cannot be read: {error}")))
@@ -76,7 +76,7 @@ impl<T: DeserializeOwned> FromRequest for Json<T> {
             return Data::null().to().map(Self).map_err(|_| refuse(400, "the body is empty; send JSON"));
         }
         serde_json::from_str(&request.body).map(Self).map_err(|error| {
-            let why = if error.is_data() { in_words(&error) } else { format!("{error}; send JSON") };
+            let why = if error.is_data() { describe_error(&error) } else { format!("{error}; send JSON") };
             refuse(400, format!("the body cannot be read: {why}"))
         })
     }

@@ -16,19 +16,21 @@ use crate::{known_types::KnownTypes, read_model::AnyReadModel};
 
 #[derive(Clone)]
 pub(super) struct Schema {
+    /// The events that the entities and handlers subscribe to.
     pub(super) taken: Subscriptions,
     /// What all its enums say of their keys.
     pub(super) known: KnownTypes,
+    /// The events that the view subscribes to.
     pub(super) viewed: Subscriptions,
     pub(super) read_models: Vec<AnyReadModel>,
     pub(super) personal: Vec<Rule>,
-    /// The types and prefixes of which it has warned.
+    /// The types and prefixes about which a warning has been logged.
     pub(super) warned_of: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Schema {
     /// The schema of a service whose entities fold these enums.
-    pub(super) fn folding(taken: Subscriptions) -> Self {
+    pub(super) fn from_folded(taken: Subscriptions) -> Self {
         let mut known = KnownTypes::default();
         known.has_enums = true;
         for folded in taken.enums() {
@@ -39,7 +41,7 @@ impl Schema {
         Self { taken, known, viewed, read_models, personal, warned_of }
     }
 
-    /// The enums that have a type, each once.
+    /// Returns the enums that read this type, each once.
     pub(super) fn enums_with(&self, event_type: &EventType) -> Vec<AnyEnum> {
         distinct(self.subscriptions().flat_map(|one| one.enums_with(event_type)).copied())
     }
@@ -49,6 +51,7 @@ impl Schema {
         self.enums_with(event_type).into_iter().filter(|reader| self.known.owns(reader.prefix, key.as_str()))
     }
 
+    /// Returns the event's data in its current form, or why an enum cannot read it.
     pub(super) fn form(&self, event: &Event) -> Result<Data, String> {
         let (mut readers, mut upgraded) = (0, None);
         for reader in self.readers(&event.event_type, &event.key) {
@@ -61,10 +64,10 @@ impl Schema {
 
     pub(super) fn read_models_on_own_keys(&self) -> Vec<AnyReadModel> {
         let known = Arc::new(self.known.clone());
-        self.read_models.iter().map(|read_model| read_model.clone().on_own_keys(&known)).collect()
+        self.read_models.iter().map(|read_model| read_model.clone().limit_to_own_keys(&known)).collect()
     }
 
-    /// Only here are all enums and rules known, so this is where a strict service refuses to start.
+    /// Returns the complete `KnownTypes`. Only here are all enums and rules known, so a strict service refuses to start here.
     pub(super) fn checked_types(&self) -> KnownTypes {
         let mut known = self.known.clone();
         known.taken.extend(self.taken.types());
@@ -75,6 +78,6 @@ impl Schema {
     }
 
     fn subscriptions(&self) -> impl Iterator<Item = &Subscriptions> {
-        [&self.taken, &self.viewed].into_iter().chain(self.read_models.iter().map(|read_model| &read_model.taken))
+        [&self.taken, &self.viewed].into_iter().chain(self.read_models.iter().map(|read_model| &read_model.types))
     }
 }

@@ -1,4 +1,4 @@
-//! A service that is put together from functions. A mistake in that panics at once, before the service runs.
+//! `Typed`, a service that is built from functions. A mistake in building it panics at once, before the service runs.
 
 use std::{any::TypeId, collections::BTreeMap, error::Error, fmt, panic::Location, sync::Arc, time::Duration};
 
@@ -26,14 +26,14 @@ type Function<E, C, In, Out> = Arc<dyn Fn(&mut Step<'_, '_, E, C>, &In) -> Resul
 
 #[derive(Clone, Copy)]
 pub(super) struct AnyView {
-    pub(super) rows: TypeId,
+    pub(super) row_type: TypeId,
     prefix: &'static str,
     contribute: fn(&Event) -> Option<Contribution>,
 }
 
 /// A [`Service`] with the [entities](Entities) `E` and the settings `C`. [The module](super) has an example.
 ///
-/// It takes every type of the enums that its entities fold and that its handlers are given.
+/// It subscribes to every type of the enums that its entities fold and that its handlers are given.
 #[derive(Clone)]
 #[must_use = "a service does nothing until it is run"]
 pub struct Typed<E, C = ()> {
@@ -46,14 +46,14 @@ pub struct Typed<E, C = ()> {
     responders: Vec<Function<E, C, Request, Response>>,
     ticks: Vec<(Timer, Function<E, C, WallTime, ()>)>,
     pub(super) views: Vec<AnyView>,
-    /// Each has the lifetime of its idempotency keys.
+    /// The external services, each with the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
     header_names: BTreeMap<ServiceName, HeaderNames>,
-    statuses: Vec<StatusOf>,
+    error_statuses: Vec<StatusOf>,
     secrets: Vec<String>,
-    instead: Vec<Instead>,
+    replacements: Vec<Instead>,
     start: Start,
-    /// The line that has set the start.
+    /// The source line that has set `start`.
     start_set_at: Option<&'static Location<'static>>,
     retries_parked: bool,
     code: u32,
@@ -76,7 +76,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         Self {
             name: ServiceName::of(name),
             settings,
-            schema: Schema::folding(taken),
+            schema: Schema::from_folded(taken),
             handlers: Vec::new(),
             routes: Vec::new(),
             responders: Vec::new(),
@@ -84,9 +84,9 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             views: Vec::new(),
             outsides: BTreeMap::new(),
             header_names: BTreeMap::new(),
-            statuses: Vec::new(),
+            error_statuses: Vec::new(),
             secrets: Vec::new(),
-            instead: Vec::new(),
+            replacements: Vec::new(),
             start: Start::Beginning,
             start_set_at: None,
             retries_parked: false,
@@ -100,7 +100,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         self,
         handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
-        self.handler(V::types(), handler)
+        self.add_handler(V::types(), handler)
     }
 
     /// Handles one [`variant!`](crate::variant). The others are not delivered for it, which saves work with a large enum.
@@ -110,7 +110,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         variant: Variant<V>,
         handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
-        self.handler(variant.types(), handler)
+        self.add_handler(variant.types(), handler)
     }
 
     /// Adds a `GET` route, such as `/orders/{id}`. [`FromRequest`](super::FromRequest) lists the function's arguments.
@@ -121,31 +121,31 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// If the service has the route already, or if the function takes some `{…}` of the path, but not exactly all.
     #[track_caller]
     pub fn get<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
-        self.route(Route { method: Method::Get, path }, function)
+        self.add_route(Route { method: Method::Get, path }, function)
     }
 
     /// Adds a `POST` route, as [`get`](Self::get) does.
     #[track_caller]
     pub fn post<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
-        self.route(Route { method: Method::Post, path }, function)
+        self.add_route(Route { method: Method::Post, path }, function)
     }
 
     /// Adds a `PUT` route, as [`get`](Self::get) does.
     #[track_caller]
     pub fn put<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
-        self.route(Route { method: Method::Put, path }, function)
+        self.add_route(Route { method: Method::Put, path }, function)
     }
 
     /// Adds a `PATCH` route, as [`get`](Self::get) does.
     #[track_caller]
     pub fn patch<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
-        self.route(Route::patch(path), function)
+        self.add_route(Route::patch(path), function)
     }
 
     /// Adds a `DELETE` route, as [`get`](Self::get) does.
     #[track_caller]
     pub fn delete<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
-        self.route(Route { method: Method::Delete, path }, function)
+        self.add_route(Route { method: Method::Delete, path }, function)
     }
 
     /// Lets an error of your domain choose the status of a route that returns it by `?`. The body is `{"error": why}`.
@@ -167,7 +167,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// });
     /// ```
     pub fn error_status<T: Error + 'static>(mut self, status: impl Fn(&T) -> u16 + Send + Sync + 'static) -> Self {
-        self.statuses.push(Arc::new(move |error| error.downcast_ref().map(&status)));
+        self.error_statuses.push(Arc::new(move |error| error.downcast_ref().map(&status)));
         self
     }
 
@@ -198,7 +198,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// If it has no such outside yet, or that header cannot be sent.
     #[track_caller]
     pub fn key_header(self, outside: &str, name: &str) -> Self {
-        self.naming_headers(outside, |names| names.key = Some(name.to_ascii_lowercase()))
+        self.change_header_names(outside, |names| names.key = Some(name.to_ascii_lowercase()))
     }
 
     /// Names [the headers](Service::response_headers) of an [outside](Self::outside)'s responses that outcomes keep.
@@ -207,11 +207,11 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// If it has no such outside yet, a name is invalid, or there are more than eight.
     #[track_caller]
     pub fn response_headers<'a>(self, outside: &str, headers: impl IntoIterator<Item = &'a str>) -> Self {
-        self.naming_headers(outside, |names| names.of_responses.extend(headers.into_iter().map(str::to_owned)))
+        self.change_header_names(outside, |names| names.response_headers.extend(headers.into_iter().map(str::to_owned)))
     }
 
     #[track_caller]
-    fn naming_headers(mut self, outside: &str, change: impl FnOnce(&mut HeaderNames)) -> Self {
+    fn change_header_names(mut self, outside: &str, change: impl FnOnce(&mut HeaderNames)) -> Self {
         let name = ServiceName::of(outside);
         assert!(self.outsides.contains_key(&name), "{outside} is no outside; name it by `outside` first");
         let names = self.header_names.entry(name).or_default();
@@ -233,14 +233,14 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         assert!(is_first, "{} has a view of the keys `{prefix}…` already; use a read model for more", self.name);
         self.schema.viewed.add::<W::Event>();
         self.schema.known.add(prefix, W::Event::types());
-        self.views.push(AnyView { rows: TypeId::of::<W>(), prefix, contribute: view::contribute::<W> });
+        self.views.push(AnyView { row_type: TypeId::of::<W>(), prefix, contribute: view::contribute::<W> });
         self
     }
 
     /// Keeps a [read model](crate::read_model).
     pub fn read_model<T: Storage>(mut self, read_model: ReadModel<T>) -> Self {
         let read_model = AnyReadModel::from(read_model);
-        for read in read_model.taken.enums() {
+        for read in read_model.types.enums() {
             self.schema.known.add(read.prefix, (read.types)());
         }
         self.schema.read_models.push(read_model);
@@ -262,7 +262,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// Takes the variant `new` [instead](Service::instead) of `old`, which a former release took.
     pub fn instead_of(mut self, new: impl Into<EventType>, old: impl Into<EventType>) -> Self {
         let old = old.into();
-        self.instead.push(Instead::of(new.into().as_str(), old.as_str()));
+        self.replacements.push(Instead::of(new.into().as_str(), old.as_str()));
         self.schema.known.retired.insert(old);
         self
     }
@@ -280,7 +280,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         self
     }
 
-    /// Names types that former releases took, and whose events its entities pass over on purpose.
+    /// Names types that earlier releases subscribed to, and whose events its entities skip on purpose.
     #[track_caller]
     pub fn retired<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
         for event_type in types {
@@ -306,7 +306,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     }
 
     #[track_caller]
-    fn handler<V: Events>(
+    fn add_handler<V: Events>(
         mut self,
         types: Vec<EventType>,
         handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
@@ -319,21 +319,21 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
                 return Ok(());
             }
             let Some((id, event)) = V::read(stored)? else { return Ok(()) };
-            note_definition(added_at);
+            record_definition(added_at);
             handler(step, id, event)
         }));
         self
     }
 
     #[track_caller]
-    fn route<A, F: RouteFn<E, C, A>>(mut self, route: Route, function: F) -> Self {
-        let place = place_of(&self.name, &route, F::PLACEHOLDERS, &self.routes);
+    fn add_route<A, F: RouteFn<E, C, A>>(mut self, route: Route, function: F) -> Self {
+        let index = insertion_index(&self.name, &route, F::PLACEHOLDERS, &self.routes);
         let (path, added_at) = (route.template(), Location::caller());
-        self.routes.insert(place, route);
+        self.routes.insert(index, route);
         self.responders.insert(
-            place,
+            index,
             Arc::new(move |step, request| {
-                note_definition(added_at);
+                record_definition(added_at);
                 function.respond(step, request, &mut placeholders(path), Seal)
             }),
         );
@@ -341,25 +341,25 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     }
 }
 
-/// Checks a new route, and returns its place. The first route that matches is taken. In this order, that is the one which axum takes.
+/// Checks a new route, and returns the index at which to insert it. Routes are sorted so that the first match is axum's choice.
 #[track_caller]
-fn place_of(service: &ServiceName, route: &Route, takes: usize, earlier: &[Route]) -> usize {
+fn insertion_index(service: &ServiceName, route: &Route, takes: usize, routes: &[Route]) -> usize {
     let (method, path) = (route.method_name(), route.template());
     let has = placeholders(path).count();
     assert!(
         takes == 0 || takes == has,
         "{method} {path} has {has} `{{…}}`, and its function takes {takes}; give it an `Id` or a `Path` for each"
     );
-    for other in earlier {
+    for other in routes {
         let is_same = other.method_name() == method && shape(other.template()) == shape(path);
         assert!(!is_same, "{service} has the route {method} {path} twice; remove one");
     }
     let kinds = |route: &Route| shape(route.template()).into_iter().map(Segment::kind).collect::<Vec<_>>();
-    earlier.partition_point(|other| kinds(other) <= kinds(route))
+    routes.partition_point(|other| kinds(other) <= kinds(route))
 }
 
-/// A function does not know its own line, so a story names the one that has added it.
-fn note_definition(added_at: &Location<'_>) {
+/// Records where a function was added to the service. A story names that line, since a function does not know its own.
+fn record_definition(added_at: &Location<'_>) {
     invocation::note(|open| {
         open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")];
         if open.kind == Kind::Delivery {
@@ -398,17 +398,17 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn request(&self, request: &Request, context: &mut Context<'_, Folded<E>>) -> Result<Response, Interrupt> {
-        let Some(place) = self.routes.iter().position(|route| *route == request.routed()) else {
+        let Some(index) = self.routes.iter().position(|route| *route == request.matched_route()) else {
             return Ok(Response::error(404, "there is no such route"));
         };
         let mut step = Step::new(self, context, Cause::Request(request));
-        let result = match self.responders[place](&mut step, request) {
+        let result = match self.responders[index](&mut step, request) {
             Ok(response) if response.status < 400 => step.finish().map(|()| response),
             refused => refused,
         };
         result.or_else(|stop| {
             context.drop_emitted();
-            stop.into_response(&self.statuses)
+            stop.into_response(&self.error_statuses)
         })
     }
 
@@ -438,7 +438,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
-        self.header_names.get(outside).map(|names| names.of_responses.clone()).unwrap_or_default()
+        self.header_names.get(outside).map(|names| names.response_headers.clone()).unwrap_or_default()
     }
 
     fn view_types(&self) -> Vec<EventType> {
@@ -467,7 +467,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn instead(&self) -> Vec<Instead> {
-        self.instead.clone()
+        self.replacements.clone()
     }
 
     fn retired(&self) -> Vec<EventType> {
@@ -479,7 +479,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn start(&self) -> Start {
-        self.start_set_at.inspect(|place| note_definition(place));
+        self.start_set_at.inspect(|place| record_definition(place));
         self.start
     }
 

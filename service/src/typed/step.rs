@@ -1,4 +1,4 @@
-//! The typed face of a [`Context`]. Its methods track their callers, so that reports name the handler's own lines.
+//! `Step`, the typed wrapper around a [`Context`]. Its methods track their callers, so that reports name the handler's own lines.
 
 use std::{
     any::{TypeId, type_name},
@@ -16,7 +16,7 @@ use crate::{
     salt,
 };
 
-/// What a step runs for.
+/// What has triggered a step.
 #[derive(Clone, Copy)]
 pub(super) enum Cause<'s> {
     Event(&'s Event),
@@ -32,9 +32,9 @@ pub struct Step<'s, 'a, E, C = ()> {
     service: &'s Typed<E, C>,
     context: &'s mut Context<'a, Folded<E>>,
     cause: Cause<'s>,
-    /// How many ids it has made, by their prefix.
+    /// How many ids this step has created, by their prefix.
     new_ids: BTreeMap<&'static str, u64>,
-    /// Why the first event that [`emit`](Self::emit) has refused is not written.
+    /// The first error of [`emit`](Self::emit). It fails the step when its function returns.
     refusal: Option<Stop>,
 }
 
@@ -53,13 +53,13 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         &self.service.schema.known
     }
 
-    /// The entity of an id. It has the handled event and perhaps later ones, but not what this step has emitted.
+    /// The entity of an id. It reflects the handled event and perhaps later ones, but not what this step has emitted.
     #[track_caller]
     pub fn state<V: Events, const AT: usize>(&mut self, id: &Id<V>) -> Result<&'a E::Entity, Stop>
     where
         E: Folds<V, AT>,
     {
-        Ok(self.context.state(self.service.key_of(id)?)?.entities().entity(Seal))
+        Ok(self.context.state(self.service.checked_key(id)?)?.entities().entity(Seal))
     }
 
     /// The entities of many ids, in their order. Those that are not in memory are fetched together.
@@ -71,7 +71,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     where
         E: Folds<V, AT>,
     {
-        let keys: Result<Vec<_>, _> = ids.into_iter().map(|id| self.service.key_of(id)).collect();
+        let keys: Result<Vec<_>, _> = ids.into_iter().map(|id| self.service.checked_key(id)).collect();
         let states = self.context.states(keys?)?;
         Ok(states.into_iter().map(|state| state.entities().entity(Seal)).collect())
     }
@@ -79,7 +79,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     /// Emits an event. If the service could not read it back, the step fails when its function returns, and writes nothing.
     #[track_caller]
     pub fn emit<V: Events>(&mut self, id: &Id<V>, event: V) {
-        match self.service.to_write(id, &event) {
+        match self.service.encode_checked(id, &event) {
             Ok((event_type, data)) => self.context.emit(event_type, id.key().clone(), &data),
             Err(refusal) => _ = self.refusal.get_or_insert(refusal),
         }
@@ -97,10 +97,10 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
                 None => return Err(refuse(400, crate::instance::NEEDS_IDEMPOTENCY_KEY)),
             },
         };
-        let made = self.new_ids.entry(V::PREFIX).or_default();
-        *made += 1;
-        let derived = wide(&("id", service, cause, V::PREFIX, *made));
-        let salted = match salt::present() {
+        let count = self.new_ids.entry(V::PREFIX).or_default();
+        *count += 1;
+        let derived = wide(&("id", service, cause, V::PREFIX, *count));
+        let salted = match salt::current() {
             0 => derived,
             salt => wide(&(derived, salt)),
         };
@@ -111,7 +111,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     /// or of the same [name](Due::named).
     #[track_caller]
     pub fn schedule<V: Events>(&mut self, id: &Id<V>, event: V, due: Due) -> Result<(), Stop> {
-        let (event_type, data) = self.service.to_write(id, &event)?;
+        let (event_type, data) = self.service.encode_checked(id, &event)?;
         Ok(self.context.schedule(event_type, id.key().clone(), &data, due)?)
     }
 
@@ -125,7 +125,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     /// Cancels a timer that has a [name](Due::named) of its own.
     #[track_caller]
     pub fn cancel_named<V: Events>(&mut self, id: &Id<V>, name: &str) -> Result<(), Stop> {
-        Ok(self.context.cancel(self.service.key_of(id)?.clone(), name)?)
+        Ok(self.context.cancel(self.service.checked_key(id)?.clone(), name)?)
     }
 
     /// Asks for an HTTP call to an [outside](Typed::outside). Its outcome comes back as the event `answer` on this id, which
@@ -137,16 +137,16 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         if data != dacapo_core::Data::of(&sample) {
             return Err(format!("{event_type} cannot answer a call; let it hold an `Outcome` and nothing else").into());
         }
-        Ok(self.context.call(self.service.key_of(id)?.clone(), call, event_type)?)
+        Ok(self.context.call(self.service.checked_key(id)?.clone(), call, event_type)?)
     }
 
     /// The rows of one group of a view. A view may be a moment behind, and is not guarded: decide on [`state`](Self::state).
     pub fn view<W: View>(&mut self, group: &str) -> Result<BTreeMap<Id<W::Event>, W>, Stop> {
-        if self.service.views.iter().all(|view| view.rows != TypeId::of::<W>()) {
+        if self.service.views.iter().all(|view| view.row_type != TypeId::of::<W>()) {
             return Err(format!("{} is no view of this service; add it by `Typed::view`", type_name::<W>()).into());
         }
         let mut rows = BTreeMap::new();
-        for (key, row) in self.context.view(&view::key_of::<W>(group)) {
+        for (key, row) in self.context.view(&view::group_key::<W>(group)) {
             rows.insert(Id::from_key(&key).expect("a view has keys of one prefix"), serde_json::from_str(&row)?);
         }
         Ok(rows)

@@ -19,7 +19,7 @@ use crate::{Interrupt, Response};
 #[derive(Clone)]
 pub struct Stop {
     reason: Reason,
-    /// The error that `?` has made it of. It is only read, so a panic cannot leave it half changed.
+    /// The original error, if `?` has converted one. It is only read, so a panic cannot leave it half changed.
     error: Option<Arc<AssertUnwindSafe<Box<dyn Error + Send + Sync>>>>,
 }
 
@@ -34,7 +34,7 @@ pub fn refuse(status: u16, why: impl fmt::Display) -> Stop {
     Response::error(status, &why.to_string()).into()
 }
 
-/// The status of an error, if it is of one type.
+/// Returns the status for an error of one particular type, and `None` for any other error.
 pub(super) type StatusOf = Arc<dyn Fn(&(dyn Error + 'static)) -> Option<u16> + Send + Sync>;
 
 impl Stop {

@@ -1,4 +1,4 @@
-//! The enums that a service reads, from which its types and its forms follow.
+//! The enums of events that a service reads. They determine which types it subscribes to, and how it upgrades old data.
 
 use std::{any::TypeId, collections::BTreeMap};
 
@@ -11,18 +11,18 @@ use super::{
     naming, probe,
 };
 
-/// An enum of events of any type.
+/// A type-erased enum of events.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AnyEnum {
     pub(super) id: TypeId,
     pub(super) prefix: &'static str,
     pub(super) types: fn() -> Vec<EventType>,
     pub(super) aliases: fn() -> Vec<EventType>,
-    /// Reads an event in any form. Returns today's data if that differs from the stored data.
+    /// Reads an event in any form. If it had to be upgraded, returns its data in the current form.
     pub(super) check: fn(Content<'_>) -> Result<Option<Data>, String>,
-    /// Reads data as today's variant.
-    pub(super) attempt: fn(&EventType, &str) -> Result<(), Flaw>,
-    /// The data of any value of a variant, if one can be made.
+    /// Tries to read JSON data as the current variant, without an upgrade.
+    pub(super) try_read: fn(&EventType, &str) -> Result<(), Flaw>,
+    /// Returns the data of some value of a variant, if one can be built.
     pub(super) sample: fn(&EventType) -> Option<Data>,
 }
 
@@ -34,7 +34,7 @@ impl AnyEnum {
             types: V::types,
             aliases: naming::aliases::<V>,
             check: check_form::<V>,
-            attempt: |event_type, data| Flaw::read_variant::<V>(event_type, data).map(drop),
+            try_read: |event_type, data| Flaw::read_variant::<V>(event_type, data).map(drop),
             sample: |event_type| {
                 let name = probe::names::<V>().iter().find(|name| **name == event_type.as_str())?;
                 Some(try_encode(&probe::sample::<V>(name)?).ok()?.1)
@@ -78,7 +78,7 @@ impl Subscriptions {
         self.0.get(event_type).map_or(&[], Vec::as_slice)
     }
 
-    /// Each enum once.
+    /// Returns each enum once.
     pub(super) fn enums(&self) -> Vec<AnyEnum> {
         distinct(self.0.values().flatten().copied())
     }
@@ -86,9 +86,9 @@ impl Subscriptions {
 
 pub(super) fn distinct(enums: impl Iterator<Item = AnyEnum>) -> Vec<AnyEnum> {
     let mut distinct: Vec<AnyEnum> = Vec::new();
-    for one in enums {
-        if distinct.iter().all(|other| other.id != one.id) {
-            distinct.push(one);
+    for candidate in enums {
+        if distinct.iter().all(|other| other.id != candidate.id) {
+            distinct.push(candidate);
         }
     }
     distinct

@@ -1,4 +1,4 @@
-//! Naming a type of events without a text, and without a value.
+//! Names an event type by its enum variant, without a string and without a value.
 
 use std::{fmt, marker::PhantomData, sync::OnceLock};
 
@@ -9,8 +9,8 @@ use super::{Events, events::encode, naming, origin, probe};
 /// Names a [`Variant`](crate::typed::Variant), whatever its content: `variant!(OrderEvent::Placed)`.
 ///
 /// # Panics
-/// If serde does not tell which name is this variant's. That needs several variants which each hold one unnamed value of a
-/// type that checks its content in an unusual way, and a `rename` that is unlike the variant. Give that value a name.
+/// If the variant's serde name cannot be determined. That happens only if several variants each hold one unnamed value whose type
+/// validates its content in an unusual way, and this one has a `rename` that is unlike its identifier. Give that value a name.
 #[macro_export]
 macro_rules! variant {
     ($variant:path) => {{
@@ -41,7 +41,7 @@ pub struct Variant<V> {
 impl<V: Events> Variant<V> {
     /// The type, as the log has it. For invariants it stands for this variant, as with [`types!`](crate::types).
     pub fn name(self) -> &'static str {
-        origin::marked::<V>(self.name)
+        origin::intern::<V>(self.name)
     }
 
     /// This event on the key of an id, for a simulated request that waits for it: `variant!(Accepted).of("{order}")`.
@@ -65,7 +65,7 @@ impl<V: Events> Variant<V> {
     pub fn personal<'a>(self, fields: impl IntoIterator<Item = &'a str>) -> Vec<Rule> {
         let mut paths = Vec::new();
         for field in fields {
-            self.demand_field(field);
+            self.assert_has_field(field);
             for path in self.spellings(field) {
                 if !paths.contains(&path) {
                     paths.push(path);
@@ -79,11 +79,11 @@ impl<V: Events> Variant<V> {
     /// That also holds for an event that has only an `alias` of `about`.
     #[track_caller]
     pub fn personal_about<'a>(self, about: &str, fields: impl IntoIterator<Item = &'a str>) -> Vec<Rule> {
-        self.demand_field(about);
+        self.assert_has_field(about);
         self.personal(fields).into_iter().map(|rule| rule.about(about)).collect()
     }
 
-    /// A path, and all others that serde reads into the same field.
+    /// Returns the path, and every other path that serde reads into the same field through aliases.
     fn spellings(self, path: &str) -> Vec<String> {
         let fields: Vec<&str> = path.split('.').collect();
         let mut paths = vec![Vec::new()];
@@ -101,7 +101,7 @@ impl<V: Events> Variant<V> {
     }
 
     #[track_caller]
-    fn demand_field(self, path: &str) {
+    fn assert_has_field(self, path: &str) {
         let fields: Vec<&str> = path.split('.').collect();
         for (depth, field) in fields.iter().enumerate() {
             let Some(known) = probe::fields::<V>(self.name, &fields[..depth]) else { return };
@@ -110,7 +110,7 @@ impl<V: Events> Variant<V> {
         }
     }
 
-    /// The work of `variant!`.
+    /// The implementation of `variant!`.
     #[doc(hidden)]
     #[track_caller]
     pub fn find(found: &OnceLock<&'static str>, path: &str, matches: fn(V) -> bool) -> Self {

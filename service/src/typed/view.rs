@@ -1,4 +1,4 @@
-//! Typed views.
+//! Typed views: in-memory indexes over many keys, whose rows are Rust values.
 
 use dacapo_core::{Data, Event, Key};
 use serde::{Serialize, de::DeserializeOwned};
@@ -23,10 +23,10 @@ pub trait View: Serialize + DeserializeOwned + 'static {
 pub(super) fn contribute<W: View>(stored: &Event) -> Option<Contribution> {
     let (_, event) = W::Event::read(stored).expect("`form` has read the event")?;
     let (group, row) = W::row(event)?;
-    Some(Contribution { gather: key_of::<W>(&group), value: Data::of(&row).as_str().to_owned() })
+    Some(Contribution { gather: group_key::<W>(&group), value: Data::of(&row).as_str().to_owned() })
 }
 
-/// A group may be any text, which a key may not.
-pub(super) fn key_of<W: View>(group: &str) -> Key {
+/// The key under which a group's rows are gathered. It is a hash, since a group may be any text, and a key may not.
+pub(super) fn group_key<W: View>(group: &str) -> Key {
     Key::of(hex(wide(&(W::Event::PREFIX, group))))
 }

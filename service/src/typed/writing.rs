@@ -1,12 +1,12 @@
-//! What a step may write. A log is for ever, so these show before it is written:
+//! Checks the events that a typed step emits. A log is for ever, so these mistakes are caught before an event is written:
 //!
 //! | an event that | fails the step |
 //! |---|---|
-//! | is no JSON, or that an enum which the service reads cannot read back | always |
-//! | stands on a key of another enum, whose prefix is longer | if the service is strict. Otherwise it warns, once for each prefix |
+//! | is not JSON, or that an enum which the service reads cannot read back | always |
+//! | is on a key of another enum, whose prefix is longer | if the service is strict. Otherwise it warns, once for each prefix |
 //! | would stop its key, as a type that the key's entity has dropped | if the service is strict |
 //! | is only emitted for others, and that its own enum cannot read back | if it is strict. Otherwise it warns, once for each type |
-//! | could not be read once its personal fields are forgotten | the same |
+//! | could not be read once its personal fields are forgotten | as in the row above |
 
 use std::{fmt::Debug, sync::PoisonError};
 
@@ -23,14 +23,14 @@ use super::{
 const UNFORGETTABLE_ADVICE: &str = "make it an `Option`, or give it a type that reads its placeholder";
 
 impl<E, C> Typed<E, C> {
-    /// The key of an id. A strict service refuses that of another entity.
-    pub(super) fn key_of<'i, V: Events>(&self, id: &'i Id<V>) -> Result<&'i Key, InvalidId> {
+    /// Returns the key of an id. A strict service refuses a key that belongs to another entity.
+    pub(super) fn checked_key<'i, V: Events>(&self, id: &'i Id<V>) -> Result<&'i Key, InvalidId> {
         self.schema.check_key(V::PREFIX, id.key(), id).map(|()| id.key())
     }
 
-    /// The type and the data of an event that may be written.
-    pub(super) fn to_write<V: Events>(&self, id: &Id<V>, event: &V) -> Result<(EventType, Data), Stop> {
-        let key = self.key_of(id)?;
+    /// Encodes an event as its type and data, and checks that it may be written.
+    pub(super) fn encode_checked<V: Events>(&self, id: &Id<V>, event: &V) -> Result<(EventType, Data), Stop> {
+        let key = self.checked_key(id)?;
         self.schema.check_event(AnyEnum::of::<V>(), key, try_encode(event))
     }
 }
@@ -56,7 +56,7 @@ impl Schema {
     ) -> Result<(EventType, Data), Stop> {
         let (event_type, data) = encoded?;
         let content = Content { event_type: &event_type, data: &data, forgotten: None };
-        if let Some(why) = self.why_unreadable(own, key, content) {
+        if let Some(why) = self.read_error(own, key, content) {
             let why = format!("it could not be read back: {why}; check the value, and serde's attributes of its field");
             if self.readers(&event_type, key).any(|reader| (reader.check)(content).is_err()) {
                 return Err(format!("{event_type} is not written, since {why}").into());
@@ -71,22 +71,22 @@ impl Schema {
             )
             .into());
         }
-        self.check_forgetting(own, key, content)?;
+        self.check_readable_once_forgotten(own, key, content)?;
         Ok((event_type, data))
     }
 
-    /// Names the personal fields whose types read no placeholder.
+    /// Returns a warning for each personal field whose type accepts no placeholder.
     pub(super) fn unforgettable_fields(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
+        let mut warnings = Vec::new();
         for rule in &self.personal {
             let event_type = &rule.event_type;
             let enums = self.enums_with(event_type).into_iter().filter(|it| rule.applies_to(event_type, it.prefix));
             for reader in enums {
                 let is_hopeless = |field: &&String| {
-                    forgotten::is_hopeless(field, |it| (reader.attempt)(event_type, it))
+                    forgotten::accepts_no_placeholder(field, |it| (reader.try_read)(event_type, it))
                         && !is_upgraded_once_forgotten(reader, rule)
                 };
-                sentences.extend(rule.fields.iter().filter(is_hopeless).map(|field| {
+                warnings.extend(rule.fields.iter().filter(is_hopeless).map(|field| {
                     format!(
                         "the personal field `{field}` of {event_type} cannot be read once it is forgotten, which may \
                          stop its key; {UNFORGETTABLE_ADVICE}"
@@ -94,10 +94,10 @@ impl Schema {
                 }));
             }
         }
-        sentences
+        warnings
     }
 
-    fn check_forgetting(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Result<(), String> {
+    fn check_readable_once_forgotten(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Result<(), String> {
         let event_type = content.event_type;
         let rules = self.personal.iter().filter(|rule| rule.applies_to(event_type, key.as_str()));
         let fields: Vec<&str> = rules.flat_map(|rule| &rule.fields).map(String::as_str).collect();
@@ -107,7 +107,7 @@ impl Schema {
         }
         let unreadable_without = |fields: &[&str]| {
             let data = forgotten::with_placeholders(content.data, fields);
-            self.why_unreadable(own, key, Content { event_type, data: &data, forgotten: Some(&fields.join(",")) })
+            self.read_error(own, key, Content { event_type, data: &data, forgotten: Some(&fields.join(",")) })
         };
         if unreadable_without(&fields).is_none() {
             return Ok(());
@@ -128,11 +128,11 @@ impl Schema {
         Ok(())
     }
 
-    fn why_unreadable(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Option<String> {
+    fn read_error(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Option<String> {
         let others = self.readers(content.event_type, key).filter(|other| other.id != own.id);
         std::iter::once(own).chain(others).find_map(|reader| {
             let why = (reader.check)(content).err()?;
-            let flaw = (reader.attempt)(content.event_type, content.data.as_str()).err();
+            let flaw = (reader.try_read)(content.event_type, content.data.as_str()).err();
             Some(flaw.map_or(why, |flaw| flaw.to_string()))
         })
     }

@@ -1,4 +1,4 @@
-//! What differs between two JSON values, field by field.
+//! Compares two JSON values, field by field.
 
 use std::fmt;
 
@@ -12,10 +12,10 @@ use serde_json::{Map, Value};
 pub struct Change {
     /// Such as `owner.name`; `entries[]` is an item of a list; empty for the whole value.
     pub field: String,
-    /// None if it was not there.
+    /// `None` if the field was added.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
-    /// None if it is gone.
+    /// `None` if the field was removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
 }
@@ -37,29 +37,29 @@ pub fn changes(before: &Value, after: &Value) -> Vec<Change> {
     let mut found = Vec::new();
     let empty = Value::Object(Map::new());
     let is_new = before.is_null() && after.as_object().is_some_and(|fields| !fields.is_empty());
-    walk("", Some(if is_new { &empty } else { before }), Some(after), &mut found);
+    collect_changes("", Some(if is_new { &empty } else { before }), Some(after), &mut found);
     found
 }
 
-fn walk(field: &str, before: Option<&Value>, after: Option<&Value>, found: &mut Vec<Change>) {
+fn collect_changes(field: &str, before: Option<&Value>, after: Option<&Value>, found: &mut Vec<Change>) {
     match (before, after) {
         _ if before == after => {}
         (Some(Value::Number(one)), Some(Value::Number(other))) if json::same(&one.to_string(), &other.to_string()) => {}
         (Some(Value::Object(before)), Some(Value::Object(after))) => {
             for name in before.keys().chain(after.keys().filter(|name| !before.contains_key(*name))) {
-                let below = if field.is_empty() { name.clone() } else { format!("{field}.{name}") };
-                walk(&below, before.get(name), after.get(name), found);
+                let path = if field.is_empty() { name.clone() } else { format!("{field}.{name}") };
+                collect_changes(&path, before.get(name), after.get(name), found);
             }
         }
         (Some(Value::Array(before)), Some(Value::Array(after))) => {
-            // A list of the latest items loses some at its beginning; the others have not changed by that.
+            // A list of the latest items loses some at its beginning. That does not count as a change to the other items.
             let lost = (0..before.len()).find(|lost| after.starts_with(&before[*lost..])).unwrap_or(0);
             let ((lost, kept), item) = (before.split_at(lost), format!("{field}[]"));
-            for place in 0..kept.len().max(after.len()) {
-                walk(&item, kept.get(place), after.get(place), found);
+            for index in 0..kept.len().max(after.len()) {
+                collect_changes(&item, kept.get(index), after.get(index), found);
             }
             for lost in lost {
-                walk(&item, Some(lost), None, found);
+                collect_changes(&item, Some(lost), None, found);
             }
         }
         _ => found.push(Change { field: field.to_owned(), before: before.cloned(), after: after.cloned() }),

@@ -1,4 +1,4 @@
-//! How a decision of today differs from the recorded one.
+//! Compares a decision of the current code with the recorded one, and describes the differences.
 
 use std::sync::Arc;
 
@@ -11,16 +11,16 @@ use crate::{instance::context::EmittedEvent, service::Response};
 /// One way in which a decision differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Difference {
-    /// Whatever the values are: `ConfirmedDebit: fee differs`.
+    /// The description without values: `ConfirmedDebit: fee differs`.
     pub(super) kind: String,
-    /// `ConfirmedDebit: fee 0 → 3`.
+    /// The description with values: `ConfirmedDebit: fee 0 → 3`.
     pub(super) exact: String,
     pub(super) position: Position,
 }
 
 impl Difference {
     fn new(subject: &str, kind: &str, exact: &str, position: Position) -> Self {
-        // Each is a line of a terminal, and of the file of wanted differences.
+        // Each description is one line, both on a terminal and in the file of accepted differences.
         let line = |what: &str| readable(&format!("{subject}: {}", what.trim())).replace('\n', " ");
         Self { kind: line(kind), exact: line(exact), position }
     }
@@ -29,33 +29,34 @@ impl Difference {
         Self::new(subject, what, what, position)
     }
 
-    pub(super) fn failure(subject: &str, why: &str, position: Position) -> Self {
-        Self::new(subject, "fails", &format!("fails: {why}"), position)
+    pub(super) fn failure(subject: &str, reason: &str, position: Position) -> Self {
+        Self::new(subject, "fails", &format!("fails: {reason}"), position)
     }
 }
 
-/// With another status, the bodies have nothing in common.
-pub(super) fn of_answers(subject: &str, was: &Answered, is: &Response, at: Position) -> Vec<Difference> {
-    if was.status != is.status {
-        return vec![Difference::plain(subject, &format!("status {} → {}", was.status, is.status), at)];
+/// Compares two responses. If their statuses differ, the bodies are not compared.
+pub(super) fn diff_responses(subject: &str, old: &Answered, new: &Response, at: Position) -> Vec<Difference> {
+    if old.status != new.status {
+        return vec![Difference::plain(subject, &format!("status {} → {}", old.status, new.status), at)];
     }
-    of_texts(&format!("the answer to {subject}"), &was.body, &is.body, at)
+    diff_texts(&format!("the answer to {subject}"), &old.body, &new.body, at)
 }
 
-/// `formed` is the data of the recorded events in today's form.
-pub(super) fn of_events(were: &[Arc<Event>], formed: &[Data], are: &[EmittedEvent], at: Position) -> Vec<Difference> {
-    let mut partners: Vec<Option<usize>> = vec![None; were.len()];
+/// Compares the `past` events with those that are emitted `now`. `formed` is the data of the past ones in the current form.
+pub(super) fn diff_events(past: &[Arc<Event>], formed: &[Data], now: &[EmittedEvent], at: Position) -> Vec<Difference> {
+    // For each recorded event, the index of the matching emitted one. Events with the same key are matched first.
+    let mut partners: Vec<Option<usize>> = vec![None; past.len()];
     for by_key in [true, false] {
-        for (place, was) in were.iter().enumerate() {
+        for (index, was) in past.iter().enumerate() {
             let fits = |is: &EmittedEvent| is.event_type == was.event_type && (is.key == was.key || !by_key);
-            let free = || (0..are.len()).find(|other| fits(&are[*other]) && !partners.contains(&Some(*other)));
-            partners[place] = partners[place].or_else(free);
+            let free = || (0..now.len()).find(|other| fits(&now[*other]) && !partners.contains(&Some(*other)));
+            partners[index] = partners[index].or_else(free);
         }
     }
     let (mut found, mut previous) = (Vec::new(), None);
-    for ((was, formed), partner) in were.iter().zip(formed).zip(&partners) {
+    for ((was, formed), partner) in past.iter().zip(formed).zip(&partners) {
         let (subject, at) = (was.event_type.as_str(), was.position);
-        let Some(is) = partner.map(|partner| &are[partner]) else {
+        let Some(is) = partner.map(|partner| &now[partner]) else {
             found.push(Difference::plain(subject, "no longer emitted", at));
             continue;
         };
@@ -66,23 +67,23 @@ pub(super) fn of_events(were: &[Arc<Event>], formed: &[Data], are: &[EmittedEven
             found.push(Difference::new(subject, "its key differs", &format!("its key {} → {}", was.key, is.key), at));
         }
         if is.data != was.data {
-            found.extend(of_texts(subject, formed.as_str(), is.data.as_str(), at));
+            found.extend(diff_texts(subject, formed.as_str(), is.data.as_str(), at));
         }
     }
-    let new = are.iter().enumerate().filter(|(place, _)| !partners.contains(&Some(*place)));
+    let new = now.iter().enumerate().filter(|(index, _)| !partners.contains(&Some(*index)));
     found.extend(new.map(|(_, is)| Difference::plain(is.event_type.as_str(), "newly emitted", at)));
     found
 }
 
-fn of_texts(subject: &str, was: &str, is: &str, at: Position) -> Vec<Difference> {
-    if dacapo_core::json::same(was, is) {
+fn diff_texts(subject: &str, old: &str, new: &str, at: Position) -> Vec<Difference> {
+    if dacapo_core::json::same(old, new) {
         return Vec::new();
     }
     let value = |text: &str| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text));
-    let changes = changes(&value(was), &value(is));
+    let changes = changes(&value(old), &value(new));
     if changes.is_empty() {
-        // In digits beyond those of a float.
-        return vec![Difference::new(subject, "differs", &format!("{was} → {is}"), at)];
+        // The numbers differ only in digits beyond the precision of a float.
+        return vec![Difference::new(subject, "differs", &format!("{old} → {new}"), at)];
     }
     changes.iter().map(|it| Difference::new(subject, &format!("{} differs", it.field), &it.to_string(), at)).collect()
 }

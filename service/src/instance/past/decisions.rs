@@ -1,8 +1,8 @@
-//! The decisions of a service in a log, and where each was committed.
+//! Lists the decisions of a service in a log, and finds the position at which each was committed.
 //!
-//! A decision is a completion or a kept answer. One that wrote events was committed just before them. A completion
-//! without events has only a time, by the clock that gives events theirs. A client's `decide` may keep no answer; its first
-//! event then stands for it.
+//! A decision is a completion or a stored response. If it wrote events, it was committed just before them. A completion
+//! without events has only a time, from the same clock as the events' times. A client's `decide` may store no response; its
+//! first event then stands for it.
 
 use std::collections::BTreeSet;
 
@@ -15,20 +15,20 @@ use dacapo_core::{
 
 use super::PastError;
 
-/// Decisions of one rehearsal: their list takes half a gigabyte.
+/// The most decisions in one rehearsal. A list of that many takes half a gigabyte.
 const DECISIONS_MAX: usize = 10_000_000;
 
-/// They sort by the view that they need, since a view cannot go back.
+/// A recorded decision. Decisions sort by the position of the view that they need, since a view cannot go back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Decision {
     pub(super) view: Position,
-    /// The handled event, the kept answer, or the first event of a request that has none.
+    /// The position of the handled event, of the stored response, or of the first event of a request without one.
     pub(super) event: Position,
     pub(super) is_request: bool,
-    /// Where the log ended when it was committed: between these two.
+    /// When the decision was committed, the log ended between `earliest` and `latest`.
     pub(super) earliest: Position,
     pub(super) latest: Position,
-    /// The events that it wrote, which follow `latest`.
+    /// The number of events that it wrote. They follow `latest`.
     pub(super) written: u64,
 }
 
@@ -42,14 +42,14 @@ impl Decision {
     }
 }
 
-/// Those about events after a position, in order, and where the log ended.
-pub(super) fn of(
+/// Returns the service's decisions about events after a position, sorted, and the end of the log.
+pub(super) fn list(
     service: &ServiceName,
     log: &mut dyn Reader,
     after: Position,
 ) -> Result<(Vec<Decision>, Position), PastError> {
     let end = log.query(&Query { limit: 1, ..Query::default() })?.read_at;
-    let (mut decisions, mut clock) = (Vec::new(), Clock::default());
+    let (mut decisions, mut locator) = (Vec::new(), CompletionLocator::default());
     let mut cursor = after;
     let mut unanswered: Vec<Position> = Vec::new();
     loop {
@@ -59,13 +59,13 @@ pub(super) fn of(
         completions.retain(|completion| completion.service == *service && completion.ended == Ended::Completed);
         completions.sort_by_key(|completion| std::cmp::Reverse(completion.position));
         for event in &page.events {
-            clock.reach(event.time, cursor, &mut decisions);
+            locator.advance(event.time, cursor, &mut decisions);
             if let Some(completion) = completions.pop_if(|completion| completion.position == event.position) {
                 match completion.produced.first().map(|first| Position(first.0 - 1)) {
                     Some(at) => {
                         decisions.push(Decision::handled(event.position, at, at, completion.produced.len() as u64));
                     }
-                    None => _ = clock.waiting.insert((completion.time, event.position)),
+                    None => _ = locator.waiting.insert((completion.time, event.position)),
                 }
             }
             let is_own = event.source.as_str() == service.as_str() && event.position <= end;
@@ -88,17 +88,17 @@ pub(super) fn of(
             }
             cursor = event.position;
         }
-        if decisions.len() + unanswered.len() + clock.waiting.len() > DECISIONS_MAX {
-            let why =
+        if decisions.len() + unanswered.len() + locator.waiting.len() > DECISIONS_MAX {
+            let message =
                 format!("{service} has taken more than {DECISIONS_MAX} decisions; rehearse those since a later moment");
-            return Err(PastError::Asked(why));
+            return Err(PastError::Asked(message));
         }
-        // While a bus writes, a completion may be later than the end that was seen at first.
-        if page.events.is_empty() || (cursor >= end && clock.waiting.is_empty()) {
+        // While a bus is writing, a completion may lie beyond the end that was read at first.
+        if page.events.is_empty() || (cursor >= end && locator.waiting.is_empty()) {
             break;
         }
     }
-    clock.reach(WallTime(u64::MAX), cursor, &mut decisions);
+    locator.advance(WallTime(u64::MAX), cursor, &mut decisions);
     decisions.extend(unanswered.into_iter().map(Decision::unanswered));
     decisions.sort_unstable();
     Ok((decisions, end))
@@ -109,18 +109,19 @@ fn begins_decision_of_client(event: &Event) -> bool {
     event.causation.is_none() && event.id.as_str().ends_with("/0") && event.correlation.as_str() == event.id.as_str()
 }
 
-/// Finds the places of completions that have only a time.
+/// Finds the positions of completions that have only a time.
 #[derive(Default)]
-struct Clock {
+struct CompletionLocator {
+    /// The completions without a position yet, as (time of the completion, position of the handled event).
     waiting: BTreeSet<(WallTime, Position)>,
-    /// The time of the last event, and the position before the first that has this time.
+    /// The time of the last event. `since` is the position before the first event with this time.
     time: WallTime,
     since: Position,
 }
 
-impl Clock {
-    /// The event after `last` has this time.
-    fn reach(&mut self, time: WallTime, last: Position, decisions: &mut Vec<Decision>) {
+impl CompletionLocator {
+    /// Advances to the event after `last`, which has this `time`, and adds the decisions that were completed before it.
+    fn advance(&mut self, time: WallTime, last: Position, decisions: &mut Vec<Decision>) {
         while let Some((completed, event)) = self.waiting.first().copied().filter(|(completed, _)| *completed < time) {
             self.waiting.pop_first();
             decisions.push(Decision::handled(event, if completed == self.time { self.since } else { last }, last, 0));

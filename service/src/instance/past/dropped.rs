@@ -1,4 +1,4 @@
-//! Finds the events in a recorded log whose types their keys' states have dropped.
+//! Finds recorded events of *dropped* types: types that the service once folded into a key's state, but no longer does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use dacapo_core::{
 use super::comparison::Difference;
 use crate::known_types::{DROPPED_ADVICE, KnownTypes, TakenTypes};
 
-/// The first such event of each type.
+/// The first recorded event of each dropped type.
 pub(super) struct DroppedEvents {
     known: KnownTypes,
     service: ServiceName,
@@ -19,7 +19,7 @@ pub(super) struct DroppedEvents {
 }
 
 impl DroppedEvents {
-    /// Searches for the types that the log lists as taken by the service.
+    /// Searches for the types that the log lists as consumed by the service.
     pub(super) fn find(known: KnownTypes, service: ServiceName, log: &mut dyn Reader) -> Result<Self, StoreError> {
         let mut taken = TakenTypes::default();
         let types = vec![EventType::of(TakenTypes::LISTED_BY)];
@@ -27,13 +27,13 @@ impl DroppedEvents {
         let lacking: BTreeSet<_> = taken.types.into_iter().filter(|event_type| known.lacks(event_type)).collect();
         let mut dropped = Self { known, service, first: BTreeMap::new() };
         for event_type in lacking {
-            each_event(log, Query { types: vec![event_type], ..Query::default() }, |event| dropped.note_taken(event))?;
+            each_event(log, Query { types: vec![event_type], ..Query::default() }, |event| dropped.add_taken(event))?;
         }
         Ok(dropped)
     }
 
-    /// Searches the part of a log whose decisions are not rehearsed. Of each type, its last event there tells.
-    pub(super) fn look_before(&mut self, first_rehearsed: Position, log: &mut dyn Reader) -> Result<(), StoreError> {
+    /// Searches the part of the log that is not rehearsed. The last event of each type there shows whether the service handled it.
+    pub(super) fn scan_before(&mut self, first_rehearsed: Position, log: &mut dyn Reader) -> Result<(), StoreError> {
         let mut last: BTreeMap<EventType, Event> = BTreeMap::new();
         each_event(log, Query::default(), |event| {
             if event.position < first_rehearsed && self.known.has_dropped(&event.event_type, event.key.as_str()) {
@@ -42,27 +42,27 @@ impl DroppedEvents {
         })?;
         for event in last.values() {
             if log.completions(&[event.position])?.iter().any(|completion| completion.service == self.service) {
-                self.note_taken(event);
+                self.add_taken(event);
             }
         }
         Ok(())
     }
 
-    /// Looks at an event that the service has taken at some time.
-    pub(super) fn note_taken(&mut self, event: &Event) {
+    /// Records an event that the service has consumed at some time, if it is the first of a dropped type.
+    pub(super) fn add_taken(&mut self, event: &Event) {
         if !self.first.contains_key(&event.event_type) && self.known.has_dropped(&event.event_type, event.key.as_str())
         {
             self.first.insert(event.event_type.clone(), event.clone());
         }
     }
 
-    /// What a strict service would refuse.
+    /// Returns the differences that a strict service would refuse.
     pub(super) fn refusals(&self) -> impl Iterator<Item = Difference> {
         let refused = self.first.values().filter(|_| self.known.is_strict);
         refused.map(|event| Difference::plain(event.event_type.as_str(), "no longer folded", event.position))
     }
 
-    /// Names these events, and the personal fields that could not be read once they are forgotten.
+    /// Returns warnings about these events, and about personal fields that would be unreadable once they are forgotten.
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = self.known.unforgettable.clone();
         for Event { key, event_type, position, .. } in self.first.values() {

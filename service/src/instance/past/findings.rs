@@ -1,4 +1,4 @@
-//! What a rehearsal has found: differences counted by kind, and those that are wanted.
+//! The results of a rehearsal: the differences, counted by kind, and the list of accepted ones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,11 +10,11 @@ use serde::Serialize;
 
 use super::comparison::Difference;
 
-/// A field that differs in more ways than these is one finding.
-const WAYS_MAX: usize = 3;
-/// Kinds of differences that are told apart. Names of fields may be data.
+/// If a field differs with more pairs of values than this, they are merged into one finding.
+const CASES_MAX: usize = 3;
+/// At most this many kinds of difference are kept apart. A limit is needed because field names may be data.
 const KINDS_MAX: usize = 1_000;
-/// Positions that a finding lists.
+/// A finding lists at most this many positions.
 const POSITIONS_MAX: usize = 1_000;
 
 /// The result of a rehearsal.
@@ -27,9 +27,9 @@ pub struct Rehearsed {
     pub code: u32,
     /// Where the log ended.
     pub position: Position,
-    /// Completions and kept answers.
+    /// The number of decisions: completions and stored responses.
     pub decisions: u64,
-    /// Of these, kept answers.
+    /// How many of the decisions are stored responses.
     pub requests: u64,
     /// Decisions with a difference that is not accepted.
     pub different: u64,
@@ -45,7 +45,7 @@ pub struct Rehearsed {
     pub warnings: Vec<String>,
 }
 
-/// What a finding, or a whole rehearsal, comes to.
+/// The verdict on a finding, or on a whole rehearsal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
@@ -60,8 +60,8 @@ pub enum Verdict {
 impl Rehearsed {
     /// The worst that was found.
     pub fn verdict(&self) -> Verdict {
-        let without = if self.decisions == 0 { Verdict::CannotTell } else { Verdict::Same };
-        self.findings.first().map_or(without, |worst| worst.verdict)
+        let default = if self.decisions == 0 { Verdict::CannotTell } else { Verdict::Same };
+        self.findings.first().map_or(default, |worst| worst.verdict)
     }
 }
 
@@ -69,7 +69,7 @@ impl Rehearsed {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// What it comes to.
+    /// The verdict on this finding.
     pub verdict: Verdict,
     /// What differs. As a line of [`Accepted`], it accepts this finding.
     pub what: String,
@@ -77,7 +77,7 @@ pub struct Finding {
     pub example: Option<String>,
     /// How often.
     pub count: u64,
-    /// The first thousand places in the log.
+    /// The first thousand positions in the log at which it occurs.
     pub positions: BTreeSet<Position>,
 }
 
@@ -104,7 +104,7 @@ impl Finding {
     }
 }
 
-/// Findings that are wanted.
+/// The findings that are expected, and do not fail a rehearsal.
 #[derive(Debug, Clone, Default)]
 pub struct Accepted(BTreeSet<String>);
 
@@ -121,24 +121,25 @@ impl Accepted {
     }
 }
 
-/// What became of one decision.
+/// The result of rehearsing one decision.
 pub(super) enum Outcome {
-    /// How it differs, if at all.
+    /// The ways in which the decision differs, if any.
     Known(Vec<Difference>),
-    /// Why nobody can tell.
+    /// The reason why the decision cannot be judged.
     Unknown(Difference),
 }
 
+/// Collects the outcomes of decisions into a `Rehearsed`.
 pub(super) struct Tally<'a> {
-    sum: Rehearsed,
+    totals: Rehearsed,
     accepted: &'a Accepted,
-    /// Each kind as a whole, and by its values while they are few.
+    /// For each verdict and kind: one finding for the whole kind, and one for each pair of values while there are few.
     kinds: BTreeMap<(Verdict, String), (Finding, Vec<Finding>)>,
 }
 
 impl<'a> Tally<'a> {
     pub(super) fn new(service: ServiceName, code: u32, position: Position, accepted: &'a Accepted) -> Self {
-        let sum = Rehearsed {
+        let totals = Rehearsed {
             service,
             code,
             position,
@@ -150,60 +151,60 @@ impl<'a> Tally<'a> {
             findings: Vec::new(),
             warnings: Vec::new(),
         };
-        Self { sum, accepted, kinds: BTreeMap::new() }
+        Self { totals, accepted, kinds: BTreeMap::new() }
     }
 
     pub(super) fn add(&mut self, is_request: bool, outcome: Outcome) {
-        self.sum.decisions += 1;
-        self.sum.requests += u64::from(is_request);
+        self.totals.decisions += 1;
+        self.totals.requests += u64::from(is_request);
         let worst = match outcome {
-            Outcome::Known(differences) => differences.into_iter().map(|it| self.note(Verdict::Different, it)).min(),
-            Outcome::Unknown(why) => Some(self.note(Verdict::CannotTell, why)),
+            Outcome::Known(differences) => differences.into_iter().map(|it| self.record(Verdict::Different, it)).min(),
+            Outcome::Unknown(reason) => Some(self.record(Verdict::CannotTell, reason)),
         };
         match worst {
-            Some(Verdict::Different) => self.sum.different += 1,
-            Some(Verdict::CannotTell) => self.sum.cannot_tell += 1,
-            Some(Verdict::Same) => self.sum.accepted += 1,
+            Some(Verdict::Different) => self.totals.different += 1,
+            Some(Verdict::CannotTell) => self.totals.cannot_tell += 1,
+            Some(Verdict::Same) => self.totals.accepted += 1,
             None => {}
         }
     }
 
-    /// Nobody can tell of any decision, unless something was found.
-    pub(super) fn doubt_all(&mut self, why: Difference) {
+    /// Marks all decisions as impossible to judge, unless there already is a finding.
+    pub(super) fn doubt_all(&mut self, reason: Difference) {
         if !self.kinds.is_empty() {
             return;
         }
-        if self.note(Verdict::CannotTell, why) == Verdict::Same {
-            self.sum.accepted = self.sum.decisions;
+        if self.record(Verdict::CannotTell, reason) == Verdict::Same {
+            self.totals.accepted = self.totals.decisions;
         } else {
-            self.sum.cannot_tell = self.sum.decisions;
+            self.totals.cannot_tell = self.totals.decisions;
         }
     }
 
-    pub(super) fn note(&mut self, verdict: Verdict, Difference { kind, exact, position }: Difference) -> Verdict {
-        let is_wanted = self.accepted.0.contains(&kind) || self.accepted.0.contains(&exact);
-        let verdict = if is_wanted { Verdict::Same } else { verdict };
+    pub(super) fn record(&mut self, verdict: Verdict, Difference { kind, exact, position }: Difference) -> Verdict {
+        let is_accepted = self.accepted.0.contains(&kind) || self.accepted.0.contains(&exact);
+        let verdict = if is_accepted { Verdict::Same } else { verdict };
         let mut name = (verdict, kind);
         if self.kinds.len() >= KINDS_MAX && !self.kinds.contains_key(&name) {
             name.1 = "of further kinds".into();
         }
-        let (whole, ways) =
+        let (whole, cases) =
             self.kinds.entry(name).or_insert_with_key(|(_, kind)| (Finding::new(verdict, kind), Vec::new()));
         whole.add(position);
         if whole.positions.first() == Some(&position) {
             whole.example = exact.split_once(": ").map(|(_, values)| values.to_owned());
         }
-        if ways.len() <= WAYS_MAX && ways.iter().all(|way| way.what != exact) {
-            ways.push(Finding::new(verdict, &exact));
+        if cases.len() <= CASES_MAX && cases.iter().all(|way| way.what != exact) {
+            cases.push(Finding::new(verdict, &exact));
         }
-        ways.iter_mut().filter(|way| way.what == exact).for_each(|way| way.add(position));
+        cases.iter_mut().filter(|way| way.what == exact).for_each(|way| way.add(position));
         verdict
     }
 
     pub(super) fn finish(self) -> Rehearsed {
-        let listed = |(whole, ways): (Finding, Vec<Finding>)| if ways.len() > WAYS_MAX { vec![whole] } else { ways };
+        let listed = |(whole, ways): (Finding, Vec<Finding>)| if ways.len() > CASES_MAX { vec![whole] } else { ways };
         let mut findings: Vec<Finding> = self.kinds.into_values().flat_map(listed).collect();
         findings.sort_by_key(|finding| (finding.verdict, std::cmp::Reverse(finding.count)));
-        Rehearsed { findings, ..self.sum }
+        Rehearsed { findings, ..self.totals }
     }
 }

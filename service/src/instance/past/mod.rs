@@ -1,4 +1,5 @@
-//! Today's code on a recorded log: what a key held at some moment, and whether decisions would be the same.
+//! Runs the current code on a recorded log, to show what a key held at some moment, or to *rehearse* the recorded
+//! decisions: to take them again and check that they come out the same.
 //!
 //! A log is any [`Reader`] of a store. It is only read, and a bus may write to it meanwhile. Folds and handlers are run by
 //! an [`Instance`](crate::Instance) that is never started, so they see what they would see on a bus.
@@ -31,14 +32,14 @@ pub use self::{
 use super::erased::ErasedService;
 use crate::service::{Context, Interrupt, Service};
 
-/// Why the past cannot be told.
+/// Why a question about a recorded log cannot be answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PastError {
     /// The log has no such moment, or more was asked than can be answered.
     #[error("{0}")]
     Asked(String),
-    /// The code cannot make a state of the key's events.
+    /// The code cannot fold the key's events into a state.
     #[error("{0}")]
     Stopped(String),
     /// The log cannot be read.
@@ -55,23 +56,23 @@ impl From<MomentError> for PastError {
     }
 }
 
-/// Any service, with its states as JSON: for tools.
+/// A service of any type, which shows its states as JSON. It is meant for tools.
 #[derive(Clone)]
 pub struct Code {
     name: ServiceName,
-    service: Arc<dyn ShownService>,
+    service: Arc<dyn InspectableService>,
     /// Whether events of other keys may change what a key holds.
-    gathers: bool,
+    reads_other_keys: bool,
 }
 
 impl Code {
-    /// A service in Rust.
+    /// Wraps a service that is written in Rust.
     pub fn of<S: Service>(service: S) -> Self {
-        Self::showing(service, false, |_, key, context| Ok(Arc::new(serde_json::to_value(context.state(key)?)?)))
+        Self::with_show(service, false, |_, key, context| Ok(Arc::new(serde_json::to_value(context.state(key)?)?)))
     }
 
-    pub(crate) fn showing<S: Service>(service: S, gathers: bool, show: Show<S, Arc<Value>>) -> Self {
-        Self { name: service.name(), service: Arc::new((service, show)), gathers }
+    pub(crate) fn with_show<S: Service>(service: S, reads_other_keys: bool, show: Show<S, Arc<Value>>) -> Self {
+        Self { name: service.name(), service: Arc::new((service, show)), reads_other_keys }
     }
 
     /// The service's name.
@@ -83,10 +84,10 @@ impl Code {
     /// keys is then missing.
     #[must_use]
     pub fn own_events_only(self) -> Self {
-        Self { gathers: false, ..self }
+        Self { reads_other_keys: false, ..self }
     }
 
-    /// What a key held at a moment. `each` is called for the events that led there, with what it held before and after.
+    /// Returns what a key held at a moment. `each` is called for each event that led there, with the values before and after.
     pub fn state(
         &self,
         log: &mut dyn Reader,
@@ -94,10 +95,10 @@ impl Code {
         moment: &Moment,
         each: Option<&mut EachStep<'_, Arc<Value>>>,
     ) -> Result<StateAt<Arc<Value>>, PastError> {
-        self.service.state(log, state::Question { key, moment, gathers: self.gathers }, each)
+        self.service.state(log, state::Question { key, moment, with_view: self.reads_other_keys }, each)
     }
 
-    /// Takes the recorded decisions after a position again, each on its recorded past.
+    /// Rehearses the recorded decisions after a position: takes each one again, on the log as it was at the time.
     pub fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError> {
         self.service.rehearse(log, after, accepted)
     }
@@ -113,7 +114,7 @@ impl fmt::Debug for Code {
 pub(crate) type Show<S, T> = fn(&S, &Key, &mut Context<'_, <S as Service>::State>) -> Result<T, Interrupt>;
 
 /// A service with the function that shows its keys.
-trait ShownService: Send + Sync {
+trait InspectableService: Send + Sync {
     fn state(
         &self,
         log: &mut dyn Reader,
@@ -123,7 +124,7 @@ trait ShownService: Send + Sync {
     fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError>;
 }
 
-impl<S: Service> ShownService for (S, Show<S, Arc<Value>>) {
+impl<S: Service> InspectableService for (S, Show<S, Arc<Value>>) {
     fn state(
         &self,
         log: &mut dyn Reader,

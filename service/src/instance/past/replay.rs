@@ -1,4 +1,4 @@
-//! An instance that is given states and a view from a recorded log, as of any version.
+//! Feeds an instance with states and a view from a recorded log, as of any version.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -19,20 +19,20 @@ use crate::instance::{
     states::{Entry, Moment},
 };
 
-/// Copies of states that are kept. Beyond it all are dropped, and keys are folded again.
+/// At most this many copies of states are cached. Beyond that all are dropped, and keys are folded again.
 const COPIES_MAX: usize = 65_536;
 
-/// Beside its latest state, one of so many versions is kept of a key: a decision may have read an older one.
+/// Besides a key's latest state, a copy is cached at every multiple of this version: a decision may have read an older one.
 const COPY_EVERY: u64 = 64;
 
-/// Whether personal values of an event were replaced by stand-ins.
+/// Whether personal values of an event were replaced by placeholders.
 pub(super) fn is_forgotten(event: &Event) -> bool {
     event.attributes.get(FORGOTTEN).is_some()
 }
 
 #[derive(Default)]
 struct History {
-    /// Of each version, as far as they were read.
+    /// The position of each version of the key, as far as they were read.
     positions: Vec<Position>,
     /// The key has no other events up to here.
     known_through: Position,
@@ -44,28 +44,28 @@ pub(super) struct Replay<'a> {
     pub(super) instance: AnyInstance,
     log: &'a mut dyn Reader,
     histories: BTreeMap<Key, History>,
-    copies: usize,
-    /// Events for the view that were read ahead, and how far the log was read for them.
+    copy_count: usize,
+    /// The events for the view that were read ahead, and the position up to which the log was read for them.
     ahead: (VecDeque<Arc<Event>>, Position),
-    /// The last event in the view.
+    /// The position of the last event in the view.
     pub(super) followed: Position,
     pub(super) followed_forgotten: bool,
 }
 
 impl<'a> Replay<'a> {
-    /// What is skipped today counts at every moment, as today's code does.
+    /// Events that are marked as skipped by now are skipped at every moment, just as the current code is used at every moment.
     pub(super) fn new(service: Box<dyn AnyService>, log: &'a mut dyn Reader) -> Result<Self, StoreError> {
         let mut instance = AnyInstance::new(service, InstanceConfig::new(InstanceName::of("past"), 1));
-        instance.view.is_of_the_past = true;
+        instance.view.is_historical = true;
         let (key, types) = (Some(service_key(&instance.name)), SKIPS.map(EventType::of).to_vec());
         let mut query = Query { key, types, cursor: Some(Position::ZERO), ..Query::default() };
         while query.cursor.is_some() {
             let page = log.query(&query)?;
-            instance.forms.note_skips(&page.events);
+            instance.forms.add_skips(&page.events);
             query.cursor = page.next;
         }
         let (histories, ahead) = Default::default();
-        Ok(Self { instance, log, histories, copies: 0, ahead, followed: Position::ZERO, followed_forgotten: false })
+        Ok(Self { instance, log, histories, copy_count: 0, ahead, followed: Position::ZERO, followed_forgotten: false })
     }
 
     pub(super) fn takes(&self, event: &Event) -> bool {
@@ -74,20 +74,20 @@ impl<'a> Replay<'a> {
 
     pub(super) fn event(&mut self, position: Position) -> Result<Arc<Event>, StoreError> {
         let query = Query { cursor: Some(Position(position.0 - 1)), limit: 1, ..Query::default() };
-        self.log.query(&query)?.events.pop().ok_or_else(shrunk)
+        self.log.query(&query)?.events.pop().ok_or_else(log_shrunk)
     }
 
-    /// The next events of a key, which has some between these versions.
+    /// Reads the next page of a key's events. The key must have events between these versions.
     pub(super) fn page(&mut self, key: &Key, after: Version, through: Version) -> Result<Vec<Arc<Event>>, StoreError> {
         let limit = (through.0 - after.0) as usize;
         match self.log.read(&Read::Key { key: key.clone(), after, types: Vec::new(), limit })? {
             Page::Key { events, .. } if !events.is_empty() => Ok(events),
-            _ => Err(shrunk()),
+            _ => Err(log_shrunk()),
         }
     }
 
-    /// Takes the next event into the view, if there is one up to this position.
-    pub(super) fn follow(&mut self, through: Position) -> Result<Option<Arc<Event>>, StoreError> {
+    /// Adds the next event to the view and returns it, if there is one up to this position.
+    pub(super) fn follow_next(&mut self, through: Position) -> Result<Option<Arc<Event>>, StoreError> {
         let types = &self.instance.view_types;
         if self.ahead.0.is_empty() && self.ahead.1 < through && !types.is_empty() {
             let read = Read::Log { after: self.ahead.1, types: types.clone(), limit: 0 };
@@ -125,20 +125,20 @@ impl<'a> Replay<'a> {
         self.histories.get(key).is_some_and(|history| history.has_forgotten)
     }
 
-    /// Between two decisions: drops what is kept, if it is too much.
-    pub(super) fn make_room(&mut self) {
-        if self.copies + self.histories.len() > COPIES_MAX {
-            (self.copies, self.histories) = Default::default();
+    /// Drops the cached histories if there are too many. Call it between two decisions.
+    pub(super) fn trim_cache(&mut self) {
+        if self.copy_count + self.histories.len() > COPIES_MAX {
+            (self.copy_count, self.histories) = Default::default();
         }
     }
 
-    /// Gives the instance the state of a key, which it does not have, as of a version.
+    /// Loads the state of a key as of a version into the instance, which must not have that state yet.
     pub(super) fn load_state(&mut self, key: &Key, version: Version) -> Result<(), StoreError> {
         let mut history = self.histories.remove(key).unwrap_or_default();
-        self.copies -= history.copies.len();
+        self.copy_count -= history.copies.len();
         let mut after = Version::ZERO;
         if let Some((copied, copy)) = history.copies.range(..=version).next_back() {
-            self.instance.states.put(key, copy.clone());
+            self.instance.states.restore(key, copy.clone());
             after = *copied;
         }
         if after < version && !after.0.is_multiple_of(COPY_EVERY) {
@@ -151,12 +151,12 @@ impl<'a> Replay<'a> {
                     self.instance.apply(&event, How::Hydrated);
                 }
                 if after == version || after.0.is_multiple_of(COPY_EVERY) {
-                    history.copies.insert(after, self.instance.states.ensure(key).clone());
+                    history.copies.insert(after, self.instance.states.get_or_create(key).clone());
                 }
             }
         }
-        self.instance.states.compared(key, version, self.instance.view.position, Moment::default());
-        self.copies += history.copies.len();
+        self.instance.states.record_head(key, version, self.instance.view.position, Moment::default());
+        self.copy_count += history.copies.len();
         self.histories.insert(key.clone(), history);
         Ok(())
     }
@@ -166,17 +166,17 @@ impl<'a> Replay<'a> {
         let mut after = Version::ZERO;
         while after < version {
             let events = self.page(key, after, version)?;
-            let listed = self.instance.list(key, &events);
+            let listed = self.instance.append_to_query(key, &events);
             if listed.is_too_long() {
                 break;
             }
             after = listed.version;
         }
-        self.instance.list(key, &[]).done = true;
+        self.instance.append_to_query(key, &[]).done = true;
         Ok(())
     }
 }
 
-fn shrunk() -> StoreError {
+fn log_shrunk() -> StoreError {
     StoreError::NotAStore("the log was replaced by a shorter one while it was read; try again".to_owned())
 }

@@ -1,4 +1,4 @@
-//! What a key held at a moment.
+//! Computes what a key held at some moment of a recorded log.
 
 use dacapo_core::{Event, Key, Position, ServiceName, Version, WallTime, moment::Moment, store::Reader, trace::How};
 use serde::Serialize;
@@ -12,7 +12,7 @@ use crate::{instance::erased::ErasedService, service::Service};
 pub struct StateAt<State> {
     /// The service.
     pub service: ServiceName,
-    /// Its [`code`](Service::code): today's, not that of the moment.
+    /// The service's current [`code`](Service::code), not the one that ran at the moment.
     pub code: u32,
     /// The key.
     pub key: Key,
@@ -20,13 +20,13 @@ pub struct StateAt<State> {
     pub version: Version,
     /// The moment as a position.
     pub position: Position,
-    /// The time of the event there; none before the first.
+    /// The time of the event at that position. `None` before the first event.
     pub time: Option<WallTime>,
     /// What it held.
     pub state: State,
 }
 
-/// Is told of an event that the service takes, and what the key held before and after it.
+/// A callback that receives an event which the service consumes, and what the key held before and after it.
 pub type EachStep<'a, State> = dyn FnMut(&Event, &State, &State) + 'a;
 
 /// The state that a service folds from a key's events up to a moment.
@@ -36,7 +36,7 @@ pub fn state_at<S: Service>(
     key: &Key,
     moment: &Moment,
 ) -> Result<StateAt<S::State>, PastError> {
-    let question = Question { key, moment, gathers: false };
+    let question = Question { key, moment, with_view: false };
     fold(service, |_, key, context| context.state(key).cloned(), log, question, None)
 }
 
@@ -44,39 +44,40 @@ pub fn state_at<S: Service>(
 pub(super) struct Question<'a> {
     pub(super) key: &'a Key,
     pub(super) moment: &'a Moment,
-    /// Whether the view is made, too.
-    pub(super) gathers: bool,
+    /// Whether the view is built too, because events of other keys may change what the key holds.
+    pub(super) with_view: bool,
 }
 
 pub(super) fn fold<S: Service, T>(
     service: S,
     show: Show<S, T>,
     log: &mut dyn Reader,
-    Question { key, moment, gathers }: Question<'_>,
+    Question { key, moment, with_view: reads_other_keys }: Question<'_>,
     mut each: Option<&mut EachStep<'_, T>>,
 ) -> Result<StateAt<T>, PastError> {
     let position = moment.position(log, Some(key))?;
     let mut replay = Replay::new(Box::new(ErasedService(service)), log)?;
-    replay.instance.states.ensure(key);
-    let held = |replay: &Replay<'_>| {
-        let (held, _) = replay.instance.run(|service, context| show(service.typed(), key, &mut context.typed()));
-        held.map_err(|error| PastError::Stopped(error.to_string()))
+    replay.instance.states.get_or_create(key);
+    let read_value = |replay: &Replay<'_>| {
+        let (read_value, _) =
+            replay.instance.run_code(|service, context| show(service.typed(), key, &mut context.typed()));
+        read_value.map_err(|error| PastError::Stopped(error.to_string()))
     };
-    let mut before = held(&replay)?;
+    let mut before = read_value(&replay)?;
     let mut step = |replay: &mut Replay<'_>, event: &Event| -> Result<(), PastError> {
         if event.key == *key && replay.takes(event) {
             replay.instance.apply(event, How::Rebuilt);
         }
         if let Some(each) = &mut each {
-            let after = held(replay)?;
+            let after = read_value(replay)?;
             each(event, &before, &after);
             before = after;
         }
         Ok(())
     };
     let version = replay.version_at(key, position)?;
-    if gathers {
-        while let Some(event) = replay.follow(position)? {
+    if reads_other_keys {
+        while let Some(event) = replay.follow_next(position)? {
             step(&mut replay, &event)?;
         }
     } else {
@@ -92,5 +93,5 @@ pub(super) fn fold<S: Service, T>(
     }
     let time = if position == Position::ZERO { None } else { Some(replay.event(position)?.time) };
     let (service, code) = (replay.instance.name.clone(), replay.instance.service.code());
-    Ok(StateAt { service, code, key: key.clone(), version, position, time, state: held(&replay)? })
+    Ok(StateAt { service, code, key: key.clone(), version, position, time, state: read_value(&replay)? })
 }

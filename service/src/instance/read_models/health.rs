@@ -1,4 +1,4 @@
-//! How a read model fares. Health check and bus are told positions, and no error's text, which may hold personal values.
+//! Tracks the health of a read model. Reports give only positions, since an error's text may hold personal values.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use serde_json::json;
 use super::{Follower, ReadModels};
 use crate::instance::{AnyInstance, ids};
 
-/// A read model is behind if it has not met the end of the log for so long.
+/// A read model counts as behind if it has not reached the end of the log for this long.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
 
-/// Each report stays in the log. So a change is reported after the first time at the soonest, and trouble is repeated after the second.
+/// Reports stay in the log, so they are rare: changes are `REPORTS_APART` at least, and trouble repeats at `REPORT_EVERY`.
 const REPORTS_APART: Duration = Duration::from_secs(5);
 const REPORT_EVERY: Duration = Duration::from_secs(60);
 
@@ -23,15 +23,15 @@ const REPORT_EVERY: Duration = Duration::from_secs(60);
 pub(super) struct Health {
     pub(super) fails_at: Option<Position>,
     pub(super) has_caught_up: bool,
-    /// Since then, each page has said that more follow.
+    /// The time since which every page has announced that more follow.
     lags_since: Option<Timestamp>,
     is_behind: bool,
     reported: Option<(Condition, Timestamp)>,
 }
 
 impl Health {
-    /// Notes that a page is committed, and returns whether that has ended a failure.
-    pub(super) fn has_recovered_by(&mut self, page: &Events, now: Timestamp) -> bool {
+    /// Records that a page is committed, and returns whether that has ended a failure.
+    pub(super) fn record_page(&mut self, page: &Events, now: Timestamp) -> bool {
         self.has_caught_up |= !page.more;
         self.lags_since = page.more.then(|| self.lags_since.unwrap_or(now));
         self.is_behind = self.lags_since.is_some_and(|since| now.since(since) > BEHIND_MAX);
@@ -55,7 +55,7 @@ impl Health {
 }
 
 impl Follower {
-    /// Why it is no use to wait for this read model.
+    /// Returns the reason why it is pointless to wait for this read model, if there is one.
     pub(super) fn lasting_problem(&self) -> Option<String> {
         let (name, position) = (&self.model.name, self.attempt.position);
         match self.health.fails_at {
@@ -73,7 +73,7 @@ impl ReadModels {
         self.all.iter().any(|follower| follower.health.fails_at.is_some())
     }
 
-    /// Why the rows of a read model are not current.
+    /// Returns the reason why some read model's rows are not current, if there is one.
     pub(in crate::instance) fn problem(&self) -> Option<String> {
         self.all.iter().find_map(Follower::lasting_problem).or_else(|| {
             let Follower { model, attempt, .. } = self.all.iter().find(|follower| !follower.health.has_caught_up)?;
@@ -83,13 +83,13 @@ impl ReadModels {
 }
 
 impl AnyInstance {
-    /// Tells `dacapo why` of trouble, and of its end. Nobody waits for the receipt, since trouble is reported again.
+    /// Reports trouble, and its end, for `dacapo why`. The receipt is not awaited, since trouble is reported repeatedly.
     pub(in crate::instance) fn report_read_models(&mut self) {
         if !self.connection.is_up() {
             return;
         }
-        for place in 0..self.read_models.all.len() {
-            let Follower { model, attempt, health, .. } = &mut self.read_models.all[place];
+        for index in 0..self.read_models.all.len() {
+            let Follower { model, attempt, health, .. } = &mut self.read_models.all[index];
             let Some(condition) = health.take_report(self.now.monotonic) else { continue };
             let (instance, incarnation) = (&self.config.name, self.config.incarnation);
             let report = json!({
@@ -99,7 +99,7 @@ impl AnyInstance {
                 "condition": condition,
                 "position": health.fails_at.unwrap_or(attempt.position),
             });
-            let request = self.questions.unawaited();
+            let request = self.questions.untracked_number();
             let id = ids::reported(&self.name, &(instance, incarnation, self.now.wall, request));
             let key = Key::of(format!("$read-models/{}", self.name));
             let events = vec![NewEvent::new(id, EventType::of(REPORTED), key, &report)];
@@ -119,7 +119,7 @@ mod tests {
             let now = Timestamp::ZERO + Duration::from_secs(second);
             let page =
                 Events { request: 1, events: vec![], heads: vec![], position: Position(second), more: second < 73 };
-            health.has_recovered_by(&page, now);
+            health.record_page(&page, now);
             reports.extend(health.take_report(now).map(|condition| (second, condition)));
         }
         assert_eq!(reports, [(11, Condition::Behind), (71, Condition::Behind), (76, Condition::Current)]);

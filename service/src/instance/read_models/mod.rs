@@ -1,10 +1,10 @@
-//! Feeding [read models](crate::read_model). Each has a stream of its own, so one that fails holds nothing else up.
+//! Feeds events to [read models](crate::read_model). Each has its own stream, so one that fails holds nothing else up.
 //!
 //! * Each session, and each attempt after a failure, begins at the stored checkpoint. The log must still have its event.
-//! * No event is passed over, but for an unreadable one that an administrator has skipped.
+//! * No event is left out, except an unreadable one that an administrator has skipped.
 //! * A simulated fault of a handler ends a transaction before its commit, as a crash there would.
 //!
-//! `queries` lets steps wait for a read model, and `health` tells how it fares.
+//! `queries` lets steps wait for a read model, and `health` reports its condition.
 
 mod health;
 mod queries;
@@ -33,7 +33,7 @@ use crate::{
 /// A bus allows a connection 16 streams by default, and an instance needs four for itself.
 const READ_MODELS_MAX: usize = 12;
 
-/// The pause after a failure doubles from the first to the second.
+/// The pause after a failure doubles from `PAUSE_MIN` up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -43,8 +43,8 @@ const FORGOTTEN: &str = "$Forgotten";
 pub(super) struct ReadModels {
     all: Vec<Follower>,
     pub(super) directory: DataDirectory,
-    /// The input at which the running request or delivery came.
-    pub(super) step_came: u64,
+    /// The number of the input at which the running request or delivery arrived.
+    pub(super) step_input: u64,
     waiters: BTreeSet<Waiter>,
 }
 
@@ -59,27 +59,27 @@ struct Follower {
     attempt: Attempt,
     retry_at: Option<Timestamp>,
     pause: Duration,
-    /// The last restore without personal values for which the storage was cleared.
+    /// The position of the last restore without personal values for which the storage was cleared.
     cleared_for: Position,
-    /// The last event at which a simulated fault has struck.
+    /// The position of the last event at which a simulated fault was injected.
     fault_at: Position,
     health: Health,
 }
 
-/// What holds only until the session ends or the read model fails.
+/// The progress of a read model, valid until the session ends or the read model fails.
 #[derive(Clone, Default)]
 struct Attempt {
-    /// Where it has begun.
+    /// The checkpoint at which the attempt began.
     checkpoint: Option<Checkpoint>,
     /// The storage has everything up to here.
     position: Position,
-    /// An end of the log that it has yet to reach, and the input at which that was asked for.
+    /// An end of the log that the storage has yet to reach, and the input at which the bus was asked for it.
     goal: Option<(Position, u64)>,
     /// The storage has all that the log had at this input.
     current_at: Option<u64>,
 }
 
-/// Names the last event in a storage by what a forgetting does not change.
+/// Identifies the last event in a storage, by the fields that a forgetting does not change.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Checkpoint {
     position: Position,
@@ -99,7 +99,7 @@ enum EndReason {
 }
 
 impl ReadModels {
-    pub(super) fn of(models: Vec<AnyReadModel>) -> Self {
+    pub(super) fn new(models: Vec<AnyReadModel>) -> Self {
         assert!(models.len() <= READ_MODELS_MAX, "a service has at most {READ_MODELS_MAX} read models; join some");
         let mut all: Vec<Follower> = Vec::new();
         for model in models {
@@ -127,11 +127,11 @@ impl ReadModels {
         self.all.is_empty()
     }
 
-    pub(super) fn due(&self) -> Option<Timestamp> {
+    pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         self.all.iter().filter_map(|follower| follower.retry_at).min()
     }
 
-    /// The next session runs all requests again.
+    /// Drops the waiters too, since the next session runs all requests again.
     pub(super) fn lose_session(&mut self) {
         self.waiters.clear();
         for follower in &mut self.all {
@@ -153,43 +153,43 @@ impl Follower {
 
     fn checkpoint_of(&self, event: &Event) -> Checkpoint {
         let Event { position, version, time, .. } = *event;
-        let types = ids::hex(ids::wide(&self.model.taken.types()));
+        let types = ids::hex(ids::wide(&self.model.types.types()));
         Checkpoint { position, key: event.key.clone(), version, time, id: event.id.clone(), types }
     }
 }
 
 impl AnyInstance {
     pub(super) fn start_read_models(&mut self) {
-        for place in 0..self.read_models.all.len() {
-            self.attempt(place, Self::begin_at_checkpoint);
+        for index in 0..self.read_models.all.len() {
+            self.try_work(index, Self::begin_at_checkpoint);
         }
     }
 
     pub(super) fn retry_read_models(&mut self) {
-        for place in 0..self.read_models.all.len() {
-            if self.read_models.all[place].retry_at.take_if(|at| *at <= self.now.monotonic).is_some() {
-                self.attempt(place, Self::begin_at_checkpoint);
+        for index in 0..self.read_models.all.len() {
+            if self.read_models.all[index].retry_at.take_if(|at| *at <= self.now.monotonic).is_some() {
+                self.try_work(index, Self::begin_at_checkpoint);
             }
         }
     }
 
-    /// The bus has told which event stands at a checkpoint.
-    pub(super) fn checkpoint_read(&mut self, place: usize, page: &Events) {
-        let follower = &mut self.read_models.all[place];
+    /// Handles the bus's answer about the event at a checkpoint. If that is another event, the read model starts empty.
+    pub(super) fn on_checkpoint_read(&mut self, index: usize, page: &Events) {
+        let follower = &mut self.read_models.all[index];
         if page.events.first().map(|event| follower.checkpoint_of(event)) == follower.attempt.checkpoint {
-            return self.open_stream(place);
+            return self.open_stream(index);
         }
         follower.cleared_for = Position::ZERO;
-        self.attempt(place, Self::begin_empty);
+        self.try_work(index, Self::begin_empty);
     }
 
-    pub(super) fn read_model_page(&mut self, place: usize, page: &Events) {
-        self.attempt(place, |instance, place| {
-            instance.take_events(place, &page.events)?;
+    pub(super) fn on_read_model_page(&mut self, index: usize, page: &Events) {
+        self.try_work(index, |instance, index| {
+            instance.apply_events(index, &page.events)?;
             instance.send(Credit { request: Some(page.request), credit: 1 });
-            let follower = &mut instance.read_models.all[place];
+            let follower = &mut instance.read_models.all[index];
             follower.attempt.position = page.position;
-            if follower.health.has_recovered_by(page, instance.now.monotonic) {
+            if follower.health.record_page(page, instance.now.monotonic) {
                 tracing::warn!("the read model {} has recovered", follower.model.name);
                 follower.pause = PAUSE_MIN;
             }
@@ -198,31 +198,31 @@ impl AnyInstance {
         });
     }
 
-    /// Does a piece of a read model's work, and sees to the next attempt if that ends this one.
-    fn attempt(&mut self, place: usize, work: impl FnOnce(&mut Self, usize) -> Result<(), EndReason>) {
-        if let Err(reason) = work(self, place) {
-            self.end_attempt(place, reason);
+    /// Does a piece of a read model's work. If that fails, ends the attempt and arranges the next one.
+    fn try_work(&mut self, index: usize, work: impl FnOnce(&mut Self, usize) -> Result<(), EndReason>) {
+        if let Err(reason) = work(self, index) {
+            self.end_attempt(index, reason);
         }
     }
 
-    fn end_attempt(&mut self, place: usize, reason: EndReason) {
-        for request in self.questions.numbers_of(&[Purpose::ReadModel(place)]) {
+    fn end_attempt(&mut self, index: usize, reason: EndReason) {
+        for request in self.questions.numbers_of(&[Purpose::ReadModel(index)]) {
             self.questions.end(request);
             self.send(Credit { request: Some(request), credit: 0 });
         }
         self.runnable.extend(std::mem::take(&mut self.read_models.waiters));
-        let follower = &mut self.read_models.all[place];
+        let follower = &mut self.read_models.all[index];
         *follower.storage() = None;
         follower.attempt = Attempt::default();
         match reason {
-            EndReason::InjectedFault => self.attempt(place, Self::begin_at_checkpoint),
-            EndReason::ValuesAreGone => self.attempt(place, Self::begin_empty),
-            EndReason::Failed(position, why) => {
-                let flaw = format!("the read model {} fails at position {position}: {why}", follower.model.name);
+            EndReason::InjectedFault => self.try_work(index, Self::begin_at_checkpoint),
+            EndReason::ValuesAreGone => self.try_work(index, Self::begin_empty),
+            EndReason::Failed(position, message) => {
+                let flaw = format!("the read model {} fails at position {position}: {message}", follower.model.name);
                 if follower.health.fails_at.replace(position) != Some(position) {
                     tracing::error!("{flaw}; it is tried again from its checkpoint");
                 }
-                // The failure may be that of the clearing.
+                // The clearing itself may have failed, so it must be repeated.
                 follower.cleared_for = Position::ZERO;
                 follower.retry_at = Some(self.now.monotonic + follower.pause);
                 follower.pause = PAUSE_MAX.min(2 * follower.pause);
@@ -231,58 +231,58 @@ impl AnyInstance {
         }
     }
 
-    fn begin_at_checkpoint(&mut self, place: usize) -> Result<(), EndReason> {
+    fn begin_at_checkpoint(&mut self, index: usize) -> Result<(), EndReason> {
         let checkpoint: Option<Checkpoint> =
-            self.in_storage(place, None, |storage| match &*storage.checkpoint()? {
+            self.with_storage(index, None, |storage| match &*storage.checkpoint()? {
                 "" => Ok(None),
                 text => Ok(serde_json::from_str(text).map_err(|_| "its checkpoint is damaged; store that text whole")?),
             })?;
-        let Some(checkpoint) = checkpoint else { return self.begin_empty(place) };
+        let Some(checkpoint) = checkpoint else { return self.begin_empty(index) };
         let (key, after) = (checkpoint.key.clone(), Version(checkpoint.version.0.saturating_sub(1)));
-        self.read_models.all[place].attempt.checkpoint = Some(checkpoint);
-        let request = self.questions.ask(Purpose::Checkpoint(place), self.now.monotonic);
+        self.read_models.all[index].attempt.checkpoint = Some(checkpoint);
+        let request = self.questions.ask(Purpose::Checkpoint(index), self.now.monotonic);
         self.send(Read { request, what: ReadWhat::Key { key, after, types: Vec::new() } });
         Ok(())
     }
 
-    fn begin_empty(&mut self, place: usize) -> Result<(), EndReason> {
-        self.in_storage(place, None, |storage| {
+    fn begin_empty(&mut self, index: usize) -> Result<(), EndReason> {
+        self.with_storage(index, None, |storage| {
             storage.begin()?;
             storage.clear()?;
             storage.commit("")
         })?;
-        let follower = &mut self.read_models.all[place];
+        let follower = &mut self.read_models.all[index];
         (follower.attempt.checkpoint, follower.health.has_caught_up) = (None, false);
-        self.open_stream(place);
+        self.open_stream(index);
         Ok(())
     }
 
-    fn open_stream(&mut self, place: usize) {
-        let Follower { model, attempt, .. } = &mut self.read_models.all[place];
+    fn open_stream(&mut self, index: usize) {
+        let Follower { model, attempt, .. } = &mut self.read_models.all[index];
         let after = attempt.checkpoint.as_ref().map_or(Position::ZERO, |checkpoint| checkpoint.position);
         attempt.position = after;
-        let types = [model.taken.types(), vec![EventType::of(FORGOTTEN)]].concat();
-        let request = self.questions.ask(Purpose::ReadModel(place), self.now.monotonic);
+        let types = [model.types.types(), vec![EventType::of(FORGOTTEN)]].concat();
+        let request = self.questions.ask(Purpose::ReadModel(index), self.now.monotonic);
         self.send(Rebuild { request, after, types, follow: true, credit: PAGES_AHEAD });
     }
 
-    fn take_events(&mut self, place: usize, events: &[Arc<Event>]) -> Result<(), EndReason> {
+    fn apply_events(&mut self, index: usize, events: &[Arc<Event>]) -> Result<(), EndReason> {
         let Some(last) = events.last() else { return Ok(()) };
-        self.in_storage(place, None, Storage::begin)?;
+        self.with_storage(index, None, Storage::begin)?;
         for event in events {
             match Change::of(event) {
-                Some(Change::Forgotten(persons)) => self.take_forgetting(place, event, &persons)?,
-                _ => self.take_event(place, event)?,
+                Some(Change::Forgotten(persons)) => self.apply_forgetting(index, event, &persons)?,
+                _ => self.apply_event(index, event)?,
             }
         }
-        let checkpoint = Data::of(&self.read_models.all[place].checkpoint_of(last));
-        self.in_storage(place, None, |storage| storage.commit(checkpoint.as_str()))?;
+        let checkpoint = Data::of(&self.read_models.all[index].checkpoint_of(last));
+        self.with_storage(index, None, |storage| storage.commit(checkpoint.as_str()))?;
         self.record(What::HandlerChecked { position: last.position, check: Check::Errors, flaw: None });
         Ok(())
     }
 
-    fn take_event(&mut self, place: usize, stored: &Event) -> Result<(), EndReason> {
-        let event = match self.formed(stored) {
+    fn apply_event(&mut self, index: usize, stored: &Event) -> Result<(), EndReason> {
+        let event = match self.convert(stored) {
             Ok(event) => event,
             Err(_) if self.forms.is_skipped(stored.position) => return Ok(()),
             Err(unreadable) => {
@@ -290,10 +290,10 @@ impl AnyInstance {
                 return Err(EndReason::Failed(stored.position, unreadable.to_string()));
             }
         };
-        for (_, handler) in &self.read_models.all[place].model.handlers {
-            self.in_storage(place, Some(stored), |storage| handler(storage, &event))?;
+        for (_, handler) in &self.read_models.all[index].model.handlers {
+            self.with_storage(index, Some(stored), |storage| handler(storage, &event))?;
         }
-        let fault_at = &mut self.read_models.all[place].fault_at;
+        let fault_at = &mut self.read_models.all[index].fault_at;
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(stored, 1));
         if fault.is_some() && *fault_at < stored.position {
             *fault_at = stored.position;
@@ -302,9 +302,9 @@ impl AnyInstance {
         Ok(())
     }
 
-    fn take_forgetting(&mut self, place: usize, event: &Event, persons: &[Key]) -> Result<(), EndReason> {
-        let follower = &mut self.read_models.all[place];
-        // No restore happens within a session. So an attempt that began empty has no rows from before one.
+    fn apply_forgetting(&mut self, index: usize, event: &Event, persons: &[Key]) -> Result<(), EndReason> {
+        let follower = &mut self.read_models.all[index];
+        // No restore happens within a session. So an attempt that began empty has no rows from before a restore.
         let may_be_older = follower.attempt.checkpoint.is_some() && follower.cleared_for != event.position;
         if may_be_older && persons.iter().any(|person| person.as_str() == ALL_VALUES) {
             follower.cleared_for = event.position;
@@ -312,26 +312,26 @@ impl AnyInstance {
         }
         // Reserved names are those of the bus's own copies.
         for person in persons.iter().filter(|person| !person.is_reserved()) {
-            self.in_storage(place, Some(event), |storage| storage.forget(person))?;
+            self.with_storage(index, Some(event), |storage| storage.forget(person))?;
         }
         Ok(())
     }
 
     /// Calls the service's own code with the storage, which is opened if need be.
-    fn in_storage<T>(
+    fn with_storage<T>(
         &self,
-        place: usize,
+        index: usize,
         event: Option<&Event>,
         work: impl FnOnce(&mut dyn Storage) -> Result<T, Stop>,
     ) -> Result<T, EndReason> {
-        let follower = &self.read_models.all[place];
-        let result = self.panics.around(|| {
+        let follower = &self.read_models.all[index];
+        let result = self.panics.guard(|| {
             let mut slot = follower.storage();
             if let Some(storage) = &mut *slot {
                 return work(&mut **storage);
             }
             let names = [self.name.as_str(), self.config.name.as_str(), follower.model.name.as_str()];
-            let opened = (follower.model.open)(&self.read_models.directory.make(names)?)?;
+            let opened = (follower.model.open)(&self.read_models.directory.create(names)?)?;
             work(&mut **slot.insert(opened))
         });
         result.unwrap_or_else(|panic| Err(panic.into())).map_err(|why| match event {

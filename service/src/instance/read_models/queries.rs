@@ -1,7 +1,7 @@
-//! A step sees a read model only when that has all that the log had when the step's request or event came.
+//! Makes a step wait until a read model holds everything that was in the log when the step's request or event arrived.
 //!
-//! So a caller reads their own write at any instance, and needs no position. One question for the end of the log serves all
-//! who wait.
+//! So callers read their own writes at any instance, without passing a position. One query for the end of the log serves
+//! all waiters.
 
 use std::any::{Any, TypeId, type_name};
 
@@ -17,7 +17,7 @@ use crate::{
     service::Interrupt,
 };
 
-/// A read after this version has no events, and tells only where the log ends.
+/// A read after this version returns no events, only the position at which the log ends.
 const BEYOND_THE_HEAD: Version = Version(1 << 52);
 
 impl<State: Default> Context<'_, State> {
@@ -25,28 +25,28 @@ impl<State: Default> Context<'_, State> {
     /// event came. While the read model fails, a request gets 503, and a handler waits. It is not guarded.
     pub fn read_model<T: Storage, R>(&mut self, query: impl FnOnce(&T) -> R) -> Result<R, Interrupt> {
         let all = &self.read_models.all;
-        let Some(place) = all.iter().position(|follower| follower.model.storage == TypeId::of::<T>()) else {
+        let Some(index) = all.iter().position(|follower| follower.model.storage == TypeId::of::<T>()) else {
             return Err(Interrupt::Failed(format!("the service has no read model in {}; add one", type_name::<T>())));
         };
-        if all[place].attempt.current_at >= Some(self.read_models.step_came)
-            && let Some(storage) = all[place].storage().as_deref()
+        if all[index].attempt.current_at >= Some(self.read_models.step_input)
+            && let Some(storage) = all[index].storage().as_deref()
         {
             return Ok(query((storage as &dyn Any).downcast_ref().expect("it was found by its type")));
         }
-        self.ran.stale_read_model = Some(place);
+        self.ran.stale_read_model = Some(index);
         Err(Interrupt::Behind)
     }
 }
 
 impl AnyInstance {
-    /// Whether a run is void, since a read model was not current. Its waiter is then woken later, or refused.
+    /// Whether a run is discarded because a read model was not current. Its waiter is then woken later, or refused.
     pub(in crate::instance) fn waits_for_read_model(&mut self, waiter: Waiter, ran: &HandlerRun) -> bool {
-        let Some(place) = ran.stale_read_model else { return false };
-        let follower = &self.read_models.all[place];
+        let Some(index) = ran.stale_read_model else { return false };
+        let follower = &self.read_models.all[index];
         if let Waiter::Request(id) = waiter
             && let Some(problem) = follower.lasting_problem()
         {
-            self.answer_error(id, 503, &format!("{problem}; repeat the request later"));
+            self.respond_error(id, 503, &format!("{problem}; repeat the request later"));
         } else if self.connection.is_up() {
             let is_asked = self.questions.purposes().any(|purpose| matches!(purpose, Purpose::EndOfLog(_)));
             if follower.attempt.goal.is_none() && !is_asked {
@@ -59,7 +59,7 @@ impl AnyInstance {
         true
     }
 
-    pub(in crate::instance) fn end_of_log_read(&mut self, asked_at: u64, end: Position) {
+    pub(in crate::instance) fn on_end_of_log(&mut self, asked_at: u64, end: Position) {
         for follower in &mut self.read_models.all {
             follower.attempt.goal.get_or_insert((end, asked_at));
         }
@@ -71,7 +71,7 @@ impl AnyInstance {
         self.wake_queries();
     }
 
-    /// Wakes all who wait, if a read model has reached its goal. Those who came later ask for the next one.
+    /// Wakes all waiters if a read model has reached its goal. Those that arrived later then ask for a new goal.
     pub(super) fn wake_queries(&mut self) {
         for follower in &mut self.read_models.all {
             let attempt = &mut follower.attempt;

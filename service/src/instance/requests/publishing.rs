@@ -1,4 +1,4 @@
-//! Makes the batch of a request, and takes the bus's receipts for it.
+//! Builds the batch of events that a request publishes, and handles the bus's receipts for it.
 
 use dacapo_core::{
     Event, EventType, NewEvent, Position, Receipt, Refusal, marks::instance as marks, planted::Bug, wire::Head,
@@ -28,37 +28,37 @@ impl AnyInstance {
             return self.respond(id, Response::error(400, NEEDS_IDEMPOTENCY_KEY));
         };
         let open = &self.requests.open[&id];
-        let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());
+        let request = self.build_record(&open.request, &ran, &response, open.refused.is_some());
         let mut answered = RequestAnswered {
             hash: self.digest_without_secrets(&open.request),
             status: response.status,
             body: response.body.clone(),
             request,
         };
-        // The ids leave it out, so that a request which is repeated after a restore gets its former ones.
+        // The ids do not depend on the time, so that a request which is repeated after a restore gets the same ids.
         let time = answered.request.as_mut().and_then(|record| record.time.take());
         ran.emitted.push(EmittedEvent {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),
             data: dacapo_core::Data::of(&answered),
             first: true,
-            as_said: None,
+            explicit: None,
         });
         let is_tick = self.timers.tick(id, &open.request).is_some();
         let ids = if is_tick {
-            identity.batch_of_tick(&self.name, &ran.emitted)
+            identity.tick_ids(&self.name, &ran.emitted)
         } else if self.personal.book.is_empty() {
-            identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len())
+            identity.batch_ids(&self.name, &ran.emitted, &response, ran.emitted.len())
         } else {
-            // An id of the content would outlive a forgetting, and confirm a guess at the values.
+            // An id derived from the content would outlive a forgetting, and let somebody confirm a guess at the values.
             let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
-            identity.batch_of(&self.name, &run, ran.emitted.len())
+            identity.ids_from(&self.name, &run, ran.emitted.len())
         };
         if let (Some(record), Some(emitted), Some(_)) = (&mut answered.request, ran.emitted.last_mut(), time) {
             record.time = time;
             emitted.data = dacapo_core::Data::of(&answered);
         }
-        let mut batch = match self.batch_of(&ran, ids) {
+        let mut batch = match self.to_batch(&ran, ids) {
             Ok(batch) => batch,
             Err(sentence) => return self.answer_refusal(id, &sentence),
         };
@@ -69,52 +69,52 @@ impl AnyInstance {
             event.correlation.get_or_insert_with(|| identity.correlation.clone());
             event.attributes = std::mem::take(&mut event.attributes).caused_by(&open.trace);
         }
-        // No run reads the key of the last one, which is the answer's.
+        // The last event is the stored response. No run reads its key.
         let emitted = &batch.events[..batch.events.len() - 1];
-        self.queues.write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
+        self.queues.begin_write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
         open.phase = Phase::Publish { batch, response, sent: false };
-        // From here on it may have an effect, which the response of an earlier run would deny.
+        // From here on the request may take effect, which the response of an earlier run would deny.
         open.unconfirmed = None;
         open.predates_forgetting = false;
-        // It goes out ahead of later runs, which may write what it guards.
+        // The batch is sent ahead of later runs, which may write the keys that it guards.
         self.runnable.push_front(Waiter::Request(id));
     }
 
-    pub(in crate::instance) fn receipts(&mut self, id: u64, receipts: &[Receipt]) {
+    pub(in crate::instance) fn on_receipts(&mut self, id: u64, receipts: &[Receipt]) {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         let Phase::Publish { batch, response, sent } = &mut open.phase else { return };
         match receipts.first() {
             Some(Receipt::Accepted { .. } | Receipt::Duplicate { .. }) => {
                 let (Batch { events, guards }, response) = (batch.clone(), response.clone());
-                // The demands of a duplicate were not judged.
+                // The bus has not checked the expectations and guards of a duplicate.
                 let accepted = receipts.iter().map_while(|receipt| match receipt {
                     Receipt::Accepted { version, .. } => Some(*version),
                     _ => None,
                 });
-                self.pass_over(&events, &guards, accepted);
+                self.skip_unfolded(&events, &guards, accepted);
                 let position = self.adopt_receipts(events, receipts);
                 self.respond(id, Response { position, ..response });
             }
             Some(Receipt::Inconsistent { .. }) if self.config.planted.is(Bug::RetryWithAny) => {
-                *batch = batch.clone().loosened();
+                *batch = batch.clone().without_checks();
                 *sent = false;
                 self.runnable.push_back(Waiter::Request(id));
             }
             Some(Receipt::Inconsistent { key, head, .. }) => {
-                let hears = |event: &NewEvent| self.service.hears_of(&event.event_type);
-                // An answer cannot stand if its number has gone to another request.
-                let counts = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
-                let must_run_again = batch.events.iter().any(counts) || open.only_guarded.contains(key);
-                if batch.events.iter().any(hears) && !must_run_again && !open.predates_forgetting {
-                    // The last one is the answer's.
+                let is_handled = |event: &NewEvent| self.service.hears_of(&event.event_type);
+                // The response is invalid if a number that the script has drawn from a counter has gone to another request.
+                let is_count = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
+                let must_run_again = batch.events.iter().any(is_count) || open.only_guarded.contains(key);
+                if batch.events.iter().any(is_handled) && !must_run_again && !open.predates_forgetting {
+                    // The last event is the stored response.
                     let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
                     open.refused = Some((events, response.clone()));
                 }
-                self.queues.refused((open.came.input, Waiter::Request(id)), [key.clone()]);
-                open.heads = vec![Head { key: key.clone(), version: *head }];
-                open.phase = Phase::LookUp { asked: false };
+                self.queues.on_refused((open.arrival.input, Waiter::Request(id)), [key.clone()]);
+                open.awaited_heads = vec![Head { key: key.clone(), version: *head }];
+                open.phase = Phase::LookUp { sent: false };
                 self.runnable.push_back(Waiter::Request(id));
-                self.timers.note_conflict(id);
+                self.timers.record_conflict(id);
                 self.mark(marks::REQUEST_RUN_AGAIN);
             }
             Some(Receipt::Throttled) => {
@@ -122,12 +122,12 @@ impl AnyInstance {
                 self.requests.throttled = true;
                 self.mark(marks::REQUEST_THROTTLED);
             }
-            // Another instance may have been quicker, and have decided otherwise under the same ids. The log tells.
+            // Another instance may have been quicker, and have decided differently under the same ids. The log will show.
             Some(Receipt::Refused { reason: Refusal::BatchPartlyKnown | Refusal::IdHasOtherContent, .. })
                 if self.timers.is_unrefused_tick(id) =>
             {
-                open.begin_anew();
-                self.timers.note_refusal(id);
+                open.restart();
+                self.timers.record_refusal(id);
                 self.queues.release(Waiter::Request(id));
                 self.runnable.push_back(Waiter::Request(id));
             }
@@ -135,20 +135,20 @@ impl AnyInstance {
             Some(Receipt::Refused { reason: Refusal::IdHasOtherContent, .. })
                 if self.records_times && !open.had_taken_ids && self.timers.tick(id, &open.request).is_none() =>
             {
-                open.begin_anew();
+                open.restart();
                 open.had_taken_ids = true;
                 self.queues.release(Waiter::Request(id));
                 self.runnable.push_back(Waiter::Request(id));
             }
             Some(Receipt::Refused { reason, message, .. }) => {
-                let message = crate::schedule::explained(*reason, message, &batch.events);
+                let message = crate::schedule::explain_refusal(*reason, message, &batch.events);
                 self.answer_refusal(id, &format!("the bus refused the events: {message}"));
             }
             None => self.respond(id, Response::error(500, "the bus gave no receipt; repeat the request")),
         }
     }
 
-    /// The batch is in the log: it goes into the states at once. Returns where it ends.
+    /// Applies a batch that the bus has committed to the states at once. Returns the position of its last event.
     fn adopt_receipts(&mut self, sent: Vec<NewEvent>, receipts: &[Receipt]) -> Option<Position> {
         let mut last = None;
         for (sent, receipt) in sent.into_iter().zip(receipts) {

@@ -82,7 +82,7 @@ fn an_overdue_completion_is_not_sent_again() {
 fn events_that_were_listed_for_a_handler_are_dropped() {
     let mut rig = Rig::ready();
     let key = rig.put("a", 4_710).key.clone();
-    rig.instance.query(&key, crate::instance::Waiter::Request(1));
+    rig.instance.want_events(&key, crate::instance::Waiter::Request(1));
     rig.input(Input::Timeout);
     rig.answer_reads();
     assert!(rig.instance.queries.read(&key).is_some());

@@ -22,13 +22,13 @@ fn rig() -> Rig {
 /// The limited keys of a run that reads both states, and then does this with `a`.
 fn limited_after(act: Act) -> String {
     let rig = rig();
-    let (_, ran) = rig.instance.run(|_, context| {
+    let (_, ran) = rig.instance.run_code(|_, context| {
         context.state(&Key::of("a"))?;
         context.state(&Key::of("b"))?;
         act(&mut context.typed(), Key::of("a"));
         Ok(())
     });
-    let batch = rig.instance.batch_of(&ran, [EventId::of("e")]).expect("fits");
+    let batch = rig.instance.to_batch(&ran, [EventId::of("e")]).expect("fits");
     Only::of(&batch.guards).unwrap_or_default().keys.iter().map(Key::as_str).collect()
 }
 

@@ -8,9 +8,9 @@ fn listed(count: usize, more: bool) -> Result<usize, Interrupt> {
     let (mut rig, key) = (Rig::ready(), Key::of("a"));
     let events = vec![rig.put("a", 1); count];
     let page = Events { request: 0, events, heads: Vec::new(), position: rig.end(), more };
-    rig.instance.query(&key, Waiter::Request(1));
-    rig.instance.queried(&key, &page);
-    rig.instance.run(|_, context| Ok(context.events(&key)?.len())).0
+    rig.instance.want_events(&key, Waiter::Request(1));
+    rig.instance.on_query_page(&key, &page);
+    rig.instance.run_code(|_, context| Ok(context.events(&key)?.len())).0
 }
 
 #[test]

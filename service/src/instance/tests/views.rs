@@ -124,8 +124,8 @@ fn a_position_beyond_the_end_of_the_log_is_of_another_log() {
 #[test]
 fn a_source_that_moves_leaves_where_it_was() {
     let mut view = super::super::views::View::default();
-    view.place(&Key::of("s"), Key::of("a"), "1".into());
-    view.place(&Key::of("s"), Key::of("b"), "2".into());
+    view.insert(&Key::of("s"), Key::of("a"), "1".into());
+    view.insert(&Key::of("s"), Key::of("b"), "2".into());
     assert!(view.gathered_under(&Key::of("a")).is_empty());
     assert_eq!(view.gathered_under(&Key::of("b")), [(Key::of("s"), "2".to_owned())]);
     view.check_invariants();

@@ -1,4 +1,4 @@
-//! A request with its response and its events, and how the log records one.
+//! A request with its response and its events, as rules see it, and how it is read from its record in the log.
 
 use std::sync::Arc;
 
@@ -29,9 +29,9 @@ pub struct AnsweredRequest {
     pub status: u16,
     pub response: Value,
     pub events: Vec<Arc<Event>>,
-    /// Some of those events may be of other requests.
+    /// Whether some of those events may belong to other requests.
     pub has_foreign_events: bool,
-    /// What the clock showed to its route.
+    /// The time that its route saw on the clock.
     pub time: Option<WallTime>,
     pub window: Window,
     /// The event that records it.
@@ -42,18 +42,18 @@ pub struct AnsweredRequest {
     pub excuse: Option<Skip>,
 }
 
-/// A record in the log, with the events of its request.
+/// The record of a request in the log, with the request's events.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct RecordedRequest {
     /// The position of its first event, or else of the record.
     pub first: Position,
-    /// That of the record.
+    /// The position of the record.
     pub last: Position,
     pub idempotency_key: String,
     pub time: Option<WallTime>,
-    /// None if its first events are not at hand, or if the caller judges it.
+    /// `None` if the request's first events are not available, or if the caller judges the request itself.
     pub request: Option<AnsweredRequest>,
 }
 
@@ -61,19 +61,19 @@ impl RecordedRequest {
     /// Finds the records among events that follow each other in the log.
     pub fn all_in(events: &[Arc<Event>]) -> Vec<Self> {
         let mut all = Vec::new();
-        for (place, record) in events.iter().enumerate() {
+        for (index, record) in events.iter().enumerate() {
             let Some(Answered { status, body, request: Some(asked), .. }) = Answered::of(record) else { continue };
             let first = Position(record.position.0.saturating_sub(asked.emitted));
             let (idempotency_key, time) = (asked.key.clone(), asked.time);
-            let written = place.checked_sub(asked.emitted as usize).map(|start| &events[start..place]);
-            // An import may have left some of them out, or put them into another commit.
+            let written = index.checked_sub(asked.emitted as usize).map(|start| &events[start..index]);
+            // An import may have left some of the events out, or put them into another commit.
             let is_own = |event: &Arc<Event>| (event.time, &event.source) == (record.time, &record.source);
             let request = written.filter(|written| written.iter().all(is_own)).map(|written| AnsweredRequest {
                 status,
                 response: body_value(&body),
                 events: written.iter().filter(|event| !is_bookkeeping(&event.event_type)).cloned().collect(),
                 window: Window::before(first),
-                ..AnsweredRequest::as_recorded(record, asked)
+                ..AnsweredRequest::from_record(record, asked)
             });
             all.push(Self { first, last: record.position, idempotency_key, time, request });
         }
@@ -82,7 +82,7 @@ impl RecordedRequest {
 }
 
 impl AnsweredRequest {
-    fn as_recorded(record: &Arc<Event>, asked: Recorded) -> Self {
+    fn from_record(record: &Arc<Event>, asked: Recorded) -> Self {
         let lacks_parameter = placeholders(&asked.route).any(|name| !asked.parameters.contains_key(name));
         let unreadable = if record.attributes.get(FORGOTTEN).is_some() {
             Some(Skip::Forgotten)
@@ -109,7 +109,7 @@ impl AnsweredRequest {
         self.target.split_once('?').map_or(&self.target, |(path, _)| path)
     }
 
-    /// `POST /orders/7 gets 409 {"error":"it is closed"}`. A long body is left out, since half of one would read as words.
+    /// Describes the outcome: `POST /orders/7 gets 409 {"error":"it is closed"}`. A long body is left out, as half would mislead.
     pub fn outcome(&self) -> String {
         const BODY_CHARS_MAX: usize = 100;
         let Self { method, target, status, response, .. } = self;

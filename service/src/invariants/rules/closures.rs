@@ -1,4 +1,4 @@
-//! Rules in Rust: how they are declared, and what their closures get.
+//! Rules in Rust: how they are declared, and what their closures receive.
 
 use std::{marker::PhantomData, sync::Arc};
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     RoutePattern, Rule, RuleRequest, RuleResult, States,
     demand::{TodaysForm, todays_form},
-    request::placed,
+    request::at_caller,
 };
 use crate::{
     Request,
@@ -25,11 +25,11 @@ pub struct RuleStates<'a, S> {
 }
 
 impl<S: DeserializeOwned> RuleStates<'_, S> {
-    /// The state of an id. If that has no event, this is an unmet [need](RuleRequest::needs).
+    /// Returns the state of an id. If the id has no event, the error is an unmet [need](RuleRequest::needs).
     #[track_caller]
     pub fn get(&self, id: impl RuleId) -> RuleResult<S> {
         let id = if self.states.are_keys() { id.key(Seal) } else { id.text(Seal) };
-        self.part(id, |state| Some(state)).map_err(placed())
+        self.read_part(id, |state| Some(state)).map_err(at_caller())
     }
 }
 
@@ -41,23 +41,23 @@ impl<E> RuleStates<'_, Folded<E>> {
     where
         E: Folds<V, AT>,
     {
-        self.part(id.key().as_str(), |state| state.get(short_name::<E::Entity>())).map_err(placed())
+        self.read_part(id.key().as_str(), |state| state.get(short_name::<E::Entity>())).map_err(at_caller())
     }
 }
 
 impl<S> RuleStates<'_, S> {
-    /// The route reads a view, or the handler a state without a guard. So the ids that the rule reads from now on may have any
-    /// former state, except in the final reads of a run. A real log has no former states, so a violation there is skipped.
+    /// Declares that the route reads a view, or the handler a state without a guard. The ids that the rule reads from now on may
+    /// then have any earlier state, except in a run's final reads. A real log has no earlier states, so violations are skipped.
     pub fn may_lag(&self) {
         self.states.may_lag();
     }
 
-    /// What `step.time()` was for the route or the handler that has decided. If that is not known, the rule has no verdict.
+    /// Returns what `step.time()` was for the deciding route or handler. If that is not known, the rule has no verdict.
     pub fn time(&self) -> RuleResult<WallTime> {
         self.states.time()
     }
 
-    fn part<T: DeserializeOwned>(&self, id: &str, part_of: fn(&Value) -> Option<&Value>) -> RuleResult<T> {
+    fn read_part<T: DeserializeOwned>(&self, id: &str, part_of: fn(&Value) -> Option<&Value>) -> RuleResult<T> {
         let mut found = None;
         self.states.read(id, &mut |state| found = part_of(state).map(T::deserialize))?;
         Ok(found.ok_or_else(|| Objection::unmet(None, &format!("{id} does not exist")))??)
@@ -73,10 +73,10 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     ) -> Self {
         let function = move |states: &dyn States, event: &Observed<'_>| {
             let Some((id, event)) = event.read()? else { return Ok(()) };
-            Objection::catching(|| rule(&RuleStates { states, state: PhantomData }, id, event))
+            Objection::catch_panic(|| rule(&RuleStates { states, state: PhantomData }, id, event))
         };
         let (name, named) = (short_name::<V>().to_owned(), NamedType::variants_of::<V>().collect());
-        self.heading.rules.push(Rule::of_events(name, line_of_caller(), named, Arc::new(function)));
+        self.common.rules.push(Rule::for_events(name, line_of_caller(), named, Arc::new(function)));
         self
     }
 
@@ -91,11 +91,11 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         rule: impl Fn(&RuleStates<'_, S>, &Observed<'_>) -> RuleResult + Send + Sync + 'static,
     ) -> Self {
         let function = move |states: &dyn States, event: &Observed<'_>| {
-            event.note_call_given();
-            Objection::catching(|| rule(&RuleStates { states, state: PhantomData }, event))
+            event.record_call_access();
+            Objection::catch_panic(|| rule(&RuleStates { states, state: PhantomData }, event))
         };
-        let named = vec![NamedType::of(event_type)];
-        self.heading.rules.push(Rule::of_events(event_type.to_owned(), line_of_caller(), named, Arc::new(function)));
+        let named = vec![NamedType::parse(event_type)];
+        self.common.rules.push(Rule::for_events(event_type.to_owned(), line_of_caller(), named, Arc::new(function)));
         self
     }
 
@@ -128,25 +128,25 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     ) -> Self {
         let pattern = match RoutePattern::parse(route) {
             Ok(pattern) => pattern,
-            Err(why) => panic!("{why}"),
+            Err(reason) => panic!("{reason}"),
         };
-        let (has, takes) = (pattern.placeholders(), A::PLACEHOLDERS);
+        let (has, takes) = (pattern.placeholder_count(), A::PLACEHOLDERS);
         assert!(
             takes == 0 || takes == has,
             "{route} has {has} `{{…}}`, and its rule takes {takes}; give it one for each"
         );
-        let is_first = !self.heading.rules.iter().filter_map(Rule::route).any(|other| other.is_same(&pattern));
-        assert!(is_first, "{} has two rules for {route}; combine them", self.heading.name);
+        let is_first = !self.common.rules.iter().filter_map(Rule::route).any(|other| other.is_same(&pattern));
+        assert!(is_first, "{} has two rules for {route}; combine them", self.common.name);
         let function = move |states: &dyn States, request: &RuleRequest<'_>| {
             let arguments = read_arguments(request)?;
-            Objection::catching(|| rule(&RuleStates { states, state: PhantomData }, request, arguments))
+            Objection::catch_panic(|| rule(&RuleStates { states, state: PhantomData }, request, arguments))
         };
-        self.heading.rules.push(Rule::of_route(pattern, line_of_caller(), Arc::new(function)));
+        self.common.rules.push(Rule::for_route(pattern, line_of_caller(), Arc::new(function)));
         self
     }
 }
 
-/// Reads them as a typed route would. The placeholders get names that no field of a query is likely to have.
+/// Parses a rule's arguments as a typed route would. The placeholders get names that no field of a query is likely to have.
 fn read_arguments<A: RuleArguments>(request: &RuleRequest<'_>) -> RuleResult<A> {
     let names: Vec<String> = (1..=request.ids.len()).map(|number| format!("{{{number}}}")).collect();
     let mut parameters = request.query.clone();

@@ -1,7 +1,7 @@
-//! The events that a rule demands of a request.
+//! Matches the events that a rule demands of a request with those that the request has emitted.
 //!
-//! * A demand by a variant is compared with the event in today's form, so aliases, defaults and old forms count.
-//! * Each demand needs an event of its own. An earlier one gives its event up if another fits it too.
+//! * A demand by a variant is compared with the event in its current form, so aliases, defaults and old forms count.
+//! * Each demand needs an event of its own. An earlier demand gives its event up if another event fits it too.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -14,7 +14,7 @@ use crate::{
     typed::{Events, Id, Seal, events::try_encode},
 };
 
-/// Returns the type and the data that an event would be written with today, if it is one of an enum.
+/// A function that returns the type and data that the current code would write for an event, if it belongs to an enum.
 pub(super) type TodaysForm = fn(&Event) -> Option<(EventType, Value)>;
 
 /// One call of `emits`.
@@ -22,32 +22,33 @@ pub(crate) struct Demand<'a> {
     pub(super) event_type: EventType,
     pub(super) key: Option<&'a str>,
     fields: Value,
-    /// The data may have no further fields.
-    is_whole: bool,
+    /// Whether the data must have no further fields.
+    is_exact: bool,
     todays_form: Option<TodaysForm>,
 }
 
-/// Which demand has which event. An event is known by its place.
+/// An assignment of events to demands (a bipartite matching). Both are identified by their indices.
 #[derive(Debug, Default)]
 pub(super) struct Matching {
     /// The events that fit each demand.
     fitting: Vec<Vec<usize>>,
+    /// The demand that each assigned event belongs to.
     owners: BTreeMap<usize, usize>,
 }
 
 impl<'a> Demand<'a> {
     pub(crate) fn of_type(event_type: &impl RuleType, key: Option<&'a str>, fields: Value) -> RuleResult<Self> {
         let todays_form = event_type.todays_form(Seal);
-        Ok(Self { event_type: event_type.event_type(Seal)?, key, fields, is_whole: false, todays_form })
+        Ok(Self { event_type: event_type.event_type(Seal)?, key, fields, is_exact: false, todays_form })
     }
 
     pub(super) fn of_event<V: Events>(id: &'a Id<V>, event: &V) -> RuleResult<Self> {
         let (event_type, data) = try_encode(event).map_err(Objection::mistake)?;
         let (key, fields) = (Some(id.key().as_str()), serde_json::from_str(data.as_str())?);
-        Ok(Self { event_type, key, fields, is_whole: true, todays_form: Some(todays_form::<V>) })
+        Ok(Self { event_type, key, fields, is_exact: true, todays_form: Some(todays_form::<V>) })
     }
 
-    /// None if the event has another type or key.
+    /// Returns the event's data, or `None` if the event has another type or key.
     pub(super) fn data_of<'e>(&self, event: &'e Observed<'_>) -> Option<Cow<'e, Value>> {
         if self.key.is_some_and(|key| event.key.as_str() != key) {
             return None;
@@ -60,24 +61,24 @@ impl<'a> Demand<'a> {
 
     pub(super) fn difference_of<'v>(&'v self, data: &'v Value) -> Option<Difference<'v>> {
         let surplus = || Difference::between(&self.fields, data).map(Difference::reversed);
-        Difference::between(data, &self.fields).or_else(|| if self.is_whole { surplus() } else { None })
+        Difference::between(data, &self.fields).or_else(|| if self.is_exact { surplus() } else { None })
     }
 }
 
 impl Matching {
-    /// Takes the events that fit a further demand. Returns the one that it gets.
+    /// Adds a demand, given the events that fit it. Returns the event that is assigned to it.
     pub(super) fn add(&mut self, fitting: Vec<usize>) -> Option<usize> {
         self.fitting.push(fitting);
         self.assign(self.fitting.len() - 1, &mut Vec::new())
     }
 
-    pub(super) fn has(&self, event: usize) -> bool {
+    pub(super) fn is_assigned(&self, event: usize) -> bool {
         self.owners.contains_key(&event)
     }
 
     fn assign(&mut self, demand: usize, tried: &mut Vec<usize>) -> Option<usize> {
         let mut events = self.fitting[demand].clone();
-        events.sort_by_key(|event| self.has(*event));
+        events.sort_by_key(|event| self.is_assigned(*event));
         for event in events {
             if tried.contains(&event) {
                 continue;

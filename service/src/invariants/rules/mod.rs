@@ -3,7 +3,7 @@
 //! * A rule of an event gets the states just before that event.
 //! * A rule of a route gets those just before the request's first event. Without events, each id may have its own position
 //!   between the sending and the response. The rule holds if it holds for any choice of positions.
-//! * A verdict that would rest on something unknown is *skipped*, and counted with its reason.
+//! * If a verdict would depend on something unknown, the rule is *skipped*, and counted with the reason.
 //! * A violation belongs to the event's id, or else to the first id that the rule has read.
 //!
 //! | module | content |
@@ -11,10 +11,10 @@
 //! | `route` | which requests a rule is for |
 //! | `answered` | a request with its response and its events, and how the log records one |
 //! | `request` | what a rule can demand of it |
-//! | `demand` | which of its events a demand gets |
+//! | `demand` | which of its events each demand receives |
 //! | `difference` | where a value lacks the fields that a rule demands |
 //! | `search` | the states that a rule reads |
-//! | `outcome` | runs a rule, and says what came of it |
+//! | `outcome` | runs a rule, and reports its verdict |
 //! | `closures` | rules in Rust |
 
 mod answered;
@@ -47,17 +47,17 @@ use super::{
     names::{NamedType, Names},
 };
 
-/// What a rule returns, or a function that helps it.
+/// The result of a rule, or of a helper function of a rule.
 pub type RuleResult<T = ()> = Result<T, Objection>;
 
-pub(crate) type OfEvent = Arc<dyn Fn(&dyn States, &Observed<'_>) -> RuleResult + Send + Sync>;
-pub(crate) type OfRequest = Arc<dyn Fn(&dyn States, &RuleRequest<'_>) -> RuleResult + Send + Sync>;
+pub(crate) type EventRule = Arc<dyn Fn(&dyn States, &Observed<'_>) -> RuleResult + Send + Sync>;
+pub(crate) type RouteRule = Arc<dyn Fn(&dyn States, &RuleRequest<'_>) -> RuleResult + Send + Sync>;
 
 /// One rule, whichever language it was written in.
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct Rule {
-    /// Its route, its type or its enum.
+    /// The name of its route, its event type or its enum.
     pub name: String,
     /// Where it was declared, as in `invariants.lua:12`.
     pub line: String,
@@ -66,21 +66,21 @@ pub struct Rule {
 
 #[derive(Clone)]
 enum Subject {
-    Events(Vec<NamedType>, OfEvent),
-    Route(RoutePattern, OfRequest),
+    Events(Vec<NamedType>, EventRule),
+    Route(RoutePattern, RouteRule),
 }
 
 impl Rule {
-    pub(super) fn of_events(name: String, line: String, named: Vec<NamedType>, function: OfEvent) -> Self {
+    pub(super) fn for_events(name: String, line: String, named: Vec<NamedType>, function: EventRule) -> Self {
         Self { name, line, subject: Subject::Events(named, function) }
     }
 
     #[cfg(feature = "lua")]
-    pub(crate) fn of_type(event_type: &EventType, line: String, function: OfEvent) -> Self {
-        Self::of_events(event_type.to_string(), line, vec![NamedType::of(event_type.as_str())], function)
+    pub(crate) fn for_type(event_type: &EventType, line: String, function: EventRule) -> Self {
+        Self::for_events(event_type.to_string(), line, vec![NamedType::parse(event_type.as_str())], function)
     }
 
-    pub(crate) fn of_route(route: RoutePattern, line: String, function: OfRequest) -> Self {
+    pub(crate) fn for_route(route: RoutePattern, line: String, function: RouteRule) -> Self {
         Self { name: route.to_string(), line, subject: Subject::Route(route, function) }
     }
 
@@ -97,8 +97,8 @@ impl Rule {
         if let Subject::Events(named, _) = &self.subject { named } else { &[] }
     }
 
-    /// `names` are those of its fold, which tell the enum of a key.
-    pub(super) fn takes(&self, names: &Names, event: &Event) -> bool {
+    /// Whether the rule applies to an event. `names` are those of its fold, and determine which enum a key belongs to.
+    pub(super) fn applies_to(&self, names: &Names, event: &Event) -> bool {
         self.named().iter().any(|named| names.covers(named, event))
     }
 }

@@ -1,4 +1,4 @@
-//! Runs a rule, and says what came of it.
+//! Runs a rule, and reports its verdict.
 
 use std::{
     cell::RefCell,
@@ -16,20 +16,20 @@ use super::{
 };
 use crate::invariants::{Declaration, Memory, Objection, Observed};
 
-/// What one rule says of one event or request.
+/// The verdict of one rule on one event or request.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Ruling {
     pub declaration: usize,
-    /// The place of the rule in its declaration.
+    /// The index of the rule in its declaration.
     pub rule: usize,
     /// The id that a violation belongs to.
     pub id: String,
     pub verdict: RuleVerdict,
     /// The ids that the rule has read, in that order.
     pub lookups: Vec<Lookup>,
-    /// None for a rule of an event.
+    /// The judged request. `None` for a rule of an event.
     pub request: Option<Arc<AnsweredRequest>>,
     /// The types that `emits` has named.
     named_types: BTreeSet<EventType>,
@@ -40,7 +40,7 @@ pub struct Ruling {
 pub enum RuleVerdict {
     Kept,
     Skipped(Skip),
-    /// It is violated, or has a mistake.
+    /// The rule is violated, or has a mistake.
     Broken(Objection),
 }
 
@@ -50,7 +50,7 @@ pub enum RuleVerdict {
 pub struct Lookup {
     /// The id.
     pub id: String,
-    /// None if it had no event.
+    /// Its state. `None` if it had no event.
     pub state: Option<Value>,
 }
 
@@ -71,7 +71,7 @@ pub enum Skip {
     SharedKey,
 }
 
-/// The sums of one rule.
+/// How often one rule was judged and skipped.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -85,7 +85,7 @@ pub struct RuleTally {
 }
 
 impl Skip {
-    /// It completes "a rule has no verdict where …".
+    /// Returns a phrase that completes "a rule has no verdict where …".
     pub fn words(self) -> &'static str {
         match self {
             Self::IdNotJudged => "it reads an id that is not judged",
@@ -101,7 +101,7 @@ impl Skip {
     }
 }
 
-/// It ends a rule. Its search has noted the reason, so it does no harm if the rule ignores it.
+/// The objection ends a rule. The rule's search has recorded the reason, so it does no harm if the rule ignores it.
 impl From<Skip> for Objection {
     fn from(skip: Skip) -> Self {
         skip.words().into()
@@ -139,13 +139,13 @@ impl RuleTally {
 
 /// Runs the rules of one fold.
 pub(in crate::invariants) struct RuleRunner<'a> {
-    pub(in crate::invariants) place: usize,
+    pub(in crate::invariants) index: usize,
     pub(in crate::invariants) declaration: &'a Declaration,
     pub(in crate::invariants) history: Option<&'a History>,
 }
 
 impl RuleRunner<'_> {
-    /// `time` is what the clock showed to the handler or route that has emitted the event.
+    /// Runs a rule of an event. `time` is what the handler or route that emitted the event saw on the clock.
     pub(in crate::invariants) fn judge_event(
         &self,
         memory: &mut dyn Memory,
@@ -156,7 +156,7 @@ impl RuleRunner<'_> {
         let Subject::Events(_, function) = &self.declaration.rules[rule].subject else {
             unreachable!("only a rule of events takes one");
         };
-        let search = self.search(memory, Window::before(event.position), time);
+        let search = self.new_search(memory, Window::before(event.position), time);
         let Finding { result, skip, lookups } = search.run(|states| function(states, event));
         let first = lookups.first().filter(|_| self.declaration.by.is_some());
         let id = first.map_or_else(|| event.key.to_string(), |lookup| lookup.id.clone());
@@ -169,24 +169,24 @@ impl RuleRunner<'_> {
 
     pub(in crate::invariants) fn outcome(&self, rule: usize, id: String, verdict: RuleVerdict) -> Ruling {
         let (lookups, named_types) = Default::default();
-        Ruling { declaration: self.place, rule, id, verdict, lookups, request: None, named_types }
+        Ruling { declaration: self.index, rule, id, verdict, lookups, request: None, named_types }
     }
 
-    /// The most specific rule for a request, with what stands in its placeholders.
+    /// Returns the index of the most specific rule for a request, and the values of its placeholders.
     pub(in crate::invariants) fn rule_for(&self, request: &AnsweredRequest) -> Option<(usize, Vec<String>)> {
         let mut matching = Vec::new();
-        for (place, rule) in self.declaration.rules.iter().enumerate() {
+        for (index, rule) in self.declaration.rules.iter().enumerate() {
             let Some(pattern) = rule.route() else { continue };
             if let Some(ids) = pattern.ids_in(&request.method, &request.target)
-                && request.route.as_ref().is_none_or(|route| pattern.may_mean(route))
+                && request.route.as_ref().is_none_or(|route| pattern.may_refer_to(route))
             {
-                matching.push((pattern.shape(), place, ids));
+                matching.push((pattern.shape(), index, ids));
             }
         }
-        matching.into_iter().min().map(|(_, place, ids)| (place, ids))
+        matching.into_iter().min().map(|(_, index, ids)| (index, ids))
     }
 
-    /// The rule must hold for one of the ways in which the request may have gone. A violation is told of the first.
+    /// The rule must hold for one of the `ways` in which the request may have gone. A violation is reported for the first way.
     pub(in crate::invariants) fn judge_request(
         &self,
         memory: &mut dyn Memory,
@@ -214,7 +214,7 @@ impl RuleRunner<'_> {
         let finding = match self.events_of(way) {
             Ok(events) => {
                 let request = RuleRequest::new(way, &events, ids);
-                let search = self.search(memory, way.window, way.time);
+                let search = self.new_search(memory, way.window, way.time);
                 let mut finding = search.run(|states| request.judge(|| function(states, &request)));
                 finding.skip = finding.skip.or(request.has_missed_time.get().then_some(Skip::UnknownTime));
                 outcome.named_types = request.named_types.take();
@@ -238,7 +238,7 @@ impl RuleRunner<'_> {
         Ruling { lookups: finding.lookups, ..outcome }
     }
 
-    /// The events of a request, in the form that the script gives them.
+    /// Returns the events of a request, in the form that the script gives them.
     fn events_of<'e>(&self, request: &'e AnsweredRequest) -> Result<Vec<Observed<'e>>, Objection> {
         let mut events = Vec::new();
         for stored in request.events.iter().map(|event| Observed::new(event)) {
@@ -250,9 +250,9 @@ impl RuleRunner<'_> {
         Ok(events)
     }
 
-    fn search<'m>(&'m self, memory: &'m mut dyn Memory, window: Window, time: Option<WallTime>) -> Search<'m> {
+    fn new_search<'m>(&'m self, memory: &'m mut dyn Memory, window: Window, time: Option<WallTime>) -> Search<'m> {
         Search {
-            declaration: self.place,
+            declaration: self.index,
             are_keys: self.declaration.by.is_none(),
             window,
             time,

@@ -1,4 +1,4 @@
-//! Which requests a rule is for. The names of placeholders do not matter, and neither does a query.
+//! Matches requests against the route of a rule. The names of placeholders do not matter, and neither does a query.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use crate::driver::routing::{Segment, parameters_in, shape};
 pub struct RoutePattern {
     method: String,
     template: String,
-    /// The template with the numbers of its placeholders as their names, since a user's may repeat.
+    /// The template with its placeholders named by their numbers, since a user's names may repeat.
     numbered: String,
 }
 
@@ -46,7 +46,7 @@ impl RoutePattern {
         (&self.method, &self.numbered) == (&other.method, &other.numbered)
     }
 
-    pub(super) fn placeholders(&self) -> usize {
+    pub(super) fn placeholder_count(&self) -> usize {
         self.shape().iter().filter(|segment| !matches!(segment, Segment::Fixed(_))).count()
     }
 
@@ -55,7 +55,7 @@ impl RoutePattern {
         shape(&self.numbered)
     }
 
-    /// What stands in its placeholders, if it matches. `target` may have a query.
+    /// Returns the values of the placeholders, if the pattern matches. `target` may have a query.
     pub fn ids_in(&self, method: &str, target: &str) -> Option<Vec<String>> {
         if method != self.method {
             return None;
@@ -64,8 +64,8 @@ impl RoutePattern {
         (0..parameters.len()).map(|number| parameters.remove(&number.to_string())).collect()
     }
 
-    /// Whether it can mean a route of a service. `/orders/{id}` does not mean the route `/orders/search`.
-    pub(super) fn may_mean(&self, route: &str) -> bool {
+    /// Whether the pattern can refer to this route of a service. `/orders/{id}` does not refer to the route `/orders/search`.
+    pub(super) fn may_refer_to(&self, route: &str) -> bool {
         let is_wider = |(own, other): (Segment<'_>, Segment<'_>)| {
             !matches!(own, Segment::Fixed(_)) && matches!(other, Segment::Fixed(_))
         };

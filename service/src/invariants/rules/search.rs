@@ -1,6 +1,6 @@
-//! The states that a rule reads.
+//! Supplies the states that a rule reads, and searches for a combination of them for which the rule holds.
 //!
-//! * On a real log, only the present states are known. A run also keeps the former ones, as its [`History`].
+//! * On a real log, only the present states are known. A simulated run also keeps the earlier ones, as its [`History`].
 //! * Where several states of an id fit the window, each choice is tried, the newest first, until the rule holds.
 
 use std::{
@@ -14,17 +14,17 @@ use serde_json::Value;
 use super::{Lookup, RuleResult, Skip};
 use crate::invariants::{Memory, Objection};
 
-/// Each try is one call of the rule. Six ids with three states each need 729.
+/// The most calls of a rule in one search. Six ids with three states each need 729.
 const TRIES_MAX: usize = 1_000;
 
-/// The lengths of the log at which an id may be read.
+/// The range of log positions at which the state of an id may be read.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Window {
     pub first: Position,
     pub last: Position,
-    /// It takes the place of `first` if the rule says that the route may lag. None if a view may be of a former log.
+    /// Replaces `first` if the rule says that the route may lag. `None` if a view may stem from a previous log.
     pub first_if_lagging: Option<Position>,
 }
 
@@ -39,35 +39,35 @@ impl Window {
     }
 }
 
-/// What a rule can ask.
+/// What a rule can query.
 pub(crate) trait States {
-    /// Hands the state of an id to `take`, unless it has no event.
+    /// Passes the state of an id to `take`, unless the id has no event.
     fn read(&self, id: &str, take: &mut dyn FnMut(&Value)) -> RuleResult;
-    /// The ids that are read from now on may have any former state.
+    /// Declares that the ids which are read from now on may have any earlier state.
     fn may_lag(&self);
-    /// What the clock showed to the route or handler.
+    /// Returns the time that the route or handler saw on the clock.
     fn time(&self) -> RuleResult<WallTime>;
     /// Whether the ids of the fold are keys.
     fn are_keys(&self) -> bool;
 }
 
-/// What a run keeps for its rules.
+/// The earlier states and event times that a simulated run keeps for its rules.
 #[derive(Debug, Default)]
 pub(in crate::invariants) struct History {
-    /// By declaration and id: each state, with the event that has made it.
+    /// By declaration and id: each state, with the position of the event that produced it.
     states: BTreeMap<(usize, String), Vec<(Position, Value)>>,
     times: BTreeMap<EventId, WallTime>,
 }
 
 impl History {
-    pub(in crate::invariants) fn note_state(&mut self, whose: (usize, String), position: Position, state: &Value) {
-        let states = self.states.entry(whose).or_default();
+    pub(in crate::invariants) fn record_state(&mut self, slot: (usize, String), position: Position, state: &Value) {
+        let states = self.states.entry(slot).or_default();
         if states.last().is_none_or(|(_, last)| last != state) {
             states.push((position, state.clone()));
         }
     }
 
-    pub(in crate::invariants) fn note_time(&mut self, event: &Event) {
+    pub(in crate::invariants) fn record_time(&mut self, event: &Event) {
         self.times.insert(event.id.clone(), event.time);
     }
 
@@ -90,26 +90,26 @@ pub(super) struct Search<'a> {
 
 #[derive(Default)]
 pub(super) struct Progress {
-    /// In the order of their first lookups.
+    /// The state chosen for each id, in the order of their first lookups.
     choices: RefCell<Vec<Choice>>,
     is_lagging: Cell<bool>,
-    /// The rule has asked for something unknown.
+    /// Set if the rule has asked for something unknown.
     unknown: Cell<Option<Skip>>,
 }
 
 struct Choice {
     id: String,
-    /// So many newer states are passed over.
+    /// How many newer states are skipped, out of the `count` states that fit the window.
     age: usize,
     count: usize,
 }
 
 /// What a search has found.
 pub(super) struct Finding {
-    /// If the rule holds for no choice, this is what it says of the newest states.
+    /// If the rule holds for no choice, this is its result for the newest states.
     pub(super) result: RuleResult,
     pub(super) skip: Option<Skip>,
-    /// The ids that it has read of those states.
+    /// The ids that the rule has read with the newest states.
     pub(super) lookups: Vec<Lookup>,
 }
 
@@ -135,23 +135,23 @@ impl Search<'_> {
         Finding { result, skip, lookups }
     }
 
-    /// Counts on like an odometer. The ids behind the one that changes are chosen anew, since the rule may now read others.
+    /// Advances the choices like an odometer. The ids after the one that changes are chosen again, as the rule may read others.
     fn choose_next(&self) -> bool {
         let mut choices = self.progress.choices.borrow_mut();
         while choices.pop_if(|choice| choice.age + 1 == choice.count).is_some() {}
         choices.last_mut().map(|choice| choice.age += 1).is_some()
     }
 
-    /// Only a violation is worth a copy of the state.
-    fn newest(&self, id: String, has_state: bool) -> Lookup {
+    /// Looks up the newest state of an id. The state is copied only `with_state`, since only a violation needs it.
+    fn newest(&self, id: String, with_state: bool) -> Lookup {
         let mut lookup = Lookup { id, state: None };
-        if has_state {
+        if with_state {
             drop(self.read(&lookup.id, &mut |state| lookup.state = Some(state.clone())));
         }
         lookup
     }
 
-    /// How many of an id's newest states are passed over in this try.
+    /// Returns how many of an id's newest states are skipped in this try. Registers the id if this is its first lookup.
     fn age_of(&self, id: &str, count: usize) -> usize {
         let mut choices = self.progress.choices.borrow_mut();
         if let Some(choice) = choices.iter().find(|choice| choice.id == id) {
@@ -161,7 +161,7 @@ impl Search<'_> {
         0
     }
 
-    fn give_up(&self, why: Skip) -> Objection {
+    fn skip(&self, why: Skip) -> Objection {
         self.progress.unknown.set(Some(why));
         why.into()
     }
@@ -169,14 +169,14 @@ impl Search<'_> {
 
 impl States for Search<'_> {
     fn read(&self, id: &str, take: &mut dyn FnMut(&Value)) -> RuleResult {
-        let (mut memory, whose) = (self.memory.borrow_mut(), (self.declaration, id.to_owned()));
+        let (mut memory, slot) = (self.memory.borrow_mut(), (self.declaration, id.to_owned()));
         let not_judged = memory.find(self.declaration, id).and_then(|entry| entry.not_judged.as_ref());
         if not_judged.is_some_and(|why| why.position <= self.window.last) {
             self.age_of(id, 1);
-            return Err(self.give_up(Skip::IdNotJudged));
+            return Err(self.skip(Skip::IdNotJudged));
         }
         if let Some(history) = self.history {
-            let states = history.states.get(&whose).map_or(&[][..], Vec::as_slice);
+            let states = history.states.get(&slot).map_or(&[][..], Vec::as_slice);
             let Window { first, last, first_if_lagging } = self.window;
             let first = if self.progress.is_lagging.get() { first_if_lagging.unwrap_or_default() } else { first };
             let [oldest, newest] = [first, last].map(|end| states.partition_point(|(at, _)| *at <= end));
@@ -185,7 +185,7 @@ impl States for Search<'_> {
             return Ok(());
         }
         self.age_of(id, 1);
-        if let Some(live) = memory.live_states().and_then(|all| all.0.get(&whose)) {
+        if let Some(live) = memory.live_states().and_then(|all| all.0.get(&slot)) {
             take(&(**live).to_json()?);
         } else if let Some(entry) = memory.find(self.declaration, id).filter(|entry| entry.position > Position::ZERO) {
             take(&entry.state);
@@ -198,7 +198,7 @@ impl States for Search<'_> {
     }
 
     fn time(&self) -> RuleResult<WallTime> {
-        self.time.ok_or_else(|| self.give_up(Skip::UnknownTime))
+        self.time.ok_or_else(|| self.skip(Skip::UnknownTime))
     }
 
     fn are_keys(&self) -> bool {

@@ -209,7 +209,7 @@ fn a_route_matches_whatever_its_placeholders_are_named() {
     let route = RoutePattern::parse("GET /files/{id}/{*rest}?full=1").unwrap();
     assert_eq!(route.ids_in("GET", "/files/a%20b/c/d?x=1"), Some(vec!["a b".to_owned(), "c/d".to_owned()]));
     assert_eq!((route.ids_in("PUT", "/files/a/b"), route.ids_in("GET", "/files/a")), (None, None));
-    assert!(route.may_mean("/files/{name}/{*path}") && !route.may_mean("/files/search/{*path}"));
+    assert!(route.may_refer_to("/files/{name}/{*path}") && !route.may_refer_to("/files/search/{*path}"));
     for wrong in ["/files", "get /files", "GET files", "GET /files/:id", "GET /file-{id}"] {
         assert!(RoutePattern::parse(wrong).is_err(), "{wrong}");
     }

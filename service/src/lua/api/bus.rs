@@ -1,4 +1,4 @@
-//! `bus`: registering, sending, and what else a handler asks of the bus.
+//! The `bus` table of scripts: registering functions, sending events, and a handler's other requests to the bus.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use mlua::{Lua, Table, Value as LuaValue};
 
 use super::{
     Arguments, Host, fail, line, method,
-    redis::{EVENTS_OF, look},
+    redis::{EVENTS_OF, read},
 };
 use crate::{
     intern::intern,
@@ -20,20 +20,21 @@ use crate::{
         limits::LuaLimits,
         old::HINT,
         registered::{Handler, Registrations},
-        run::{Demand, Doing, SentEvent, Stop},
+        run::{CallKind, Demand, SentEvent, Stop},
         value,
-        vm::{Shared, is_old},
+        vm::{SharedRun, is_old},
     },
     service::{Method, Route},
 };
 
-/// The table.
+/// Creates the `bus` table.
 pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let bus = lua.create_table()?;
+    // Wraps a method that may be called only while the script is being loaded.
     let registering = |body: fn(&Lua, &mut Arguments<'_>, &mut Registrations) -> mlua::Result<()>| {
         let (shared, registered) = (host.shared.clone(), Arc::clone(&host.registered));
         move |lua: &Lua, arguments: &mut Arguments<'_>| {
-            if shared.lock().doing != Doing::Loading {
+            if shared.lock().kind != CallKind::Loading {
                 return fail(
                     lua,
                     format!("{} must be called at the top of the script, not in a handler", arguments.usage),
@@ -48,7 +49,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         &bus,
         "bus:add_event_listener(type, function)",
         registering(|lua, arguments, registered| {
-            add(lua, arguments, |registered| &mut registered.listeners, registered)
+            add_handler(lua, arguments, |registered| &mut registered.listeners, registered)
         }),
     )?;
     method(
@@ -56,7 +57,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         &bus,
         "bus:add_rebuild_handler(type, function)",
         registering(|lua, arguments, registered| {
-            add(lua, arguments, |registered| &mut registered.rebuilds, registered)
+            add_handler(lua, arguments, |registered| &mut registered.rebuilds, registered)
         }),
     )?;
     method(
@@ -64,7 +65,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         &bus,
         "bus:add_receipt_listener(type, function)",
         registering(|lua, arguments, registered| {
-            add(lua, arguments, |registered| &mut registered.receipts, registered)
+            add_handler(lua, arguments, |registered| &mut registered.receipts, registered)
         }),
     )?;
     method(
@@ -78,7 +79,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                     "bus:add_form does not work with the old meaning, whose state is not folded from events",
                 );
             }
-            add(lua, arguments, |registered| &mut registered.forms, registered)
+            add_handler(lua, arguments, |registered| &mut registered.forms, registered)
         }),
     )?;
     method(
@@ -103,7 +104,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             let seconds = match arguments.value() {
                 LuaValue::Integer(seconds) if seconds > 0 => Duration::from_secs(seconds as u64),
                 LuaValue::Number(seconds) if (0.01..1e9).contains(&seconds) => Duration::from_secs_f64(seconds),
-                other => return arguments.wrong("a number of seconds from 0.01", &other),
+                other => return arguments.type_error("a number of seconds from 0.01", &other),
             };
             let (name, function) = (arguments.text()?, arguments.function()?);
             match registered
@@ -121,7 +122,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         "bus:invariant(name, function)",
         registering(|lua, arguments, registered| match arguments.values.get(1) {
             Some(LuaValue::Table(_)) => super::declare::invariant(lua, arguments, registered),
-            _ => named(lua, arguments, &mut registered.invariants),
+            _ => add_named(lua, arguments, &mut registered.invariants),
         }),
     )?;
     method(lua, &bus, "bus:workflow(name, options)", registering(super::declare::workflow))?;
@@ -129,13 +130,13 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         lua,
         &bus,
         "bus:sometimes(name, function)",
-        registering(|lua, arguments, registered| named(lua, arguments, &mut registered.situations)),
+        registering(|lua, arguments, registered| add_named(lua, arguments, &mut registered.situations)),
     )?;
     method(
         lua,
         &bus,
         "bus:at_the_end(name, function)",
-        registering(|lua, arguments, registered| named(lua, arguments, &mut registered.endings)),
+        registering(|lua, arguments, registered| add_named(lua, arguments, &mut registered.endings)),
     )?;
     method(
         lua,
@@ -157,7 +158,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         lua,
         &bus,
         "bus:words(function)",
-        registering(|lua, arguments, registered| once(lua, arguments, "the words are", &mut registered.words)),
+        registering(|lua, arguments, registered| once(lua, arguments, "the words are", &mut registered.event_words)),
     )?;
     method(
         lua,
@@ -228,20 +229,20 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     method(lua, &bus, "bus:guard(key)", move |lua, arguments| {
         let key = arguments.name(Key::new)?;
         let mut run = shared.lock();
-        if !run.doing.may_send() {
+        if !run.kind.may_send() {
             drop(run);
             return fail(lua, "bus:guard works in listeners, routes and timers only");
         }
         run.guards.insert(key);
         Ok(())
     })?;
-    let at = host.clone();
+    let query_host = host.clone();
     method(lua, &bus, "bus:query(key)", move |lua, arguments| {
         let key = arguments.name(Key::new)?;
-        if !at.shared.lock().doing.may_send() {
+        if !query_host.shared.lock().kind.may_send() {
             return fail(lua, "the log can be read in listeners, routes and timers only");
         }
-        match look(lua, &at, &format!("{EVENTS_OF}{key}"))? {
+        match read(lua, &query_host, &format!("{EVENTS_OF}{key}"))? {
             Some(events) => value::to_lua(lua, &events),
             None => Ok(LuaValue::Nil),
         }
@@ -251,7 +252,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let shared = host.shared.clone();
     method(lua, &bus, "bus:retry(reason)", move |lua, arguments| -> mlua::Result<()> {
         let reason = arguments.text()?;
-        if shared.lock().doing != Doing::Listening {
+        if shared.lock().kind != CallKind::Listening {
             let sentence = "only the handling of an event can be delayed; a route can answer HTTP_SERVICE_UNAVAILABLE, and a timer comes \
                             again by itself";
             return fail(lua, sentence);
@@ -267,12 +268,12 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     Ok(bus)
 }
 
-/// How the reason begins of a handler that asks to be called later.
+/// The prefix of the reason with which a handler asks to be called later.
 pub const LATER: &str = "later: ";
 
 type Handlers = BTreeMap<EventType, Handler>;
 
-fn add(
+fn add_handler(
     lua: &Lua,
     arguments: &mut Arguments<'_>,
     handlers: fn(&mut Registrations) -> &mut Handlers,
@@ -283,20 +284,21 @@ fn add(
     match handlers(registered).insert(event_type.clone(), handler) {
         None => Ok(()),
         Some(_) if is_old(lua) => Ok(()),
-        Some(former) => {
-            fail(lua, format!("{event_type} has such a function already, set at {}; combine them", former.line))
+        Some(previous) => {
+            fail(lua, format!("{event_type} has such a function already, set at {}; combine them", previous.line))
         }
     }
 }
 
-fn once(lua: &Lua, arguments: &mut Arguments<'_>, what: &str, place: &mut Option<Handler>) -> mlua::Result<()> {
-    match place.replace(Handler { function: arguments.function()?, line: line(lua), caller: Caller::of(lua) }) {
+/// Registers a function that a script may set only once.
+fn once(lua: &Lua, arguments: &mut Arguments<'_>, what: &str, slot: &mut Option<Handler>) -> mlua::Result<()> {
+    match slot.replace(Handler { function: arguments.function()?, line: line(lua), caller: Caller::of(lua) }) {
         None => Ok(()),
         Some(former) => fail(lua, format!("{what} set at {} already", former.line)),
     }
 }
 
-fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<String, Handler>) -> mlua::Result<()> {
+fn add_named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<String, Handler>) -> mlua::Result<()> {
     let (name, function) = (arguments.text()?, arguments.function()?);
     match handlers.insert(name.clone(), Handler { function, line: line(lua), caller: Caller::of(lua) }) {
         None => Ok(()),
@@ -306,7 +308,7 @@ fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<Strin
     }
 }
 
-/// The simulator reads it with the faults, as all that a workload plans for a certain time.
+/// The simulator reads this along with the faults, like everything that a workload plans for a certain time.
 fn time_passes(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let (at, seconds) = (arguments.json()?, arguments.json()?);
     if !(at.is_number() || at == "after_faults") || !seconds.is_number() {
@@ -360,35 +362,35 @@ fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registra
     Ok(())
 }
 
-fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaLimits) -> mlua::Result<()> {
-    let doing = shared.lock().doing;
-    if !(doing.may_send() || (doing == Doing::Loading && is_old(lua))) {
+fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &SharedRun, limits: &LuaLimits) -> mlua::Result<()> {
+    let kind = shared.lock().kind;
+    if !(kind.may_send() || (kind == CallKind::Loading && is_old(lua))) {
         return fail(
             lua,
-            match doing {
-                Doing::Rebuilding => {
+            match kind {
+                CallKind::Rebuilding => {
                     "a rebuild handler cannot send events, since it handles past ones; send in a listener"
                 }
-                Doing::Loading => "events cannot be sent before the service runs; send in a listener or route",
+                CallKind::Loading => "events cannot be sent before the service runs; send in a listener or route",
                 _ => "a form or an invariant cannot send events",
             },
         );
     }
     let event_type = arguments.name(EventType::new)?;
     let key = arguments.name(Key::new)?;
-    let demand = if arguments.truth()? { Demand::Nothing } else { Demand::Version };
+    let demand = if arguments.boolean()? { Demand::Nothing } else { Demand::Version };
     let correlation = match arguments.value() {
         LuaValue::Nil => None,
         LuaValue::Integer(_) if !is_old(lua) => {
             return fail(lua, format!("the correlation of bus:send is a text or nil, not an integer; {HINT}"));
         }
-        // The bus gives what a listener sends the correlation of the handled event.
-        LuaValue::Integer(number) => (doing != Doing::Listening).then(|| CorrelationId::of_number(number as u32)),
+        // The bus gives the events of a listener the correlation of the handled event.
+        LuaValue::Integer(number) => (kind != CallKind::Listening).then(|| CorrelationId::of_number(number as u32)),
         LuaValue::String(text) => match CorrelationId::new(text.to_str()?.to_owned()) {
             Ok(correlation) => Some(correlation),
             Err(error) => return fail(lua, format!("{}: {error}", arguments.usage)),
         },
-        other => return arguments.wrong(if is_old(lua) { "an integer or nil" } else { "a text or nil" }, &other),
+        other => return arguments.type_error(if is_old(lua) { "an integer or nil" } else { "a text or nil" }, &other),
     };
     if event_type.is_reserved() || key.is_reserved() {
         return fail(
@@ -402,7 +404,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
     }
     let line = line(lua);
     let mut run = shared.lock();
-    if let (Some(given), Some(handled), Doing::Listening) = (&correlation, &run.correlation, doing)
+    if let (Some(given), Some(handled), CallKind::Listening) = (&correlation, &run.correlation, kind)
         && given != handled
     {
         drop(run);
@@ -415,6 +417,6 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
         drop(run);
         return fail(lua, format!("one call sends at most {} events; send fewer", limits.sends));
     }
-    run.sends.push(SentEvent { event_type, key, demand, correlation, data, line, caller: Caller::if_noted(lua) });
+    run.sends.push(SentEvent { event_type, key, demand, correlation, data, line, caller: Caller::if_recording(lua) });
     Ok(())
 }

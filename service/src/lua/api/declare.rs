@@ -22,7 +22,7 @@ use crate::{
 
 pub(super) fn workflow(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let known = ["begins", "ends", "by", "waits_after", "next", "repeats", "within"];
-    let options = Options::take(lua, arguments, &known)?;
+    let options = Options::from_arguments(lua, arguments, &known)?;
     let mut steps = Steps {
         begins: options.types("begins", options.table.get("begins")?)?,
         ends: options.types("ends", options.table.get("ends")?)?,
@@ -44,14 +44,14 @@ pub(super) fn workflow(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
 }
 
 pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
-    let options = Options::take(lua, arguments, &["on", "by", "start", "at_rest", "within", "rules"])?;
+    let options = Options::from_arguments(lua, arguments, &["on", "by", "start", "at_rest", "within", "rules"])?;
     let mut on = BTreeMap::new();
     for (event_type, function) in options.by_type("on")? {
         let LuaValue::Function(function) = function else {
             return options.fail(format!("on.{event_type} is no function; write function(state, event)"));
         };
         let signature = function.info();
-        on.insert(event_type, (handler(function), signature.num_params > 1 || signature.is_vararg));
+        on.insert(event_type, (handler_of(function), signature.num_params > 1 || signature.is_vararg));
     }
     let rules = options.rules()?;
     if on.is_empty() && rules.is_empty() {
@@ -61,7 +61,7 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
         Ok(Value::Null) => json!({}),
         Ok(start @ (Value::Object(_) | Value::Array(_))) => start,
         Ok(_) => return options.fail("`start` is a table, such as { count = 0 }"),
-        Err(error) => return options.fail(format!("in `start`, {}", vm::sentence(&error))),
+        Err(error) => return options.fail(format!("in `start`, {}", vm::message_of(&error))),
     };
     let at_rest = options.function("at_rest")?;
     if at_rest.is_none() && options.within()?.is_some() {
@@ -70,7 +70,7 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
     options.register(Body::Fold(Functions { start, on, at_rest, rules }), registered)
 }
 
-fn handler(function: Function) -> Handler {
+fn handler_of(function: Function) -> Handler {
     let info = function.info();
     let line = format!("{}:{}", info.short_src.unwrap_or_default(), info.line_defined.unwrap_or_default());
     Handler { function, line, caller: Caller::default() }
@@ -83,14 +83,14 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn take(lua: &'a Lua, arguments: &mut Arguments<'_>, known: &[&str]) -> mlua::Result<Self> {
+    fn from_arguments(lua: &'a Lua, arguments: &mut Arguments<'_>, known: &[&str]) -> mlua::Result<Self> {
         let name = arguments.text()?;
         if name.is_empty() || name.len() > 100 || name.contains(char::is_control) || name.contains(['/', '\\']) {
             return fail(lua, "the name of an invariant has 1 to 100 bytes, and no slash or control character");
         }
         let options = match arguments.value() {
             LuaValue::Table(table) => Self { lua, name, table },
-            other => return arguments.wrong("a table", &other),
+            other => return arguments.type_error("a table", &other),
         };
         for pair in options.table.pairs::<LuaValue, LuaValue>() {
             let option = pair?.0.to_string()?;
@@ -107,14 +107,14 @@ impl<'a> Options<'a> {
         Ok(())
     }
 
-    fn fail<T>(&self, why: impl std::fmt::Display) -> mlua::Result<T> {
-        fail(self.lua, format!("{}: {why}", self.name))
+    fn fail<T>(&self, reason: impl std::fmt::Display) -> mlua::Result<T> {
+        fail(self.lua, format!("{}: {reason}", self.name))
     }
 
     fn function(&self, option: &str) -> mlua::Result<Option<Handler>> {
         match self.table.get(option)? {
             LuaValue::Nil => Ok(None),
-            LuaValue::Function(function) => Ok(Some(handler(function))),
+            LuaValue::Function(function) => Ok(Some(handler_of(function))),
             other => self.fail(format!("`{option}` is a function, not a {}", other.type_name())),
         }
     }
@@ -150,7 +150,7 @@ impl<'a> Options<'a> {
         EventType::new(name.to_string_lossy()).or_else(|error| self.fail(format!("in `{option}`, {error}")))
     }
 
-    /// Reads the rules, in the order of their names. A name that begins with a slash or has a space is a route, and any other a type.
+    /// Reads the rules, sorted by name. A name that begins with a slash or has a space is a route. Any other is an event type.
     fn rules(&self) -> mlua::Result<Vec<(RuleSubject, Handler)>> {
         let table = match self.table.get("rules")? {
             LuaValue::Nil => return Ok(Vec::new()),
@@ -175,7 +175,7 @@ impl<'a> Options<'a> {
             } else {
                 RuleSubject::Type(EventType::new(name).or_else(|error| self.fail(format!("in `rules`, {error}")))?)
             };
-            rules.push((subject, handler(function)));
+            rules.push((subject, handler_of(function)));
         }
         Ok(rules)
     }

@@ -1,5 +1,4 @@
-//! The tables that a script sees: `bus`, `redis`, `log`, `json`, `decimal`, `os.time`, and the names of HTTP's
-//! statuses.
+//! The globals that a script sees: `bus`, `redis`, `log`, `json`, `decimal`, `os.time`, and the names of HTTP statuses.
 //!
 //! The error for a wrong call contains the file and line, the name of the function, and its arguments.
 
@@ -33,31 +32,31 @@ use super::{
     run::{Demand, SentEvent},
     script::Script,
     value, vm,
-    vm::Shared,
+    vm::SharedRun,
 };
 
-/// What the functions of a state of Lua share.
+/// What the host functions of one Lua interpreter share.
 #[derive(Clone)]
 pub(super) struct Host {
     pub(super) script: Script,
-    pub(super) shared: Shared,
-    /// Holds the function that looks at states, while a call is made.
-    pub(super) look: Table,
+    pub(super) shared: SharedRun,
+    /// Holds the function that reads states, during a call.
+    pub(super) reader: Table,
     pub(super) registered: Arc<Mutex<Registrations>>,
     pub(super) limits: LuaLimits,
 }
 
-/// Puts everything in place.
+/// Installs the sandbox and all globals.
 pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
     let sandbox = sandbox::sandbox(lua, host)?;
-    vm::prelude(lua, sandbox.clone())?;
+    vm::run_prelude(lua, sandbox.clone())?;
     let globals = lua.globals();
     globals.set("bus", bus::bus(lua, host)?)?;
     globals.set("redis", redis::redis(lua, host)?)?;
-    globals.set("log", log(lua, host)?)?;
-    globals.set("json", json(lua)?)?;
+    globals.set("log", log_table(lua, host)?)?;
+    globals.set("json", json_table(lua)?)?;
     globals.set("decimal", decimal::table(lua)?)?;
-    globals.set("require", require(lua, host)?)?;
+    globals.set("require", require_function(lua, host)?)?;
     let os = lua.create_table()?;
     let shared = host.shared.clone();
     let time = move |_: &Lua, date: LuaValue| match date {
@@ -78,15 +77,15 @@ pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
     Ok(())
 }
 
-/// File and line of the script that calls.
+/// Returns the file and line in the script that has called the running host function.
 pub(super) fn line(lua: &Lua) -> String {
     for level in 1..8 {
-        let place = lua.inspect_stack(level, |debug| {
+        let location = lua.inspect_stack(level, |debug| {
             let source = debug.source();
             let file = source.short_src.as_deref().unwrap_or_default().to_owned();
             (file, debug.current_line())
         });
-        match place {
+        match location {
             Some((file, Some(line))) if file != "prelude" => return format!("{file}:{line}"),
             Some(_) => {}
             None => break,
@@ -95,11 +94,11 @@ pub(super) fn line(lua: &Lua) -> String {
     "the script".to_owned()
 }
 
-fn fail<T>(lua: &Lua, sentence: impl std::fmt::Display) -> mlua::Result<T> {
-    Err(Error::RuntimeError(format!("{}: {sentence}", line(lua))))
+fn fail<T>(lua: &Lua, message: impl std::fmt::Display) -> mlua::Result<T> {
+    Err(Error::RuntimeError(format!("{}: {message}", line(lua))))
 }
 
-/// Sends the event that asks for a call or a timer, or fails with the reason why there is none.
+/// Sends the event that requests a call or a timer, or fails with the error in `request`.
 fn send_request(
     lua: &Lua,
     host: &Host,
@@ -121,63 +120,63 @@ fn send_request(
         correlation: None,
         data,
         line: line(lua),
-        caller: Caller::if_noted(lua),
+        caller: Caller::if_recording(lua),
     };
     host.shared.lock().sends.push(sent);
     Ok(())
 }
 
-/// The arguments of a call with a colon.
+/// The arguments of a Lua method call such as `bus:send(…)`. Each getter consumes and checks the next one.
 struct Arguments<'a> {
     lua: &'a Lua,
-    /// `bus:send(type, key, implicit, correlation, data)`
+    /// The signature for error messages, such as `bus:send(type, key, implicit, correlation, data)`.
     usage: &'static str,
     values: MultiValue,
-    place: usize,
+    consumed: usize,
 }
 
 impl<'a> Arguments<'a> {
     fn new(lua: &'a Lua, usage: &'static str, mut values: MultiValue, table: &Table) -> mlua::Result<Self> {
         match values.pop_front() {
-            Some(LuaValue::Table(first)) if first == *table => Ok(Self { lua, usage, values, place: 0 }),
+            Some(LuaValue::Table(first)) if first == *table => Ok(Self { lua, usage, values, consumed: 0 }),
             _ => fail(lua, format!("it is called with a colon: {usage}")),
         }
     }
 
     fn value(&mut self) -> LuaValue {
-        self.place += 1;
+        self.consumed += 1;
         self.values.pop_front().unwrap_or(LuaValue::Nil)
     }
 
-    fn wrong<T>(&self, wanted: &str, value: &LuaValue) -> mlua::Result<T> {
-        let (usage, place, kind) = (self.usage, self.place, value.type_name());
-        fail(self.lua, format!("argument {place} of {usage} is {wanted}, not {kind}"))
+    fn type_error<T>(&self, wanted: &str, value: &LuaValue) -> mlua::Result<T> {
+        let (usage, index, kind) = (self.usage, self.consumed, value.type_name());
+        fail(self.lua, format!("argument {index} of {usage} is {wanted}, not {kind}"))
     }
 
     fn text(&mut self) -> mlua::Result<String> {
         match self.value() {
             LuaValue::String(text) => match text.to_str() {
                 Ok(text) => Ok(text.to_owned()),
-                Err(_) => self.wrong("a text in UTF-8", &LuaValue::Nil),
+                Err(_) => self.type_error("a text in UTF-8", &LuaValue::Nil),
             },
             LuaValue::Integer(number) => Ok(number.to_string()),
             float @ LuaValue::Number(_) if vm::is_old(self.lua) => Ok(self.lua.unpack(float)?),
-            other => self.wrong("a text", &other),
+            other => self.type_error("a text", &other),
         }
     }
 
-    fn truth(&mut self) -> mlua::Result<bool> {
+    fn boolean(&mut self) -> mlua::Result<bool> {
         match self.value() {
             LuaValue::Boolean(truth) => Ok(truth),
             other if vm::is_old(self.lua) => Ok(!other.is_nil()),
-            other => self.wrong("true or false", &other),
+            other => self.type_error("true or false", &other),
         }
     }
 
     fn function(&mut self) -> mlua::Result<Function> {
         match self.value() {
             LuaValue::Function(function) => Ok(function),
-            other => self.wrong("a function", &other),
+            other => self.type_error("a function", &other),
         }
     }
 
@@ -189,11 +188,11 @@ impl<'a> Arguments<'a> {
     fn json(&mut self) -> mlua::Result<Value> {
         let value = self.value();
         value::of_lua(self.lua, &value)
-            .or_else(|error| fail(self.lua, format!("{}: {}", self.usage, vm::sentence(&error))))
+            .or_else(|error| fail(self.lua, format!("{}: {}", self.usage, vm::message_of(&error))))
     }
 }
 
-/// A method of `table`: its arguments are checked by `body`.
+/// Adds a method to `table`, under the name in `usage`. `body` checks its arguments.
 fn method<R: mlua::IntoLuaMulti>(
     lua: &Lua,
     table: &Table,
@@ -201,13 +200,13 @@ fn method<R: mlua::IntoLuaMulti>(
     body: impl Fn(&Lua, &mut Arguments<'_>) -> mlua::Result<R> + Send + 'static,
 ) -> mlua::Result<()> {
     let name = usage.split(['(', ':']).nth(1).unwrap_or(usage);
-    let of = table.clone();
+    let this = table.clone();
     let function =
-        lua.create_function(move |lua, values: MultiValue| body(lua, &mut Arguments::new(lua, usage, values, &of)?))?;
+        lua.create_function(move |lua, values: MultiValue| body(lua, &mut Arguments::new(lua, usage, values, &this)?))?;
     table.raw_set(name, function)
 }
 
-fn log(lua: &Lua, host: &Host) -> mlua::Result<Table> {
+fn log_table(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let log = lua.create_table()?;
     macro_rules! level {
         ($usage:literal, $level:ident) => {{
@@ -233,7 +232,7 @@ fn log(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     Ok(log)
 }
 
-fn json(lua: &Lua) -> mlua::Result<Table> {
+fn json_table(lua: &Lua) -> mlua::Result<Table> {
     let json = lua.create_table()?;
     if !vm::is_old(lua) {
         json.set("null", LuaValue::NULL)?;
@@ -252,7 +251,7 @@ fn json(lua: &Lua) -> mlua::Result<Table> {
         "encode",
         lua.create_function(|lua, value: LuaValue| match value::of_lua(lua, &value) {
             Ok(value) => Ok(value.to_string()),
-            Err(error) => fail(lua, format!("json.encode: {}", vm::sentence(&error))),
+            Err(error) => fail(lua, format!("json.encode: {}", vm::message_of(&error))),
         })?,
     )?;
     json.set(
@@ -270,27 +269,27 @@ fn json(lua: &Lua) -> mlua::Result<Table> {
     Ok(json)
 }
 
-fn require(lua: &Lua, host: &Host) -> mlua::Result<Function> {
+fn require_function(lua: &Lua, host: &Host) -> mlua::Result<Function> {
     let (script, loaded) = (host.script.clone(), lua.create_table()?);
     lua.create_function(move |lua, name: String| {
         match loaded.raw_get::<LuaValue>(name.as_str())? {
             LuaValue::Nil => {}
-            // It is being loaded.
+            // The module is still being loaded.
             LuaValue::Boolean(false) => {
                 return fail(
                     lua,
                     format!("the module {name} requires itself, directly or through others; remove one `require`"),
                 );
             }
-            known => return Ok(known),
+            module => return Ok(module),
         }
         let Some(chunk) = script.load_module(lua, &name) else {
-            let known: Vec<&str> = script.modules().collect();
+            let module: Vec<&str> = script.modules().collect();
             return fail(
                 lua,
                 format!(
                     "there is no module {name} beside the script; there are: {}. Only files there can be required",
-                    known.join(", ")
+                    module.join(", ")
                 ),
             );
         };

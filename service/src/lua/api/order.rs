@@ -1,23 +1,23 @@
-//! The order in which `pairs` and `next` visit keys: numbers, then texts, then `false` and `true`.
+//! Defines the deterministic order in which `pairs` and `next` visit keys: numbers, then strings, then `false` and `true`.
 
 use std::{cmp::Ordering, ops::Range};
 
 use mlua::{Error, Lua, Table, Value as LuaValue};
 
 use super::fail;
-use crate::lua::stack::{self, Item, NoRoom};
+use crate::lua::stack::{self, Item, StackFull};
 
-/// The keys of a table. All texts share one buffer, since every loop over a table makes these.
+/// The keys of a table. All strings share one buffer, since every loop over a table collects its keys.
 #[derive(Default)]
 struct Keys {
     numbers: Vec<Number>,
     texts: Vec<Range<usize>>,
     bytes: Vec<u8>,
-    truths: Vec<bool>,
+    booleans: Vec<bool>,
     has_other_kind: bool,
 }
 
-/// Integers beyond 2⁵³ that are the same float differ by the second field.
+/// A numeric key. The second field orders integers beyond 2⁵³ that round to the same float.
 #[derive(PartialEq, PartialOrd)]
 struct Number(f64, i64, Kind);
 
@@ -27,17 +27,17 @@ enum Kind {
     Float,
 }
 
-/// The keys of a table as a list, in order.
+/// Returns the keys of a table as a sorted list.
 pub(super) fn keys(lua: &Lua, table: Table) -> mlua::Result<Table> {
     let mut keys = Keys::default();
     let read = stack::read(lua, &LuaValue::Table(table), |item| {
         let Item::Table(table) = item else { return Ok(()) };
-        table.each(|key, _| {
+        table.for_each(|key, _| {
             keys.add(key);
             Ok(())
         })
     })?;
-    read.map_err(|NoRoom| Error::MemoryError(String::new()))?;
+    read.map_err(|StackFull| Error::MemoryError(String::new()))?;
     if keys.has_other_kind {
         let why = "a table whose keys are tables or functions has no order to walk it in";
         return fail(lua, format!("{why}; use texts or numbers as keys"));
@@ -54,23 +54,23 @@ impl Keys {
                 self.texts.push(self.bytes.len()..self.bytes.len() + text.len());
                 self.bytes.extend_from_slice(text);
             }
-            Item::Boolean(truth) => self.truths.push(truth),
+            Item::Boolean(truth) => self.booleans.push(truth),
             Item::Nil | Item::Table(_) | Item::Other(_) => self.has_other_kind = true,
         }
     }
 
     fn sorted(&mut self) -> Vec<Item<'_>> {
-        let Self { numbers, texts, bytes, truths, .. } = self;
+        let Self { numbers, texts, bytes, booleans, .. } = self;
         numbers.sort_unstable_by(|one, other| one.partial_cmp(other).unwrap_or(Ordering::Equal));
         texts.sort_unstable_by_key(|text| &bytes[text.clone()]);
-        truths.sort_unstable();
-        let mut sorted = Vec::with_capacity(numbers.len() + texts.len() + truths.len());
+        booleans.sort_unstable();
+        let mut sorted = Vec::with_capacity(numbers.len() + texts.len() + booleans.len());
         sorted.extend(numbers.iter().map(|Number(float, integer, kind)| match kind {
             Kind::Integer => Item::Integer(*integer),
             Kind::Float => Item::Float(*float),
         }));
         sorted.extend(texts.iter().map(|text| Item::Text(&bytes[text.clone()])));
-        sorted.extend(truths.iter().copied().map(Item::Boolean));
+        sorted.extend(booleans.iter().copied().map(Item::Boolean));
         sorted
     }
 }

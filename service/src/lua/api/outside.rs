@@ -1,4 +1,4 @@
-//! `bus:outside`, `bus:call` and `bus:effect`: calls to other systems.
+//! Implements `bus:outside`, `bus:call` and `bus:effect`: calls to external services.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{Host, fail, line, method, send_request};
 use crate::{
-    lua::{caller::Caller, registered::Handler, run::Doing, value},
+    lua::{caller::Caller, registered::Handler, run::CallKind, value},
     outside::{Call, Effect, HeaderNames, courier_name, form::is_nested},
 };
 
@@ -43,18 +43,18 @@ struct CallTable {
     about: Value,
 }
 
-/// Adds them to the table.
+/// Adds these methods to the `bus` table.
 pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
-    // The service and its outsides; what a script registers is taken away when it has loaded.
+    // The names of the service and its external services. This copy is needed, as the registrations are moved after loading.
     let declared = Arc::new(Mutex::new(None));
-    let (at, noted) = (host.clone(), Arc::clone(&declared));
+    let (at, declared_slot) = (host.clone(), Arc::clone(&declared));
     method(lua, bus, "bus:outside(name)", move |lua, arguments| {
-        if at.shared.lock().doing != Doing::Loading {
+        if at.shared.lock().kind != CallKind::Loading {
             return fail(lua, "bus:outside must be called at the top of the script, not in a handler");
         }
         let name = arguments.name(ServiceName::new)?;
         let mut registered = at.registered.lock().unwrap_or_else(PoisonError::into_inner);
-        let stand_in = match (arguments.value(), &registered.name) {
+        let mock = match (arguments.value(), &registered.name) {
             (LuaValue::Function(function), None) => {
                 Some(Handler { function, line: line(lua), caller: Caller::of(lua) })
             }
@@ -76,9 +76,9 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
                 return fail(lua, how);
             }
         };
-        registered.outsides.insert(name, stand_in);
+        registered.outsides.insert(name, mock);
         let outsides: Vec<ServiceName> = registered.outsides.keys().cloned().collect();
-        *noted.lock().unwrap_or_else(PoisonError::into_inner) = registered.name.clone().zip(Some(outsides));
+        *declared_slot.lock().unwrap_or_else(PoisonError::into_inner) = registered.name.clone().zip(Some(outsides));
         Ok(())
     })?;
     method(lua, bus, "bus:effect(outcome)", |lua, arguments| {
@@ -89,7 +89,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
     })?;
     let (at, warned_lines) = (host.clone(), Mutex::new(BTreeSet::new()));
     method(lua, bus, "bus:call(outside, key, request)", move |lua, arguments| {
-        if !at.shared.lock().doing.may_send() {
+        if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:call works in listeners, routes and timers only");
         }
         let (outside, key, given) = (arguments.text()?, arguments.name(Key::new)?, arguments.json()?);
@@ -106,7 +106,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
                 line(lua)
             );
         }
-        let requested = read(&outside, given).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
+        let requested = parse(&outside, given).and_then(|(call, answer)| call.into_event(&service, &outsides, answer));
         send_request(lua, &at, arguments.usage, key, requested)
     })
 }
@@ -121,7 +121,7 @@ fn read_options(mut options: Value) -> Result<(Option<Duration>, HeaderNames), S
         #[serde(default)]
         response_headers: Vec<String>,
     }
-    // An empty table is no list by itself.
+    // An empty Lua table is converted to an object, so drop it where a list is expected.
     if let Value::Object(fields) = &mut options {
         fields.retain(|name, value| name != "response_headers" || *value != json!({}));
     }
@@ -143,16 +143,16 @@ fn nested_field(given: &Value) -> Option<(&'static str, &str)> {
     })
 }
 
-fn read(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
-    // An empty table is no list by itself.
+fn parse(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
+    // An empty Lua table is converted to an object, so drop it where a list is expected.
     if let Value::Object(fields) = &mut given {
         fields.retain(|name, value| !matches!(name.as_str(), "segments" | "retry_on") || *value != json!({}));
     }
-    let it: CallTable = serde_json::from_value(given).map_err(|error| error.to_string())?;
+    let table: CallTable = serde_json::from_value(given).map_err(|error| error.to_string())?;
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
-    let mut call = Call::new(outside, it.method.as_deref().unwrap_or("POST"), it.path).about(&it.about);
-    call = match (it.json, it.form, it.body) {
+    let mut call = Call::new(outside, table.method.as_deref().unwrap_or("POST"), table.path).about(&table.about);
+    call = match (table.json, table.form, table.body) {
         (None, None, None) => call,
         (Some(json), None, None) => call.json(&json),
         (None, Some(form), None) => {
@@ -162,23 +162,23 @@ fn read(outside: &str, mut given: Value) -> Result<(Call, EventType), String> {
         (None, None, Some(body)) => call.body("text/plain; charset=utf-8", body),
         _ => return Err("a request has one body; give one of json, form and body".to_owned()),
     };
-    call = it.segments.iter().fold(call, |call, segment| call.segment(&text(segment)));
-    call = it.query.iter().fold(call, |call, (name, value)| call.query(name, &text(value)));
-    call = it.headers.iter().fold(call, |call, (name, value)| call.header(name, text(value)));
-    call = it.retry_on.into_iter().fold(call, Call::retry_on);
-    if let Some(key) = &it.idempotency_key {
+    call = table.segments.iter().fold(call, |call, segment| call.segment(&text(segment)));
+    call = table.query.iter().fold(call, |call, (name, value)| call.query(name, &text(value)));
+    call = table.headers.iter().fold(call, |call, (name, value)| call.header(name, text(value)));
+    call = table.retry_on.into_iter().fold(call, Call::retry_on);
+    if let Some(key) = &table.idempotency_key {
         call = call.idempotency_key(text(key));
     }
-    if let Some(seconds) = it.deadline {
+    if let Some(seconds) = table.deadline {
         call = call.deadline(time(seconds)?);
     }
-    if let Some(seconds) = it.expiry {
+    if let Some(seconds) = table.expiry {
         call = call.expiry(time(seconds)?);
     }
-    if let Some(seconds) = it.timeout {
+    if let Some(seconds) = table.timeout {
         call = call.timeout(time(seconds)?);
     }
-    Ok((call, it.answer))
+    Ok((call, table.answer))
 }
 
 #[cfg(test)]
@@ -192,8 +192,8 @@ mod tests {
             "form": { "urgent": true }, "idempotency_key": 7, "deadline": 1.5, "retry_on": {},
         });
         let call = Call::new("mail", "PATCH", "/to/a%20b/7?n=1").form([("urgent", "true")]).idempotency_key("7");
-        assert_eq!(read("mail", given), Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent"))));
-        let misspelt = read("mail", json!({ "answer": "Sent", "path": "/", "jsno": 1 }));
+        assert_eq!(parse("mail", given), Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent"))));
+        let misspelt = parse("mail", json!({ "answer": "Sent", "path": "/", "jsno": 1 }));
         assert!(misspelt.is_err_and(|why| why.contains("unknown field `jsno`")));
     }
 }

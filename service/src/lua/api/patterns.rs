@@ -1,19 +1,19 @@
-//! What matching a pattern costs. The interpreter matches where nothing can stop it, so the steps are counted before.
+//! Computes the cost of matching a Lua pattern. Nothing can stop the interpreter during a match, so the steps are counted first.
 
 /// The interpreter refuses a pattern that needs more levels.
 const DEPTH_MAX: usize = 200;
 
-type Set = Box<[bool; 256]>;
+type ByteSet = Box<[bool; 256]>;
 
 enum Item {
-    /// Bytes of a set, and the sign after it: `*`, `+`, `-`, `?` or none.
-    Bytes(Set, Option<u8>),
-    Frontier(Set),
+    /// A byte of a set, and the quantifier after it: `*`, `+`, `-`, `?` or none.
+    Bytes(ByteSet, Option<u8>),
+    Frontier(ByteSet),
     Balanced(u8, u8),
     Opens(usize),
     Closes(usize),
-    /// A capture once more.
-    Again(usize),
+    /// A back reference, such as `%1`.
+    BackReference(usize),
     End,
 }
 
@@ -23,26 +23,26 @@ pub(super) struct Search<'a> {
     pub(super) pattern: &'a [u8],
     pub(super) from: usize,
     pub(super) is_anchored: bool,
-    /// How many matches are looked for.
+    /// The most matches to look for.
     pub(super) matches: usize,
 }
 
 impl Search<'_> {
-    /// Whether it takes no more than so many steps.
-    pub(super) fn fits(&self, most: f64) -> bool {
-        // Most searches are cheap even if every sign tries every length at every place.
+    /// Whether the search takes at most `limit` steps.
+    pub(super) fn is_within(&self, limit: f64) -> bool {
+        // Most searches are cheap even if every quantifier tries every length at every position.
         let count = |signs: &[u8]| self.pattern.iter().filter(|byte| signs.contains(byte)).count() as i32;
         let scans = self.pattern.windows(2).any(|two| matches!(two, [b'%', b'b' | b'1'..=b'9']));
-        let places = (self.subject.len().saturating_sub(self.from) + 1) as f64;
-        let ways = places.powi(count(b"*+-") + i32::from(scans) + i32::from(!self.is_anchored));
-        if ways * 2_f64.powi(count(b"?")) * self.pattern.len() as f64 <= most {
+        let positions = (self.subject.len().saturating_sub(self.from) + 1) as f64;
+        let attempts = positions.powi(count(b"*+-") + i32::from(scans) + i32::from(!self.is_anchored));
+        if attempts * 2_f64.powi(count(b"?")) * self.pattern.len() as f64 <= limit {
             return true;
         }
-        let (items, captures) = items(self.pattern);
-        let mut walk = Walk { subject: self.subject, captures: vec![(0, 0); captures], left: most as i64 };
+        let (items, captures) = parse_pattern(self.pattern);
+        let mut matcher = Matcher { subject: self.subject, captures: vec![(0, 0); captures], budget: limit as i64 };
         let (mut at, mut found, mut last) = (self.from, 0, None);
-        while at <= self.subject.len() && found < self.matches && walk.left >= 0 {
-            match walk.end_of(&items, at, 0) {
+        while at <= self.subject.len() && found < self.matches && matcher.budget >= 0 {
+            match matcher.end_of(&items, at, 0) {
                 Some(end) if last != Some(end) => (at, found, last) = (end, found + 1, Some(end)),
                 _ => at += 1,
             }
@@ -50,24 +50,25 @@ impl Search<'_> {
                 break;
             }
         }
-        walk.left >= 0
+        matcher.budget >= 0
     }
 }
 
-struct Walk<'a> {
+/// Simulates the interpreter's matcher, and counts its steps.
+struct Matcher<'a> {
     subject: &'a [u8],
     captures: Vec<(usize, usize)>,
-    left: i64,
+    budget: i64,
 }
 
-impl Walk<'_> {
-    /// Where a match from here ends. When the steps are used up everything matches, which ends the walk.
+impl Matcher<'_> {
+    /// Returns the end of a match that starts at `at`. Once the budget is used up, everything matches, which ends the search.
     fn end_of(&mut self, mut items: &[Item], mut at: usize, depth: usize) -> Option<usize> {
         while let [item, rest @ ..] = items
-            && self.left >= 0
+            && self.budget >= 0
             && depth <= DEPTH_MAX
         {
-            self.left -= 1;
+            self.budget -= 1;
             items = rest;
             let text = &self.subject[at..];
             match item {
@@ -88,7 +89,7 @@ impl Walk<'_> {
                         }
                         (_, Some(sign)) => {
                             let longest = text.iter().take_while(fits).count();
-                            self.left -= longest as i64;
+                            self.budget -= longest as i64;
                             let mut lengths = (usize::from(*sign == b'+')..=longest).rev();
                             return lengths.find_map(|length| self.end_of(rest, at + length, depth + 1));
                         }
@@ -101,16 +102,16 @@ impl Walk<'_> {
                 Item::Balanced(open, close) => {
                     let mut level = 1;
                     at += 2 + text.strip_prefix(&[*open])?.iter().position(|byte| {
-                        self.left -= 1;
+                        self.budget -= 1;
                         level += if byte == close { -1 } else { i32::from(byte == open) };
                         level == 0
                     })?;
                 }
                 Item::Opens(capture) => self.captures[*capture].0 = at,
                 Item::Closes(capture) => self.captures[*capture].1 = at,
-                Item::Again(capture) => {
+                Item::BackReference(capture) => {
                     let captured = self.captures.get(*capture).and_then(|(from, to)| self.subject.get(*from..*to))?;
-                    self.left -= captured.len() as i64;
+                    self.budget -= captured.len() as i64;
                     at += text.starts_with(captured).then_some(captured.len())?;
                 }
                 Item::End => text.is_empty().then_some(())?,
@@ -120,13 +121,13 @@ impl Walk<'_> {
     }
 }
 
-/// The items of a pattern up to its first mistake, where the interpreter ends too; and how many captures it has.
-fn items(mut pattern: &[u8]) -> (Vec<Item>, usize) {
+/// Parses a pattern up to its first error, where the interpreter stops too. Returns the items and the number of captures.
+fn parse_pattern(mut pattern: &[u8]) -> (Vec<Item>, usize) {
     let (mut items, mut open, mut captures) = (Vec::new(), Vec::new(), 0);
     loop {
         let next = match pattern {
             [b'$'] => Some((Item::End, &[][..])),
-            // The capture of a position has no end, so that it equals no text.
+            // A position capture has no end, so that it equals no text.
             [b'(', b')', rest @ ..] => Some((Item::Opens(captures), rest)),
             [b'(', rest @ ..] => {
                 open.push(captures);
@@ -134,9 +135,9 @@ fn items(mut pattern: &[u8]) -> (Vec<Item>, usize) {
             }
             [b')', rest @ ..] => open.pop().map(|capture| (Item::Closes(capture), rest)),
             [b'%', b'b', open, close, rest @ ..] => Some((Item::Balanced(*open, *close), rest)),
-            [b'%', b'f', rest @ ..] => set(rest).map(|(set, rest)| (Item::Frontier(set), rest)),
-            [b'%', digit @ b'1'..=b'9', rest @ ..] => Some((Item::Again(usize::from(digit - b'1')), rest)),
-            _ => set(pattern).map(|(set, rest)| match rest {
+            [b'%', b'f', rest @ ..] => parse_set(rest).map(|(set, rest)| (Item::Frontier(set), rest)),
+            [b'%', digit @ b'1'..=b'9', rest @ ..] => Some((Item::BackReference(usize::from(digit - b'1')), rest)),
+            _ => parse_set(pattern).map(|(set, rest)| match rest {
                 [sign @ (b'*' | b'+' | b'-' | b'?'), rest @ ..] => (Item::Bytes(set, Some(*sign)), rest),
                 _ => (Item::Bytes(set, None), rest),
             }),
@@ -148,21 +149,21 @@ fn items(mut pattern: &[u8]) -> (Vec<Item>, usize) {
     }
 }
 
-/// The set that a pattern begins with, and what follows it.
-fn set(pattern: &[u8]) -> Option<(Set, &[u8])> {
-    let of = |has: &dyn Fn(u8) -> bool| Box::new(std::array::from_fn(|byte| has(byte as u8)));
+/// Parses the set that a pattern begins with. Returns it, and the rest of the pattern.
+fn parse_set(pattern: &[u8]) -> Option<(ByteSet, &[u8])> {
+    let set_of = |has: &dyn Fn(u8) -> bool| Box::new(std::array::from_fn(|byte| has(byte as u8)));
     Some(match pattern {
         [] | [b'%'] => return None,
-        [b'.', rest @ ..] => (of(&|_| true), rest),
-        [b'%', class, rest @ ..] => (of(&|byte| is_of_class(byte, *class)), rest),
+        [b'.', rest @ ..] => (set_of(&|_| true), rest),
+        [b'%', class, rest @ ..] => (set_of(&|byte| is_of_class(byte, *class)), rest),
         [b'[', b'^', inner @ ..] | [b'[', inner @ ..] => {
             let mut end = 0;
             while end == 0 || *inner.get(end)? != b']' {
                 end += 1 + usize::from(*inner.get(end)? == b'%');
             }
-            (of(&|byte| is_listed(byte, &inner[..end]) != (pattern[1] == b'^')), &inner[end + 1..])
+            (set_of(&|byte| is_listed(byte, &inner[..end]) != (pattern[1] == b'^')), &inner[end + 1..])
         }
-        [plain, rest @ ..] => (of(&|byte| byte == *plain), rest),
+        [plain, rest @ ..] => (set_of(&|byte| byte == *plain), rest),
     })
 }
 
@@ -180,7 +181,7 @@ fn is_listed(byte: u8, mut list: &[u8]) -> bool {
 }
 
 fn is_of_class(byte: u8, class: u8) -> bool {
-    let is = match class.to_ascii_lowercase() {
+    let is_member = match class.to_ascii_lowercase() {
         b'a' => byte.is_ascii_alphabetic(),
         b'c' => byte.is_ascii_control(),
         b'd' => byte.is_ascii_digit(),
@@ -194,5 +195,5 @@ fn is_of_class(byte: u8, class: u8) -> bool {
         b'z' => byte == 0,
         _ => return byte == class,
     };
-    is != class.is_ascii_uppercase()
+    is_member != class.is_ascii_uppercase()
 }

@@ -1,4 +1,4 @@
-//! `bus:personal`: which fields of a type can be forgotten.
+//! Implements `bus:personal`, which declares the fields of an event type that can be forgotten.
 
 use std::sync::PoisonError;
 
@@ -7,13 +7,13 @@ use mlua::{Lua, Table};
 use serde_json::json;
 
 use super::{Host, fail, method};
-use crate::lua::run::Doing;
+use crate::lua::run::CallKind;
 
-/// Adds it to the table.
+/// Adds the method to the `bus` table.
 pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
     let at = host.clone();
     method(lua, bus, "bus:personal(type, fields, about)", move |lua, arguments| {
-        if at.shared.lock().doing != Doing::Loading {
+        if at.shared.lock().kind != CallKind::Loading {
             return fail(lua, "bus:personal must be called at the top of the script, not in a handler");
         }
         let (event_type, fields, about) = (arguments.name(EventType::new)?, arguments.json()?, arguments.json()?);

@@ -1,4 +1,4 @@
-//! `redis`: the state of the service, for any kind of state store.
+//! The `redis` table of scripts, which reads and writes the service's state, whatever kind of state store is used.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -11,12 +11,12 @@ use crate::lua::{
     caller::Caller,
     gathered::is_hidden,
     old::HINT,
-    run::{Doing, ValueWrite},
+    run::{CallKind, ValueWrite},
     value,
     vm::is_old,
 };
 
-/// The table.
+/// Creates the `redis` table.
 pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let redis = lua.create_table()?;
     let at = host.clone();
@@ -41,15 +41,15 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let at = host.clone();
     method(lua, &redis, "redis:incr(key)", move |lua, arguments| {
         let key = arguments.text()?;
-        let former = get(lua, &at, &key)?;
-        let number = match former.as_deref() {
+        let previous = get(lua, &at, &key)?;
+        let number = match previous.as_deref() {
             None => Some(1),
             Some(value) => value.as_i64().and_then(|number| number.checked_add(1)),
         };
         let Some(number) = number else {
             return fail(
                 lua,
-                format!("redis:incr needs a whole number, but {key} holds {}", former.unwrap_or_default()),
+                format!("redis:incr needs a whole number, but {key} holds {}", previous.unwrap_or_default()),
             );
         };
         write(lua, &at, key.clone(), Some(Arc::new(Value::from(number))))?;
@@ -59,7 +59,7 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let at = host.clone();
     method(lua, &redis, "redis:keys(pattern)", move |lua, arguments| {
         let pattern = arguments.text()?;
-        let listed = match look(lua, &at, &format!("{KEYS_OF}{pattern}"))?.as_deref() {
+        let listed = match read(lua, &at, &format!("{KEYS_OF}{pattern}"))?.as_deref() {
             Some(Value::Array(listed)) => listed.clone(),
             _ => Vec::new(),
         };
@@ -77,10 +77,10 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     Ok(redis)
 }
 
-/// How a look begins that asks for the keys of a pattern; no key begins so, since a key has no control character.
+/// The prefix of a read that asks for the keys matching a pattern. No key begins with it, since keys have no control character.
 pub(in crate::lua) const KEYS_OF: &str = "\u{1}keys ";
 
-/// How a look begins that asks for the events of a key.
+/// The prefix of a read that asks for the events of a key.
 pub(in crate::lua) const EVENTS_OF: &str = "\u{1}events ";
 
 fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
@@ -91,9 +91,9 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
         return Ok(None);
     }
     host.shared.lock().reads.insert(key.to_owned());
-    let value = look(lua, host, key)?;
+    let value = read(lua, host, key)?;
     invocation::note(|open| {
-        if host.shared.lock().doing.may_send() {
+        if host.shared.lock().kind.may_send() {
             let state = value.as_ref().map_or_else(|| "nil".to_owned(), ToString::to_string);
             open.add_read(key, None, Some(&state), Caller::of(lua).stack(&host.script));
         }
@@ -101,22 +101,22 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
     Ok(value)
 }
 
-/// Looks at what the call finds at hand.
-pub(super) fn look(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
-    if matches!(host.shared.lock().doing, Doing::Idle | Doing::Loading) && !is_old(lua) {
+/// Reads a value through the running call's reader. Fails if the state must be fetched first.
+pub(super) fn read(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
+    if matches!(host.shared.lock().kind, CallKind::Idle | CallKind::Loading) && !is_old(lua) {
         return fail(
             lua,
             "state cannot be read before the service runs; read it in a listener, rebuild handler or route",
         );
     }
-    if !host.look.raw_get::<Function>(1)?.call::<bool>(key)? {
+    if !host.reader.raw_get::<Function>(1)?.call::<bool>(key)? {
         return Err(mlua::Error::runtime("a state must be fetched first"));
     }
-    Ok(host.shared.lock().looked.take())
+    Ok(host.shared.lock().last_read.take())
 }
 
 fn set(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua::Result<()> {
-    if host.shared.lock().doing == Doing::Answering && !is_old(lua) {
+    if host.shared.lock().kind == CallKind::Answering && !is_old(lua) {
         return fail(
             lua,
             format!(
@@ -128,17 +128,17 @@ fn set(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua::
 }
 
 fn write(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua::Result<()> {
-    let doing = host.shared.lock().doing;
-    match doing {
-        Doing::Listening | Doing::Rebuilding | Doing::Answering => {}
-        Doing::Loading if is_old(lua) => {}
-        Doing::Idle | Doing::Loading => {
+    let kind = host.shared.lock().kind;
+    match kind {
+        CallKind::Listening | CallKind::Rebuilding | CallKind::Answering => {}
+        CallKind::Loading if is_old(lua) => {}
+        CallKind::Idle | CallKind::Loading => {
             return fail(
                 lua,
                 "state cannot be written before the service runs; write it in a listener or rebuild handler",
             );
         }
-        Doing::Judging => return fail(lua, "a form or an invariant cannot change state"),
+        CallKind::Judging => return fail(lua, "a form or an invariant cannot change state"),
     }
     if let Err(error) = Key::new(key.clone()) {
         return fail(lua, format!("redis: {error}"));

@@ -1,4 +1,4 @@
-//! `bus:register`: the name of a service, where in the log it starts, and whether its parked keys heal.
+//! Implements `bus:register`, which sets a service's name, where in the log it starts, and whether parked keys are retried.
 
 use dacapo_core::{ServiceName, wire::Start};
 use mlua::Lua;
@@ -18,8 +18,8 @@ struct Options {
 
 pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registrations) -> mlua::Result<()> {
     let name = arguments.name(ServiceName::new)?;
-    if let Some(former) = &registered.name {
-        return fail(lua, format!("this service is registered as {former} already; register once"));
+    if let Some(previous) = &registered.name {
+        return fail(lua, format!("this service is registered as {previous} already; register once"));
     }
     if registered.outsides.values().any(Option::is_none) {
         return fail(lua, "a service calls bus:outside(name) after bus:register");

@@ -28,7 +28,7 @@ pub(super) fn at_most_one(
     add(lua, registered, &name, TypeRule::AtMostOne(types(arguments)?))
 }
 
-/// Takes the remaining arguments, of which there must be one.
+/// Parses the remaining arguments as event types. There must be at least one.
 fn types(arguments: &mut Arguments<'_>) -> mlua::Result<Vec<EventType>> {
     let mut types = vec![arguments.name(EventType::new)?];
     while !arguments.values.is_empty() {
@@ -38,8 +38,8 @@ fn types(arguments: &mut Arguments<'_>) -> mlua::Result<Vec<EventType>> {
 }
 
 fn add(lua: &Lua, registered: &mut Registrations, name: &str, rule: TypeRule) -> mlua::Result<()> {
-    let is_of_function = registered.invariants.contains_key(name) || registered.endings.contains_key(name);
-    if is_of_function || registered.type_rules.insert(name.to_owned(), rule).is_some() {
+    let is_taken = registered.invariants.contains_key(name) || registered.endings.contains_key(name);
+    if is_taken || registered.type_rules.insert(name.to_owned(), rule).is_some() {
         return fail(lua, format!("there is an invariant {name} already; choose another name"));
     }
     Ok(())

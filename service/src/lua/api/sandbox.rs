@@ -1,12 +1,11 @@
-//! The functions of the host that the prelude uses: random numbers, ending a call, the text of an error, the cost of a
-//! pattern.
+//! The host functions that `prelude.lua` uses: random numbers, ending a call, error messages, key order, the cost of patterns.
 
 use mlua::{Error, Lua, LuaString, Table, Value as LuaValue};
 
 use super::{Host, fail, order, patterns::Search};
 use crate::lua::{run::Stop, vm};
 
-/// What the prelude needs of the host.
+/// Creates the table of host functions for the prelude.
 pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     let shared = host.shared.clone();
@@ -14,16 +13,16 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         "check",
         lua.create_function(move |_, ()| match &shared.lock().stop {
             None => Ok(()),
-            Some(Stop::Spent(sentence) | Stop::Later(sentence)) => Err(Error::RuntimeError(sentence.clone())),
+            Some(Stop::Limit(sentence) | Stop::Later(sentence)) => Err(Error::RuntimeError(sentence.clone())),
             Some(Stop::Interrupt(_)) => Err(Error::RuntimeError("a state must be fetched first".to_owned())),
         })?,
     )?;
     table.set(
         "said",
-        lua.create_function(|lua, why: LuaValue| match why {
-            LuaValue::Error(error) => lua.create_string(vm::sentence(&error)).map(LuaValue::String),
+        lua.create_function(|lua, error: LuaValue| match error {
+            LuaValue::Error(error) => lua.create_string(vm::message_of(&error)).map(LuaValue::String),
             LuaValue::String(text) => match text.to_str().ok().as_deref().and_then(vm::after_prelude) {
-                Some(said) => lua.create_string(said).map(LuaValue::String),
+                Some(message) => lua.create_string(message).map(LuaValue::String),
                 None => Ok(LuaValue::String(text)),
             },
             other => Ok(other),
@@ -33,7 +32,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     table.set(
         "random",
         lua.create_function(move |lua, (low, high): (Option<i64>, Option<i64>)| {
-            let drawn = shared.lock().draw();
+            let drawn = shared.lock().random();
             let (low, high) = match (low, high) {
                 (None, _) => return Ok(LuaValue::Number((drawn >> 11) as f64 / (1_u64 << 53) as f64)),
                 (Some(0), None) => return Ok(LuaValue::Integer(drawn as i64)),
@@ -51,7 +50,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     table.set(
         "randomseed",
         lua.create_function(move |_, seed: Option<f64>| {
-            shared.lock().seed_chance(seed.unwrap_or_default().to_bits());
+            shared.lock().seed_random(seed.unwrap_or_default().to_bits());
             Ok(())
         })?,
     )?;
@@ -63,34 +62,41 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             order::keys(lua, table).inspect(|keys| shared.lock().instructions += keys.raw_len() as u64)
         })?,
     )?;
-    let most = host.limits.pattern_steps;
-    let bound =
-        move |lua: &Lua, (subject, pattern, from, matches, anchors): (LuaValue, LuaValue, LuaValue, LuaValue, bool)| {
-            // What is of a wrong kind, the interpreter tells.
-            let (Ok(subject), Ok(pattern)) = (lua.unpack::<LuaString>(subject), lua.unpack::<LuaString>(pattern))
-            else {
-                return Ok(());
-            };
-            let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
-            let from = match lua.coerce_integer(from)?.unwrap_or(1) {
-                back @ ..0 => subject.len().saturating_sub(back.unsigned_abs() as usize),
-                from => (from as usize).saturating_sub(1),
-            };
-            let matches = lua.coerce_integer(matches)?.map_or(usize::MAX, |matches| matches.max(0) as usize);
-            let is_anchored = anchors && pattern.starts_with(b"^");
-            let pattern = &pattern[usize::from(is_anchored)..];
-            if (Search { subject: &subject, pattern, from, is_anchored, matches }).fits(most) {
-                return Ok(());
-            }
-            fail(
-                lua,
-                format!(
-                    "matching {} bytes with this pattern may take too long, more than {most} steps; match a shorter text, or with \
-             fewer of * + - in the pattern, or begin it with ^",
-                    subject.len()
-                ),
-            )
+    let limit = host.limits.pattern_steps;
+    // Fails if matching a pattern would take more steps than the limit allows.
+    let bound = move |lua: &Lua,
+                      (subject, pattern, from, matches_max, anchors): (
+        LuaValue,
+        LuaValue,
+        LuaValue,
+        LuaValue,
+        bool,
+    )| {
+        // The interpreter itself reports arguments of the wrong type.
+        let (Ok(subject), Ok(pattern)) = (lua.unpack::<LuaString>(subject), lua.unpack::<LuaString>(pattern)) else {
+            return Ok(());
         };
+        let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
+        let from = match lua.coerce_integer(from)?.unwrap_or(1) {
+            back @ ..0 => subject.len().saturating_sub(back.unsigned_abs() as usize),
+            from => (from as usize).saturating_sub(1),
+        };
+        let matches_max =
+            lua.coerce_integer(matches_max)?.map_or(usize::MAX, |matches_max| matches_max.max(0) as usize);
+        let is_anchored = anchors && pattern.starts_with(b"^");
+        let pattern = &pattern[usize::from(is_anchored)..];
+        if (Search { subject: &subject, pattern, from, is_anchored, matches: matches_max }).is_within(limit) {
+            return Ok(());
+        }
+        fail(
+            lua,
+            format!(
+                "matching {} bytes with this pattern may take too long, more than {limit} steps; match a shorter text, or with \
+             fewer of * + - in the pattern, or begin it with ^",
+                subject.len()
+            ),
+        )
+    };
     table.set("bound", lua.create_function(bound)?)?;
     Ok(table)
 }

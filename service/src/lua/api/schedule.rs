@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Host, fail, method, send_request};
-use crate::schedule::{Due, cancelling, setting};
+use crate::schedule::{Due, cancel_event, set_event};
 
 /// The options of a timer, as a script writes them. Times are in seconds, as those of `os.time`.
 #[derive(Deserialize)]
@@ -19,30 +19,30 @@ struct Options {
     at: Option<f64>,
 }
 
-/// Adds both to the table.
+/// Adds both methods to the `bus` table.
 pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
     let at = host.clone();
     method(lua, bus, "bus:schedule(type, key, data, options)", move |lua, arguments| {
-        if !at.shared.lock().doing.may_send() {
+        if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:schedule works in listeners, routes and timers only");
         }
         let (event_type, key) = (arguments.name(EventType::new)?, arguments.name(Key::new)?);
         let data = Data::of(&arguments.json()?);
-        let request = read(arguments.json()?).and_then(|due| setting(event_type, &key, data, due));
+        let request = parse_due(arguments.json()?).and_then(|due| set_event(event_type, &key, data, due));
         send_request(lua, &at, arguments.usage, key, request)
     })?;
     let at = host.clone();
     method(lua, bus, "bus:cancel(key, name)", move |lua, arguments| {
-        if !at.shared.lock().doing.may_send() {
+        if !at.shared.lock().kind.may_send() {
             return fail(lua, "bus:cancel works in listeners, routes and timers only");
         }
         let key = arguments.name(Key::new)?;
-        let request = cancelling(&key, &arguments.text()?);
+        let request = cancel_event(&key, &arguments.text()?);
         send_request(lua, &at, arguments.usage, key, request)
     })
 }
 
-fn read(options: Value) -> Result<Due, String> {
+fn parse_due(options: Value) -> Result<Due, String> {
     let Options { name, after, at } = serde_json::from_value(options).map_err(|error| error.to_string())?;
     // A late handler may compute a delay below zero.
     let time = |seconds: f64| {

@@ -1,10 +1,10 @@
 //! Finds invariants that judge nothing, since they read what is not there.
 //!
 //! * Each function of a workload runs in its own interpreter, with its own copy of the script's variables.
-//! * An invariant that uses a variable which another function writes sees nothing of that. Only runs show who writes.
+//! * An invariant does not see what another function writes to a variable that both use. Only runs show which one writes.
 //! * That is harmless if two invariants use it only through the same helpers: each then counts for itself.
 //! * In other cases too, two invariants may each count for themselves. No run can rule that out, so they only get a warning.
-//! * A declared form may keep nothing in variables, since a real log is judged in parts.
+//! * An invariant with a table must keep nothing in variables, since a real log is judged in parts.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::{
     invariants::{Reading, SharedVariable},
     lua::{
         LuaLimits, LuaSettings, LuaWorkload, Script,
-        judging::{Objection, ask},
+        judging::{Objection, check},
         registered::Handler,
         stack::ValueRef,
         value,
@@ -36,8 +36,8 @@ use crate::{
 pub(super) const DECLARED: &str = "an invariant with a table";
 const WORKLOAD: &str = "bus:workload";
 
-/// The types of what a function sees besides events.
-const NO_EVENTS: [&str; 4] = ["answer", "said", "message", "end"];
+/// The types of the observations that are not events.
+const NON_EVENTS: [&str; 4] = ["answer", "said", "message", "end"];
 
 /// What is known of a script before any run.
 pub(in crate::lua) struct ScriptFacts {
@@ -48,7 +48,7 @@ pub(in crate::lua) struct ScriptFacts {
 /// The functions that run in one interpreter.
 struct FunctionGroup {
     name: String,
-    /// The name of an invariant that is one function.
+    /// The name of the invariant, if the group is a single invariant function.
     invariant: Option<String>,
     uses: Uses,
 }
@@ -58,11 +58,11 @@ impl LuaWorkload {
         Arc::clone(self.facts.get_or_init(|| Arc::new(ScriptFacts::of(&self.clone()))))
     }
 
-    /// The function of `bus:invariant` or `bus:at_the_end` with this name, for one run.
+    /// Returns the function of `bus:invariant` or `bus:at_the_end` with this name, for one run.
     #[doc(hidden)]
     pub fn audited(&self, name: &str) -> AuditedFunction {
         let (workload, facts) = (self.for_one_run(), self.facts());
-        let variables = facts.watch_variables(&invariant(name), &workload.vm);
+        let variables = facts.watch_variables(&invariant_label(name), &workload.vm);
         let (fields, reading) = (FieldWatch::new(Arc::clone(&facts)), Reading::default());
         AuditedFunction { name: name.to_owned(), workload, facts, variables, fields, reading }
     }
@@ -71,44 +71,44 @@ impl LuaWorkload {
 impl ScriptFacts {
     fn of(fresh: &LuaWorkload) -> Self {
         let (words, mut reading) = (Words::of(&fresh.script), Reading::default());
-        let (variables, parties) = parties(&fresh.vm, &words);
-        for reader in parties.iter().filter(|party| party.invariant.is_some() || party.name == DECLARED) {
-            for writer in &parties {
+        let (variables, groups) = function_groups(&fresh.vm, &words);
+        for reader in groups.iter().filter(|party| party.invariant.is_some() || party.name == DECLARED) {
+            for writer in &groups {
                 reading.shared.extend(reader.shared_with(writer, &variables));
             }
             if let Some(name) = &reader.invariant {
                 let types = reader.uses.functions.iter().flat_map(|function| words.types_in(function));
-                reading.types.insert(name.clone(), types.filter(|it| !NO_EVENTS.contains(&it.as_str())).collect());
+                reading.types.insert(name.clone(), types.filter(|it| !NON_EVENTS.contains(&it.as_str())).collect());
             }
         }
-        // A function that fails is told of where plans are drawn.
+        // A workload function that fails is reported where plans are generated.
         if reading.shared.iter().any(|it| it.writer == WORKLOAD) && fresh.draw(1, 4, 80, 9.0).is_ok() {
             reading.written.extend(variables.changed_by(WORKLOAD, &fresh.vm));
         }
         Self { words, reading }
     }
 
-    fn is_watched(&self, party: &str) -> bool {
-        self.reading.shared.iter().any(|it| it.writer == party || (it.may_be_own && it.reader == party))
+    fn is_watched(&self, group: &str) -> bool {
+        self.reading.shared.iter().any(|it| it.writer == group || (it.may_be_own && it.reader == group))
     }
 
-    /// Notes the variables of a new interpreter, if its changes can matter.
-    pub(super) fn watch_variables(&self, party: &str, vm: &Vm) -> Variables {
-        if self.is_watched(party) { parties(vm, &self.words).0 } else { Variables::default() }
+    /// Records the variables of a new interpreter, if its changes can matter.
+    pub(super) fn watch_variables(&self, group: &str, vm: &Vm) -> Variables {
+        if self.is_watched(group) { function_groups(vm, &self.words).0 } else { Variables::default() }
     }
 
-    /// A mock may run in another process, so a copy of it gets its calls again.
+    /// A mock may run in another process, so its calls are replayed on a copy, to see which variables it writes.
     pub(super) fn reading_with_mocks(&self, script: &Script, limits: &LuaLimits, calls: &[Called]) -> Reading {
         let mut reading = self.reading.clone();
         let settings = LuaSettings { limits: limits.clone(), ..LuaSettings::default() };
         let outsides: std::collections::BTreeSet<_> = calls.iter().map(|call| &call.outside).collect();
-        for outside in outsides.into_iter().filter(|outside| self.is_watched(&mock(outside.as_str()))) {
-            let Ok(copy) = LuaWorkload::read(script, &settings) else { continue };
-            let (variables, _) = parties(&copy.vm, &self.words);
+        for outside in outsides.into_iter().filter(|outside| self.is_watched(&mock_label(outside.as_str()))) {
+            let Ok(copy) = LuaWorkload::new(script, &settings) else { continue };
+            let (variables, _) = function_groups(&copy.vm, &self.words);
             for call in calls.iter().filter(|call| call.outside == *outside && call.served != Served::Not) {
                 copy.serve(outside, &call.request);
             }
-            reading.written.extend(variables.changed_by(&mock(outside.as_str()), &copy.vm));
+            reading.written.extend(variables.changed_by(&mock_label(outside.as_str()), &copy.vm));
         }
         reading
     }
@@ -136,36 +136,36 @@ impl FunctionGroup {
     }
 }
 
-fn invariant(name: &str) -> String {
+fn invariant_label(name: &str) -> String {
     format!("`{name}`")
 }
 
-fn mock(name: &str) -> String {
+fn mock_label(name: &str) -> String {
     format!("the mock {name}")
 }
 
-fn parties(vm: &Vm, words: &Words) -> (Variables, Vec<FunctionGroup>) {
-    let (registered, mut variables, mut parties) = (&vm.registered, Variables::default(), Vec::new());
+fn function_groups(vm: &Vm, words: &Words) -> (Variables, Vec<FunctionGroup>) {
+    let (registered, mut variables, mut groups) = (&vm.registered, Variables::default(), Vec::new());
     let mut add = |name: String, invariant: Option<&String>, handlers: Vec<&Handler>| {
         let roots: Vec<Function> = handlers.into_iter().map(|handler| handler.function.clone()).collect();
-        parties.push(FunctionGroup {
+        groups.push(FunctionGroup {
             name,
             invariant: invariant.cloned(),
             uses: variables.used_by(vm.lua(), words, roots),
         });
     };
     for (name, handler) in registered.invariants.iter().chain(&registered.endings) {
-        add(invariant(name), Some(name), vec![handler]);
+        add(invariant_label(name), Some(name), vec![handler]);
     }
     add(DECLARED.to_owned(), None, registered.declared.iter().flat_map(LuaDeclaration::handlers).collect());
     for (name, handler) in &registered.outsides {
-        add(mock(name.as_str()), None, Vec::from_iter(handler));
+        add(mock_label(name.as_str()), None, Vec::from_iter(handler));
     }
     add(WORKLOAD.to_owned(), None, Vec::from_iter(&registered.workload));
-    (variables, parties)
+    (variables, groups)
 }
 
-/// An invariant that is one function, with its own interpreter. It notes what the function reads of events.
+/// An invariant that is one function, with its own interpreter. It records what the function reads of events.
 #[doc(hidden)]
 pub struct AuditedFunction {
     name: String,
@@ -183,10 +183,10 @@ impl AuditedFunction {
 
     /// Calls the function of `bus:invariant` with an event.
     pub fn ask(&mut self, event: &Value, time: WallTime) -> Result<(), Objection> {
-        self.note_type(event);
+        self.record_type(event);
         let Self { name, workload: LuaWorkload { vm, .. }, fields, .. } = self;
         let Some(handler) = vm.registered.invariants.get(name) else { return Ok(()) };
-        ask(vm, handler, time, |lua| fields.of(name, "").data_of_event(lua, event)?.into_lua_multi(lua))
+        check(vm, handler, time, |lua| fields.root(name, "").data_of_event(lua, event)?.into_lua_multi(lua))
     }
 
     /// Calls the function of `bus:at_the_end`.
@@ -198,26 +198,26 @@ impl AuditedFunction {
         time: WallTime,
     ) -> Result<(), Objection> {
         for event in events {
-            self.note_type(event);
+            self.record_type(event);
         }
         let responses = if self.workload.has_parameter(&self.name, 2) { responses } else { &[] };
         let Self { name, workload: LuaWorkload { vm, .. }, fields, .. } = self;
         let Some(handler) = vm.registered.endings.get(name) else { return Ok(()) };
-        ask(vm, handler, time, |lua: &Lua| {
-            let events = fields.of(name, "").events(lua, events)?;
+        check(vm, handler, time, |lua: &Lua| {
+            let events = fields.root(name, "").events(lua, events)?;
             let responses = value::borrowed_to_lua(lua, ValueRef::List(responses))?;
-            (events, responses, fields.of(name, "mocks").mocks(lua, mocks)?).into_lua_multi(lua)
+            (events, responses, fields.root(name, "mocks").mocks(lua, mocks)?).into_lua_multi(lua)
         })
     }
 
     pub fn reading(&self) -> Reading {
         let mut reading = self.reading.clone();
         self.fields.add_to(&mut reading);
-        reading.written.extend(self.variables.changed_by(&invariant(&self.name), &self.workload.vm));
+        reading.written.extend(self.variables.changed_by(&invariant_label(&self.name), &self.workload.vm));
         reading
     }
 
-    fn note_type(&mut self, event: &Value) {
+    fn record_type(&mut self, event: &Value) {
         let name = event["type"].as_str().unwrap_or_default();
         if !self.reading.mentioned.contains(name) && self.facts.words.has(name) {
             self.reading.mentioned.insert(name.to_owned());

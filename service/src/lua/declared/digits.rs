@@ -1,4 +1,4 @@
-//! Whole numbers that Lua cannot hold exactly. As ids, two of them would become one.
+//! Handles integers that Lua cannot hold exactly. Used as ids, two of them would become the same id.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 const DIGITS_MIN: usize = 15;
 const LARGE: f64 = 1e14;
 
-/// Whether parsed data may have had such a number.
+/// Whether the parsed data may have contained such an integer.
 pub(super) fn has_large_number(data: &Value) -> bool {
     match data {
         Value::Number(number) => !number.is_i64() && number.as_f64().is_none_or(|float| float.abs() >= LARGE),
@@ -16,13 +16,13 @@ pub(super) fn has_large_number(data: &Value) -> bool {
     }
 }
 
-/// The data with each such number as the text of its digits; none if it has no such number.
+/// Parses JSON with each such integer as a string of its digits. `None` if there is no such integer.
 pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
     let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(first) = json.as_bytes().get(at) {
         let rest = &json.as_bytes()[at..];
         let length = match first {
-            b'"' => length_of_text(rest),
+            b'"' => string_length(rest),
             b'-' | b'0'..=b'9' => rest.iter().take_while(|it| it.is_ascii_digit() || b"-+.eE".contains(it)).count(),
             _ => 1,
         };
@@ -35,7 +35,7 @@ pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
     if copied == 0 { None } else { serde_json::from_str(&(quoted + &json[copied..])).ok() }
 }
 
-/// The digits of the number that was read as this float. `quoted` is the data with its large numbers as texts.
+/// Returns the digits of the number that was read as this float. `quoted` is the data with its large numbers as strings.
 pub(super) fn digits_of_float<'a>(float: &str, data: &Value, quoted: &'a Value) -> Option<&'a str> {
     let below = |(data, quoted)| digits_of_float(float, data, quoted);
     match (data, quoted) {
@@ -53,8 +53,8 @@ fn inexact_digits(token: &str) -> Option<&str> {
     (is_large && token.parse::<i64>().is_err()).then_some(whole)
 }
 
-/// The bytes of the JSON text at the beginning, with its quotes.
-fn length_of_text(json: &[u8]) -> usize {
+/// Returns the length in bytes of the JSON string at the beginning, including its quotes.
+fn string_length(json: &[u8]) -> usize {
     let mut at = 1;
     while let Some(byte) = json.get(at).filter(|byte| **byte != b'"') {
         at += if *byte == b'\\' { 2 } else { 1 };

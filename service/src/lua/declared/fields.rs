@@ -1,8 +1,8 @@
-//! Notes which fields a function reads in vain. In Lua a misspelt field is nil, and no error.
+//! Records the absent fields that a function reads. In Lua a misspelt field is nil, and not an error.
 //!
-//! * Each table that a function gets has a metatable, which sees the reads of absent fields.
-//! * A field counts as present if any event of that function has had it. So `data.amount or data.credit` is no slip.
-//! * Only names in the script's text count. Others are values, as in `state[sku]`.
+//! * Each table that a function gets is *watched*: it has a metatable that records the reads of absent fields.
+//! * A field counts as present if any event of that function has had it. So `data.amount or data.credit` causes no warning.
+//! * Only names that occur in the script's text count. Others are data, as in `state[sku]`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,37 +12,37 @@ use std::{
 use mlua::{Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
-use super::{audit::ScriptFacts, words::TakenFields};
+use super::{audit::ScriptFacts, words::UsedFields};
 use crate::{
     invariants::{Fields, Reading},
     lua::{stack::ValueRef, value},
 };
 
-/// A table may have ids as its keys. Beyond so many, only names of the script are kept.
+/// A table may have ids as its keys. Beyond this many names, only those that occur in the script are recorded.
 const NAMES_MAX: usize = 24;
 
 /// Stands for any item of a list.
 const ITEM: &str = "[]";
 
-/// The fields of all functions of one interpreter.
+/// The fields that the functions of one interpreter have read.
 pub(super) struct FieldWatch {
     facts: Arc<ScriptFacts>,
     /// By invariant, and by function.
     roots: BTreeMap<String, BTreeMap<String, Root>>,
 }
 
-/// One argument of a function.
+/// The fields of one argument of a function.
 pub(super) struct Root {
     facts: Arc<ScriptFacts>,
     /// How paths begin: `event`, `state`, `request` or `mocks`.
     name: &'static str,
-    place: Place,
+    node: Node,
 }
 
-/// What has been at one path.
+/// The fields that were present at one path, and those that were read there but absent.
 #[derive(Default)]
-struct Place {
-    present: BTreeMap<String, Place>,
+struct Node {
+    present: BTreeMap<String, Node>,
     missed: Arc<Mutex<BTreeSet<String>>>,
     metatable: Option<Table>,
 }
@@ -52,8 +52,8 @@ impl FieldWatch {
         Self { facts, roots: BTreeMap::new() }
     }
 
-    pub(super) fn of(&mut self, invariant: &str, function: &str) -> &mut Root {
-        let new = || Root { facts: Arc::clone(&self.facts), name: "event", place: Place::default() };
+    pub(super) fn root(&mut self, invariant: &str, function: &str) -> &mut Root {
+        let new = || Root { facts: Arc::clone(&self.facts), name: "event", node: Node::default() };
         entry(entry(&mut self.roots, invariant, BTreeMap::new), function, new)
     }
 
@@ -61,9 +61,9 @@ impl FieldWatch {
         for (invariant, roots) in &self.roots {
             for (function, root) in roots {
                 let mut fields = Fields::default();
-                root.place.list(root.name, &mut fields);
+                root.node.collect(root.name, &mut fields);
                 reading.fields.entry(invariant.clone()).or_default().insert(function.clone(), fields);
-                for name in root.place.present.keys() {
+                for name in root.node.present.keys() {
                     if root.name == "state" && self.facts.words.is_only_assigned(name) {
                         reading.unread.insert((invariant.clone(), format!("state.{name}")));
                     }
@@ -74,56 +74,56 @@ impl FieldWatch {
 }
 
 impl Root {
-    /// Makes the watched table of an event.
+    /// Creates the watched table of an event.
     pub(super) fn event(&mut self, lua: &Lua, event: &Value) -> mlua::Result<LuaValue> {
         let table = value::to_lua(lua, event)?;
-        self.place.watch(lua, &self.facts, event, &table)?;
+        self.node.watch(lua, &self.facts, event, &table)?;
         Ok(table)
     }
 
-    /// Makes a list of such tables.
+    /// Creates a list of watched tables of events.
     pub(super) fn events(&mut self, lua: &Lua, events: &[Value]) -> mlua::Result<LuaValue> {
-        let made = value::borrowed_to_lua(lua, ValueRef::List(events))?;
-        let list = made.as_table().expect("a list makes a table");
+        let created = value::borrowed_to_lua(lua, ValueRef::List(events))?;
+        let list = created.as_table().expect("a list makes a table");
         for (index, event) in (1_i64..).zip(events) {
-            self.place.watch(lua, &self.facts, event, &list.raw_get(index)?)?;
+            self.node.watch(lua, &self.facts, event, &list.raw_get(index)?)?;
         }
-        Ok(made)
+        Ok(created)
     }
 
-    /// Makes the watched table of an event whose fields are the same at each call, but for those that hold JSON.
-    /// It has only the `wanted` ones, if those are known.
+    /// Creates the watched table of an event whose fields are the same at each call, except for those that hold JSON.
+    /// The table has only the `wanted` fields, if those are known.
     pub(super) fn fixed_fields(
         &mut self,
         lua: &Lua,
         all: &[(&str, ValueRef<'_>)],
-        wanted: Option<&TakenFields>,
+        wanted: Option<&UsedFields>,
     ) -> mlua::Result<LuaValue> {
-        if self.place.present.is_empty() {
+        if self.node.present.is_empty() {
             for (name, _) in all {
-                self.place.note(&self.facts, name);
+                self.node.add_present(&self.facts, name);
             }
         }
         let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted.fields.contains(name));
-        let of_data = wanted.and_then(|wanted| some_of_data(all, wanted.of_data.as_ref()?));
+        let of_data = wanted.and_then(|wanted| select_data(all, wanted.of_data.as_ref()?));
         let mut fields = Vec::with_capacity(all.len());
         for &(name, field) in all.iter().filter(|(name, _)| is_wanted(name)) {
             fields.push((name, of_data.as_deref().filter(|_| name == "data").map_or(field, ValueRef::Object)));
         }
-        let made = value::borrowed_to_lua(lua, ValueRef::Object(&fields))?;
-        let table = made.as_table().expect("an object makes a table");
+        let created = value::borrowed_to_lua(lua, ValueRef::Object(&fields))?;
+        let table = created.as_table().expect("an object makes a table");
         for (name, field) in all {
             if let ValueRef::Json(json) = field
                 && is_wanted(name)
             {
-                self.place.watch_field(lua, &self.facts, table, name, json)?;
+                self.node.watch_field(lua, &self.facts, table, name, json)?;
             }
         }
-        // A function that wants only what is there reads nothing in vain.
+        // If all wanted fields exist, the function cannot read an absent one.
         if wanted.is_none_or(|wanted| wanted.fields.len() > fields.len()) {
-            self.place.watch_absent(lua, &self.facts, table)?;
+            self.node.watch_absent(lua, &self.facts, table)?;
         }
-        Ok(made)
+        Ok(created)
     }
 
     pub(super) fn mocks(&mut self, lua: &Lua, mocks: &Value) -> mlua::Result<LuaValue> {
@@ -131,11 +131,11 @@ impl Root {
         self.event(lua, mocks)
     }
 
-    /// Makes the watched table of a request's `body`, `query` or `response`.
+    /// Creates the watched table of a request's `body`, `query` or `response`.
     pub(super) fn part_of_request(&mut self, lua: &Lua, name: &str, part: &Value) -> mlua::Result<LuaValue> {
         self.name = "request";
         let table = value::to_lua(lua, part)?;
-        entry(&mut self.place.present, name, Place::default).watch(lua, &self.facts, part, &table)?;
+        entry(&mut self.node.present, name, Node::default).watch(lua, &self.facts, part, &table)?;
         Ok(table)
     }
 
@@ -143,50 +143,50 @@ impl Root {
     pub(super) fn data_of_event(&mut self, lua: &Lua, event: &Value) -> mlua::Result<LuaValue> {
         let table = value::to_lua(lua, event)?;
         if let LuaValue::Table(table) = &table {
-            let data = entry(&mut self.place.present, "data", Place::default);
+            let data = entry(&mut self.node.present, "data", Node::default);
             data.watch(lua, &self.facts, &event["data"], &table.raw_get("data")?)?;
         }
         Ok(table)
     }
 
-    /// Makes the table of a state, whose top level is watched.
+    /// Creates the table of a state. Only its top level is watched.
     pub(super) fn state(&mut self, lua: &Lua, state: &Value) -> mlua::Result<LuaValue> {
         self.name = "state";
         let table = value::to_lua(lua, state)?;
         if let (Value::Object(_), LuaValue::Table(table)) = (state, &table) {
-            self.place.watch_absent(lua, &self.facts, table)?;
+            self.node.watch_absent(lua, &self.facts, table)?;
         }
         Ok(table)
     }
 
-    /// Notes the fields that a function has touched at the top of a large state.
-    pub(super) fn note_touched(&mut self, state: &Value, names: Vec<String>) {
+    /// Records the fields that a function has touched at the top level of a large state.
+    pub(super) fn record_touched(&mut self, state: &Value, names: Vec<String>) {
         self.name = "state";
         for name in names.into_iter().filter(|name| self.facts.words.has(name)) {
             if state.get(&name).is_some() {
-                self.place.note(&self.facts, &name);
+                self.node.add_present(&self.facts, &name);
             } else {
-                self.place.missed.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
+                self.node.missed.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
             }
         }
     }
 
-    pub(super) fn note_state(&mut self, state: &Value) {
+    pub(super) fn record_state(&mut self, state: &Value) {
         self.name = "state";
         for name in state.as_object().into_iter().flat_map(serde_json::Map::keys) {
-            self.place.note(&self.facts, name);
+            self.node.add_present(&self.facts, name);
         }
     }
 }
 
-impl Place {
-    fn note(&mut self, facts: &ScriptFacts, name: &str) {
+impl Node {
+    fn add_present(&mut self, facts: &ScriptFacts, name: &str) {
         if !self.present.contains_key(name) && (self.present.len() < NAMES_MAX || facts.words.has(name)) {
             self.present.insert(name.to_owned(), Self::default());
         }
     }
 
-    /// `made` is the same value in Lua.
+    /// Watches a table and the tables within it. `made` is `value` converted to Lua.
     fn watch(&mut self, lua: &Lua, facts: &Arc<ScriptFacts>, value: &Value, made: &LuaValue) -> mlua::Result<()> {
         let LuaValue::Table(table) = made else { return Ok(()) };
         if let Value::Array(items) = value {
@@ -212,36 +212,36 @@ impl Place {
         if is_table(field) && facts.words.has(name) {
             return entry(&mut self.present, name, Self::default).watch(lua, facts, field, &table.raw_get(name)?);
         }
-        self.note(facts, name);
+        self.add_present(facts, name);
         Ok(())
     }
 
     fn watch_absent(&mut self, lua: &Lua, facts: &Arc<ScriptFacts>, table: &Table) -> mlua::Result<()> {
         if self.metatable.is_none() {
             let (facts, missed) = (Arc::clone(facts), Arc::clone(&self.missed));
-            let note = lua.create_function(move |_, (_, name): (LuaValue, LuaValue)| {
+            let on_absent = lua.create_function(move |_, (_, name): (LuaValue, LuaValue)| {
                 let name = name.as_string().map(mlua::LuaString::to_string_lossy);
                 missed.lock().unwrap_or_else(PoisonError::into_inner).extend(name.filter(|it| facts.words.has(it)));
                 Ok(())
             })?;
-            self.metatable = Some(lua.create_table_from([("__index", note)])?);
+            self.metatable = Some(lua.create_table_from([("__index", on_absent)])?);
         }
         table.set_metatable(self.metatable.clone())
     }
 
-    fn list(&self, path: &str, fields: &mut Fields) {
+    fn collect(&self, path: &str, fields: &mut Fields) {
         let missed = self.missed.lock().unwrap_or_else(PoisonError::into_inner);
         fields.missed.extend(missed.iter().map(|name| format!("{path}.{name}")));
-        for (name, place) in &self.present {
+        for (name, node) in &self.present {
             let below = if name == ITEM { format!("{path}{ITEM}") } else { format!("{path}.{name}") };
-            place.list(&below, fields);
+            node.collect(&below, fields);
             fields.present.insert(below);
         }
     }
 }
 
-/// These fields of an event's data, if that is an object.
-fn some_of_data<'a>(
+/// Returns these fields of an event's data, if that is an object.
+fn select_data<'a>(
     event: &[(&str, ValueRef<'a>)],
     names: &'a BTreeSet<String>,
 ) -> Option<Vec<(&'a str, ValueRef<'a>)>> {
@@ -253,7 +253,7 @@ fn is_table(value: &Value) -> bool {
     value.is_object() || value.is_array()
 }
 
-/// Copies the name only if it is new.
+/// Like `BTreeMap::entry`, but copies the name only if it is new.
 fn entry<'a, T>(map: &'a mut BTreeMap<String, T>, name: &str, new: impl FnOnce() -> T) -> &'a mut T {
     if !map.contains_key(name) {
         map.insert(name.to_owned(), new());

@@ -1,4 +1,4 @@
-//! Calls the functions that a script has declared. They share one interpreter, since only their states may last.
+//! Calls the functions that a script has declared. They share one interpreter, since they keep data only in their states.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ use super::{
     fields::{FieldWatch, Root},
     partial::{self, PartialTables},
     variables::Variables,
-    words::TakenFields,
+    words::UsedFields,
 };
 use crate::{
     invariants::{Declaration, Declarations, Fold, Form, Live, Logic, Objection, Observed, Reading, Rule},
@@ -27,36 +27,36 @@ use crate::{
         registered::Handler,
         stack::{self, ValueRef},
         value,
-        vm::{Vm, sentence, split_place},
+        vm::{Vm, message_of, split_location},
     },
 };
 
-/// The group of the fields of a state, which all functions of an invariant share.
+/// The name under which the fields of a state are recorded. All functions of an invariant share it.
 pub(super) const STATE: &str = "state";
 
 impl LuaWorkload {
-    /// What it declares by `bus:workflow`, and by `bus:invariant` with a table. Each result has its own interpreter.
+    /// Returns the script's `bus:workflow`s, and its `bus:invariant`s with a table. Each result has its own interpreter.
     #[doc(hidden)]
     pub fn declarations(&self) -> Declarations {
         let (script, limits) = (self.script.clone(), self.settings.limits.clone());
         let shared = Arc::new(Shared { script, limits, facts: self.facts(), loaded: Mutex::default() });
-        let (of_form, formed) = (Arc::clone(&shared), self.vm.registered.forms.keys().cloned().collect());
+        let (for_form, formed) = (Arc::clone(&shared), self.vm.registered.forms.keys().cloned().collect());
         let form: Form = Arc::new(move |event, data| {
-            of_form.with(|interpreter| {
-                interpreter.note_reads_of_form(event, data);
+            for_form.with(|interpreter| {
+                interpreter.record_form_reads(event, data);
                 interpreter.form(event, data)
             })
         });
         let form = (form, Arc::new(formed));
         let declared = self.vm.registered.declared.iter().enumerate();
-        let list = declared.map(|(place, declared)| declaration(&shared, place, declared, &form)).collect();
+        let list = declared.map(|(index, declared)| declaration(&shared, index, declared, &form)).collect();
         Declarations { list, audit: Some(Arc::new(move |calls| shared.reading(calls))) }
     }
 }
 
 fn declaration(
     shared: &Arc<Shared>,
-    place: usize,
+    index: usize,
     declared: &LuaDeclaration,
     form: &(Form, Arc<BTreeSet<EventType>>),
 ) -> Declaration {
@@ -64,7 +64,7 @@ fn declaration(
         Body::Steps(steps) => (steps.types(), Logic::Steps(steps.clone())),
         Body::Fold(functions) => {
             let (start, has_at_rest) = (functions.start.clone(), functions.at_rest.is_some());
-            let fold = ScriptFold { shared: Arc::clone(shared), place, start, has_at_rest };
+            let fold = ScriptFold { shared: Arc::clone(shared), index, start, has_at_rest };
             (functions.on.keys().cloned().collect(), Logic::Fold(Arc::new(fold)))
         }
     };
@@ -73,23 +73,23 @@ fn declaration(
     declaration.form = declared.handlers().next().map(|_| form.clone());
     if declared.by.is_some() {
         let shared = Arc::clone(shared);
-        declaration.by = Some(Arc::new(move |event| shared.with(|interpreter| interpreter.ids(place, event))));
+        declaration.by = Some(Arc::new(move |event| shared.with(|interpreter| interpreter.ids(index, event))));
     }
     let rules = declared.functions().into_iter().flat_map(|functions| &functions.rules);
-    declaration.rules = rules.enumerate().map(|(number, it)| rule(Arc::clone(shared), (place, number), it)).collect();
+    declaration.rules = rules.enumerate().map(|(number, it)| rule(Arc::clone(shared), (index, number), it)).collect();
     declaration
 }
 
-/// `which` has the places of the declaration and of the rule.
+/// `which` holds the indices of the declaration and of the rule.
 fn rule(shared: Arc<Shared>, which: (usize, usize), (subject, handler): &(RuleSubject, Handler)) -> Rule {
     let line = handler.line.clone();
     match subject {
-        RuleSubject::Type(event_type) => Rule::of_type(
+        RuleSubject::Type(event_type) => Rule::for_type(
             event_type,
             line,
             Arc::new(move |states, event| shared.with(|interpreter| interpreter.judge_event(which, states, event))),
         ),
-        RuleSubject::Route(route) => Rule::of_route(
+        RuleSubject::Route(route) => Rule::for_route(
             route.clone(),
             line,
             Arc::new(move |states, it| shared.with(|interpreter| interpreter.judge_request(which, states, it))),
@@ -97,7 +97,7 @@ fn rule(shared: Arc<Shared>, which: (usize, usize), (subject, handler): &(RuleSu
     }
 }
 
-/// Loads the script at its first call. Most callers only want the names.
+/// The interpreter that all declarations share. It is loaded at the first call, since most callers only want the names.
 struct Shared {
     script: Script,
     limits: LuaLimits,
@@ -115,7 +115,7 @@ impl Shared {
             Vm::load_as_judge(&self.script, &self.limits).map_err(|error| Objection::mistake(error.to_string()))?;
         let variables = self.facts.watch_variables(DECLARED, &vm);
         let partial = partial::is_possible(&self.facts.words).then(|| PartialTables::install(vm.lua())).transpose();
-        let partial = partial.map_err(|error| Objection::mistake(sentence(&error)))?;
+        let partial = partial.map_err(|error| Objection::mistake(message_of(&error)))?;
         let wanted = WantedFields { facts: Arc::clone(&self.facts), known: BTreeMap::new() };
         let fields = FieldWatch::new(Arc::clone(&self.facts));
         call(loaded.insert(Interpreter { vm, fields, variables, partial, wanted }))
@@ -135,7 +135,7 @@ impl Shared {
 
 struct ScriptFold {
     shared: Arc<Shared>,
-    place: usize,
+    index: usize,
     start: Value,
     has_at_rest: bool,
 }
@@ -152,7 +152,7 @@ impl Fold for ScriptFold {
         event: &Observed<'_>,
         id: &str,
     ) -> Result<(), Objection> {
-        self.shared.with(|interpreter| interpreter.step(self.place, state, event, id))
+        self.shared.with(|interpreter| interpreter.step(self.index, state, event, id))
     }
 
     fn has_at_rest(&self) -> bool {
@@ -160,7 +160,7 @@ impl Fold for ScriptFold {
     }
 
     fn at_rest(&self, state: &mut Value, _: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection> {
-        self.shared.with(|interpreter| interpreter.at_rest(self.place, state, id, time))
+        self.shared.with(|interpreter| interpreter.at_rest(self.index, state, id, time))
     }
 }
 
@@ -168,37 +168,37 @@ pub(super) struct Interpreter {
     pub(super) vm: Vm,
     pub(super) fields: FieldWatch,
     variables: Variables,
-    /// None if the script would notice such tables.
+    /// `None` if the script could tell partial tables from ordinary ones.
     pub(super) partial: Option<PartialTables>,
     wanted: WantedFields,
 }
 
-/// The fields that each function takes of its event. The others are not made, which would cost most of a short call.
+/// The fields that each function reads of its event. The others are not created, which would cost most of a short call.
 struct WantedFields {
     facts: Arc<ScriptFacts>,
-    /// By the address of the function and the number of the parameter. None stands for all fields.
-    known: BTreeMap<(usize, u8), Option<TakenFields>>,
+    /// By the address of the function and the number of the parameter. `None` stands for all fields.
+    known: BTreeMap<(usize, u8), Option<UsedFields>>,
 }
 
 impl WantedFields {
-    fn by(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&TakenFields> {
+    fn get(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&UsedFields> {
         let (function, words) = (&handler.function, &self.facts.words);
-        let find = || words.taken_of_event(function, &stack::parameter(lua, function, parameter)?);
+        let find = || words.event_fields_in(function, &stack::parameter(lua, function, parameter)?);
         self.known.entry((function.to_pointer() as usize, parameter)).or_insert_with(find).as_ref()
     }
 }
 
-/// The state of one call.
+/// The state of an id during one call, as JSON and as a Lua table.
 struct StateTable<'a> {
     state: &'a mut Value,
     table: LuaValue,
-    /// These hold the state, if it is large.
+    /// The partial tables that hold the state during the call, if it is large.
     lent_to: Option<&'a PartialTables>,
 }
 
 impl Interpreter {
-    /// Tries the form on guarded data, only to see which forgotten values it reads.
-    fn note_reads_of_form(&self, event: &Observed<'_>, stored: &Value) {
+    /// Calls the form on guarded data, only to record which forgotten values it reads.
+    fn record_form_reads(&self, event: &Observed<'_>, stored: &Value) {
         if event.forgotten.is_empty() {
             return;
         }
@@ -223,32 +223,32 @@ impl Interpreter {
             (LuaValue::Nil | LuaValue::Boolean(false), _) if !stored.is_null() => {
                 Err(mistake(form, "the form returns no data".to_owned()))
             }
-            (data, _) => value::of_lua(vm.lua(), &data).map_err(|error| mistake(form, sentence(&error))),
+            (data, _) => value::of_lua(vm.lua(), &data).map_err(|error| mistake(form, message_of(&error))),
         }
     }
 
-    /// Large numbers are tried as texts first. A function that needs them as numbers names no id then, and gets floats.
-    fn ids(&mut self, place: usize, event: &Observed<'_>) -> Result<Vec<String>, Objection> {
+    /// Calls `by`. Large numbers are passed as strings first. If the function then returns no id, it gets them as floats.
+    fn ids(&mut self, index: usize, event: &Observed<'_>) -> Result<Vec<String>, Objection> {
         let quoted = has_large_number(event.parsed()).then(|| with_large_numbers_as_texts(event.event.data.as_str()));
-        let Some(quoted) = quoted.flatten() else { return self.ids_by(place, event, event.parsed()) };
+        let Some(quoted) = quoted.flatten() else { return self.call_by(index, event, event.parsed()) };
         let has_form = self.vm.registered.forms.contains_key(&event.event_type);
         let formed = if has_form { self.form(event, &quoted) } else { Ok(quoted.clone()) };
-        match formed.and_then(|data| self.ids_by(place, event, &data)) {
+        match formed.and_then(|data| self.call_by(index, event, &data)) {
             Ok(ids) if !ids.is_empty() => Ok(ids),
             _ => {
-                let (stored, ids) = (Observed::new(event.event), self.ids_by(place, event, event.parsed())?);
+                let (stored, ids) = (Observed::new(event.event), self.call_by(index, event, event.parsed())?);
                 let exact = |id: String| digits_of_float(&id, stored.parsed(), &quoted).map_or(id, str::to_owned);
                 Ok(ids.into_iter().map(exact).collect())
             }
         }
     }
 
-    fn ids_by(&mut self, place: usize, event: &Observed<'_>, data: &Value) -> Result<Vec<String>, Objection> {
+    fn call_by(&mut self, index: usize, event: &Observed<'_>, data: &Value) -> Result<Vec<String>, Objection> {
         let Self { vm, fields, partial, wanted, .. } = self;
-        let LuaDeclaration { name, by, .. } = &vm.registered.declared[place];
+        let LuaDeclaration { name, by, .. } = &vm.registered.declared[index];
         let by = by.as_ref().expect("it is asked only if it has `by`");
         let returned = call(vm, by, event.happened, |lua| {
-            table_of(lua, fields.of(name, &by.line), partial.as_ref(), event, data, wanted.by(lua, by, 1))?
+            table_of(lua, fields.root(name, &by.line), partial.as_ref(), event, data, wanted.get(lua, by, 1))?
                 .into_lua_multi(lua)
         });
         end_call(partial.as_ref(), event, false);
@@ -260,38 +260,38 @@ impl Interpreter {
         ids.ok_or_else(|| mistake(by, "`by` must return a text, a number, a list of those, or nil".to_owned()))
     }
 
-    fn step(&mut self, place: usize, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
+    fn step(&mut self, index: usize, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
         let Self { vm, fields, partial, wanted, .. } = self;
-        let declared = &vm.registered.declared[place];
+        let declared = &vm.registered.declared[index];
         let (handler, takes_event) = &declared.functions().expect("it is a fold").on[&event.event_type];
         let mut state = StateTable { state, table: LuaValue::Nil, lent_to: None };
         let returned = call(vm, handler, event.happened, |lua| {
-            state.make(lua, fields.of(&declared.name, STATE), partial.as_ref())?;
+            state.build(lua, fields.root(&declared.name, STATE), partial.as_ref())?;
             if !takes_event {
                 return (&state.table).into_lua_multi(lua);
             }
-            let root = fields.of(&declared.name, &handler.line);
-            let event = table_of(lua, root, partial.as_ref(), event, event.parsed(), wanted.by(lua, handler, 2))?;
+            let root = fields.root(&declared.name, &handler.line);
+            let event = table_of(lua, root, partial.as_ref(), event, event.parsed(), wanted.get(lua, handler, 2))?;
             (&state.table, event, id).into_lua_multi(lua)
         });
         let has_lent = state.lent_to.is_some();
         let mut verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&state.table)));
         if verdict.as_ref().is_err_and(|objection| objection.is_mistake) {
             state.drop_changes();
-        } else if let Err(error) = state.keep_changes(vm.lua(), fields.of(&declared.name, STATE)) {
-            verdict = Err(mistake(handler, format!("the state must be JSON, but {}", sentence(&error))));
+        } else if let Err(error) = state.keep_changes(vm.lua(), fields.root(&declared.name, STATE)) {
+            verdict = Err(mistake(handler, format!("the state must be JSON, but {}", message_of(&error))));
         }
         end_call(partial.as_ref(), event, has_lent);
         verdict
     }
 
-    fn at_rest(&mut self, place: usize, state: &mut Value, id: &str, time: WallTime) -> Result<(), Objection> {
+    fn at_rest(&mut self, index: usize, state: &mut Value, id: &str, time: WallTime) -> Result<(), Objection> {
         let Self { vm, fields, partial, .. } = self;
-        let declared = &vm.registered.declared[place];
+        let declared = &vm.registered.declared[index];
         let Some(handler) = declared.functions().and_then(|it| it.at_rest.as_ref()) else { return Ok(()) };
         let mut state = StateTable { state, table: LuaValue::Nil, lent_to: None };
         let returned = call(vm, handler, time, |lua| {
-            state.make(lua, fields.of(&declared.name, STATE), partial.as_ref())?;
+            state.build(lua, fields.root(&declared.name, STATE), partial.as_ref())?;
             (&state.table, id).into_lua_multi(lua)
         });
         if let Some(partial) = state.lent_to {
@@ -303,7 +303,7 @@ impl Interpreter {
 }
 
 impl<'a> StateTable<'a> {
-    fn make(&mut self, lua: &Lua, watch: &mut Root, partial: Option<&'a PartialTables>) -> mlua::Result<()> {
+    fn build(&mut self, lua: &Lua, watch: &mut Root, partial: Option<&'a PartialTables>) -> mlua::Result<()> {
         self.lent_to = partial.filter(|_| partial::is_large(self.state));
         self.table = match self.lent_to {
             Some(partial) => partial.lend(lua, self.state)?,
@@ -318,11 +318,11 @@ impl<'a> StateTable<'a> {
         }
     }
 
-    /// If the table is no JSON, the state stays as it was.
+    /// Stores the function's changes. If the table cannot be converted to JSON, the state stays as it was.
     fn keep_changes(self, lua: &Lua, watch: &mut Root) -> mlua::Result<()> {
         let Some(partial) = self.lent_to else {
             *self.state = value::of_lua(lua, &self.table)?;
-            watch.note_state(self.state);
+            watch.record_state(self.state);
             return Ok(());
         };
         match partial.changes(lua, &self.table) {
@@ -333,21 +333,21 @@ impl<'a> StateTable<'a> {
             }
         }
         match partial.touched_names() {
-            Some(names) => watch.note_touched(self.state, names),
-            None => watch.note_state(self.state),
+            Some(names) => watch.record_touched(self.state, names),
+            None => watch.record_state(self.state),
         }
         Ok(())
     }
 }
 
-/// Makes the watched table of an event.
+/// Creates the watched table of an event.
 pub(super) fn table_of(
     lua: &Lua,
     root: &mut Root,
     partial: Option<&PartialTables>,
     event: &Observed<'_>,
     data: &Value,
-    wanted: Option<&TakenFields>,
+    wanted: Option<&UsedFields>,
 ) -> mlua::Result<LuaValue> {
     let fields = fields_of(event.event, data, event.happened);
     let table = if let Some(call) = &event.call {
@@ -363,7 +363,7 @@ pub(super) fn table_of(
     Ok(table)
 }
 
-/// Where no read of a forgotten value can be seen, it counts as read.
+/// Arranges to record reads of forgotten values. Where a read cannot be observed, the value counts as read.
 fn guard_forgotten(
     lua: &Lua,
     partial: Option<&PartialTables>,
@@ -373,7 +373,7 @@ fn guard_forgotten(
     for (index, forgotten) in event.forgotten.iter().enumerate() {
         match partial.filter(|_| !forgotten.path.is_empty()) {
             Some(partial) => partial.guard(lua, table, &forgotten.path, index)?,
-            None => event.note_read(index),
+            None => event.record_read(index),
         }
     }
     Ok(())
@@ -382,7 +382,7 @@ fn guard_forgotten(
 pub(super) fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
     let partial = partial.filter(|_| has_lent_state || !event.forgotten.is_empty());
     for index in partial.map(PartialTables::end).unwrap_or_default() {
-        event.note_read(index);
+        event.record_read(index);
     }
 }
 
@@ -393,16 +393,16 @@ pub(super) fn call(
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
     judging::call(vm, handler, time, arguments).map_err(|judging::Objection { sentence, is_mistake, is_endless }| {
-        // A message may begin like a place, as with a time of day.
-        let place = split_place(&sentence, ": ").filter(|(place, _)| place.contains(".lua:"));
-        let (line, said) = place.unwrap_or((&handler.line, &sentence));
+        // A message may begin like a location, as a time of day does.
+        let location = split_location(&sentence, ": ").filter(|(location, _)| location.contains(".lua:"));
+        let (line, text) = location.unwrap_or((&handler.line, &sentence));
         let message =
-            if said == "assertion failed!" { format!("the assertion at {line} fails") } else { said.to_owned() };
+            if text == "assertion failed!" { format!("the assertion at {line} fails") } else { text.to_owned() };
         Objection { is_mistake, line: Some(line.to_owned()), is_endless, ..message.into() }
     })
 }
 
-/// Reads what a function has returned. `state` is the table that it may change.
+/// Interprets what a function has returned. `state` is the table that it may change.
 pub(super) fn verdict_of(
     handler: &Handler,
     mut returned: MultiValue,

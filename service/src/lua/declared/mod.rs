@@ -1,4 +1,4 @@
-//! `bus:workflow` and `bus:invariant` with a table, for [the evaluator](crate::invariants); and the audit of all invariants.
+//! Runs `bus:workflow` and `bus:invariant` with a table for [the evaluator](crate::invariants), and audits all invariants.
 //!
 //! | module | content |
 //! |---|---|
@@ -6,8 +6,8 @@
 //! | `rules` | calls the rules of a fold, with `states` and `request` |
 //! | `partial` | large states and forgotten values, which a function gets only when it asks |
 //! | `digits` | ids that are too large for Lua's numbers |
-//! | `real_log` | what `dacapo check` takes of a script |
-//! | `audit` | what is known of a script before any run; watches the functions that are no tables |
+//! | `real_log` | the parts of a script that `dacapo check` uses |
+//! | `audit` | what is known of a script before any run; watches the invariants that are plain functions |
 //! | `fields` | the fields that were read and absent |
 //! | `variables` | the variables that functions share |
 //! | `words` | the names in the text of a script |
@@ -34,7 +34,7 @@ pub(super) use self::audit::ScriptFacts;
 use super::registered::{Handler, Registrations};
 use crate::invariants::{RoutePattern, Steps};
 
-/// One such call of a script.
+/// One call of `bus:workflow`, or of `bus:invariant` with a table.
 #[derive(Debug)]
 pub(super) struct LuaDeclaration {
     pub(super) name: String,
@@ -83,16 +83,16 @@ impl Functions {
 }
 
 impl Registrations {
-    /// Refuses a declaration that nothing would judge, or that could not be told from another.
+    /// Refuses a declaration that nothing would judge, or that has the same name as another.
     pub(super) fn check_declared(&self) -> Result<(), String> {
-        for (place, LuaDeclaration { name, line, .. }) in self.declared.iter().enumerate() {
+        for (index, LuaDeclaration { name, line, .. }) in self.declared.iter().enumerate() {
             if self.name.is_some() {
                 return Err(format!("{line}: {name} is declared in a service; move it to the workload"));
             }
             let functions = [&self.invariants, &self.endings, &self.situations];
             let is_taken = functions.iter().any(|by_name| by_name.contains_key(name))
                 || self.type_rules.contains_key(name)
-                || self.declared[..place].iter().any(|earlier| earlier.name == *name);
+                || self.declared[..index].iter().any(|earlier| earlier.name == *name);
             if is_taken {
                 return Err(format!("{line}: there is another invariant {name}; choose another name"));
             }

@@ -1,9 +1,9 @@
-//! Tables that lack fields until a function asks for them. A function cannot tell them from whole ones.
+//! *Partial* tables lack fields until a function reads them. A function cannot tell them from complete ones.
 //!
 //! * A large table of a state is *lazy*: a field is converted when it is read, and only such fields are converted back.
-//! * A table with a forgotten value is *guarded*: the value is left out, so that a read of it is seen.
-//! * Whatever takes a table whole, such as `pairs` or `json.encode`, *completes* it first. For a guarded one, that is a read.
-//! * A script that goes around metatables gets no such table; see [`is_possible`].
+//! * A table with a forgotten value is *guarded*: the value is left out, so that a read of it is noticed.
+//! * Whatever uses a whole table, such as `pairs` or `json.encode`, *completes* it first. For a guarded one, that is a read.
+//! * A script that bypasses metatables gets no such table; see [`is_possible`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,15 +16,15 @@ use serde_json::Value;
 use super::words::Words;
 use crate::{invariants::forgotten::ANY_ABSENT, lua::value};
 
-/// A table with more values, at any depth, is lazy.
+/// A table with more values than this, at any depth, is lazy.
 const WHOLE_VALUES_MAX: usize = 64;
 /// Tables below this depth are converted whole.
 const DEPTH_MAX: usize = 6;
-/// Single fields cost more than a whole table. So a table is completed after so many, and one of so many of its fields.
+/// Converting single fields costs more. So a table is completed after `SINGLE_FIELDS_MIN` of them, plus 1/16 of its fields.
 const SINGLE_FIELDS_MIN: usize = 32;
 const FIELDS_PER_SINGLE: usize = 16;
 
-/// The function in the metatable by which the prelude's `next` begins. Scripts ask that way whether a table is empty.
+/// The function in the metatable that gives the prelude's `next` its first key. Scripts use that to test for an empty table.
 const FIRST: &str = "__first";
 
 /// Whether all that the script does with a table goes through its metatable.
@@ -45,11 +45,11 @@ pub(super) fn is_large(state: &Value) -> bool {
     !fits(state, &mut { WHOLE_VALUES_MAX })
 }
 
-/// The partial tables of the call that is being made.
+/// The partial tables of the running call.
 #[derive(Clone)]
 pub(super) struct PartialTables(Arc<Mutex<Tables>>);
 
-/// Each table is known by its address.
+/// Each table is identified by its address.
 #[derive(Default)]
 struct Tables {
     /// The state as it was before the call.
@@ -62,9 +62,9 @@ struct Tables {
 
 struct Lazy {
     table: Table,
-    /// Where it stands in the state.
+    /// The table's path in the state.
     path: Vec<Key>,
-    /// The keys that were read or written. For those, the table itself counts.
+    /// The keys that were read or written. For those, the Lua table is authoritative.
     touched: BTreeSet<Key>,
 }
 
@@ -72,13 +72,13 @@ struct GuardedTable {
     table: Table,
     /// Its forgotten fields, each with its index in the event.
     fields: Vec<(String, usize)>,
-    /// What its former metatable did for an absent field.
-    absent: Option<Function>,
+    /// The `__index` function of its previous metatable, which is called for an absent field.
+    on_absent: Option<Function>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
-    /// It is counted from 1.
+    /// A list index, counted from 1.
     Index(usize),
     Name(String),
 }
@@ -115,14 +115,14 @@ impl PartialTables {
         Ok(tables)
     }
 
-    /// Makes the table of a large state, and holds the state until [`take_state`](Self::take_state).
+    /// Creates the table of a large state, and holds the state until [`take_state`](Self::take_state).
     pub(super) fn lend(&self, lua: &Lua, state: &mut Value) -> mlua::Result<LuaValue> {
         let mut tables = self.lock();
         tables.state = state.take();
-        tables.make(lua, Vec::new())
+        tables.create(lua, Vec::new())
     }
 
-    /// Takes the value at a path out of the table of an event.
+    /// Removes the value at a path from the table of an event, so that a read of it is recorded under `index`.
     pub(super) fn guard(&self, lua: &Lua, event: &LuaValue, path: &[String], index: usize) -> mlua::Result<()> {
         let Some((name, above)) = path.split_last() else { return Ok(()) };
         let mut parent = event.clone();
@@ -131,27 +131,27 @@ impl PartialTables {
         }
         // Otherwise a value above it is guarded already.
         let LuaValue::Table(table) = parent else { return Ok(()) };
-        let absent = table.metatable().and_then(|former| former.raw_get("__index").ok());
+        let on_absent = table.metatable().and_then(|former| former.raw_get("__index").ok());
         table.raw_set(name.as_str(), LuaValue::Nil)?;
         table.set_metatable(Some(value::metatable_of_partial(lua)))?;
         let mut tables = self.lock();
         let guarded =
-            tables.guarded.entry(address(&table)).or_insert(GuardedTable { table, fields: Vec::new(), absent });
+            tables.guarded.entry(address(&table)).or_insert(GuardedTable { table, fields: Vec::new(), on_absent });
         guarded.fields.push((name.clone(), index));
         Ok(())
     }
 
-    /// What the call has done to the lent state, whose table this is.
+    /// Returns the changes that the call has made to the lent state. `table` is that state's table.
     pub(super) fn changes(&self, lua: &Lua, table: &LuaValue) -> mlua::Result<Vec<Change>> {
         let mut changes = Vec::new();
         if self.collect(lua, table, Vec::new(), &mut changes).is_ok() {
             return Ok(changes);
         }
-        // Only the whole state tells the place of an error.
+        // Only converting the whole state reports the path of an error.
         Ok(vec![Change(Vec::new(), Edit::Set(value::of_lua(lua, table)?))])
     }
 
-    /// The fields at the top of the lent state that the call has touched, unless it has taken all.
+    /// Returns the top-level fields of the lent state that the call has touched. `None` if its table was completed.
     pub(super) fn touched_names(&self) -> Option<Vec<String>> {
         let tables = self.lock();
         let top = tables.lazy.values().find(|lazy| lazy.path.is_empty())?;
@@ -172,7 +172,7 @@ impl PartialTables {
     pub(super) fn end(&self) -> Vec<usize> {
         let Tables { lazy, guarded, read, .. } = std::mem::take(&mut *self.lock());
         for table in lazy.into_values().map(|it| it.table).chain(guarded.into_values().map(|it| it.table)) {
-            // Only a table that is made read-only refuses that.
+            // Only a read-only table refuses that.
             drop(table.set_metatable(None));
         }
         read
@@ -209,9 +209,9 @@ struct TouchedFields {
 }
 
 impl Tables {
-    /// Makes the value at a path of the state.
-    fn make(&mut self, lua: &Lua, path: Vec<Key>) -> mlua::Result<LuaValue> {
-        let stored = at(&self.state, &path);
+    /// Creates the Lua value at a path of the state.
+    fn create(&mut self, lua: &Lua, path: Vec<Key>) -> mlua::Result<LuaValue> {
+        let stored = get_at(&self.state, &path);
         if path.len() > DEPTH_MAX || !is_large(stored) {
             return value::to_lua(lua, stored);
         }
@@ -223,23 +223,23 @@ impl Tables {
 
     /// Reads a field that the table itself does not have.
     fn get(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<LuaValue> {
-        if let Some(GuardedTable { fields, absent, .. }) = self.guarded.get(&address(table)) {
+        if let Some(GuardedTable { fields, on_absent, .. }) = self.guarded.get(&address(table)) {
             let is_asked = |name: &str| name == ANY_ABSENT || key.as_string().is_some_and(|key| *key == name);
-            match (fields.iter().find(|(name, _)| is_asked(name)), absent) {
+            match (fields.iter().find(|(name, _)| is_asked(name)), on_absent) {
                 (Some((_, index)), _) => self.read.push(*index),
-                (None, Some(absent)) => absent.call::<()>((table, key))?,
+                (None, Some(on_absent)) => on_absent.call::<()>((table, key))?,
                 (None, None) => {}
             }
         } else if let Some(path) = self.touch(lua, table, key)? {
-            table.raw_set(key, self.make(lua, path)?)?;
+            table.raw_set(key, self.create(lua, path)?)?;
         }
         table.raw_get(key)
     }
 
-    /// Notes a key of a lazy table, or completes the table. Returns the path of the field if the key is new.
+    /// Marks a key of a lazy table as touched, or completes the table. Returns the path of the field if the key is new.
     fn touch(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<Option<Vec<Key>>> {
         let Some(lazy) = self.lazy.get_mut(&address(table)) else { return Ok(None) };
-        let (key, size) = match (at(&self.state, &lazy.path), key) {
+        let (key, size) = match (get_at(&self.state, &lazy.path), key) {
             (Value::Object(fields), LuaValue::String(name)) => {
                 (name.to_str().ok().map(|name| Key::Name(name.to_owned())), fields.len())
             }
@@ -252,12 +252,12 @@ impl Tables {
         }
     }
 
-    /// The first key of a lazy table, if that is quickly found.
+    /// Returns the first key of a lazy table, if it can be found quickly.
     fn first_key(&self, table: &Table) -> mlua::Result<Option<Key>> {
         let lazy = self.lazy.get(&address(table)).filter(|lazy| lazy.touched.len() < SINGLE_FIELDS_MIN);
         let Some(Lazy { path, touched, .. }) = lazy else { return Ok(None) };
         let is_untouched = |(key, field): &(Key, &Value)| !field.is_null() && !touched.contains(key);
-        let stored = match at(&self.state, path) {
+        let stored = match get_at(&self.state, path) {
             Value::Object(fields) => fields.iter().map(|(name, it)| (Key::Name(name.clone()), it)).find(is_untouched),
             Value::Array(items) => (1..).map(Key::Index).zip(items).find(is_untouched),
             _ => None,
@@ -271,11 +271,11 @@ impl Tables {
         Ok(stored)
     }
 
-    /// What `#` gives. That is never the index of a null, so a list that ends with one is left to Lua.
+    /// Implements `#`. The result is never the index of a null, so a list that ends with one is completed and left to Lua.
     fn border(&mut self, lua: &Lua, table: &Table) -> mlua::Result<usize> {
         let length = self.length(table)?;
         let is_null = |lazy: &Lazy| {
-            !lazy.touched.contains(&Key::Index(length)) && at(&self.state, &lazy.path)[length - 1].is_null()
+            !lazy.touched.contains(&Key::Index(length)) && get_at(&self.state, &lazy.path)[length - 1].is_null()
         };
         if length == 0 || !self.lazy.get(&address(table)).is_some_and(is_null) {
             return Ok(length);
@@ -285,7 +285,7 @@ impl Tables {
 
     fn length(&self, table: &Table) -> mlua::Result<usize> {
         let Some(Lazy { path, touched, .. }) = self.lazy.get(&address(table)) else { return Ok(table.raw_len()) };
-        let mut length = at(&self.state, path).as_array().map_or(0, Vec::len);
+        let mut length = get_at(&self.state, path).as_array().map_or(0, Vec::len);
         let has = |index: usize| table.raw_get(index).map(|item: LuaValue| !item.is_nil());
         while has(length + 1)? {
             length += 1;
@@ -302,7 +302,7 @@ impl Tables {
             return table.set_metatable(None);
         }
         let Some(Lazy { table, path, touched }) = self.lazy.remove(&address) else { return Ok(()) };
-        let LuaValue::Table(whole) = value::to_lua(lua, at(&self.state, &path))? else { return Ok(()) };
+        let LuaValue::Table(whole) = value::to_lua(lua, get_at(&self.state, &path))? else { return Ok(()) };
         for key in &touched {
             whole.raw_set(key, LuaValue::Nil)?;
         }
@@ -310,10 +310,10 @@ impl Tables {
         table.set_metatable(whole.metatable())
     }
 
-    /// None unless the table is lazy, has this path, and is still an object or a list without holes.
+    /// Returns `None` unless the table is lazy, has this path, and is still an object or a list without holes.
     fn touched_in_place(&self, table: &Table, path: &[Key]) -> mlua::Result<Option<TouchedFields>> {
         let Some(lazy) = self.lazy.get(&address(table)).filter(|lazy| lazy.path == path) else { return Ok(None) };
-        let length = at(&self.state, path).is_array().then(|| self.length(table)).transpose()?;
+        let length = get_at(&self.state, path).is_array().then(|| self.length(table)).transpose()?;
         let mut fields = Vec::new();
         for key in &lazy.touched {
             let field: LuaValue = table.raw_get(key)?;
@@ -328,16 +328,16 @@ impl Tables {
 }
 
 impl Change {
-    /// The changes above this one come first, so its parent is there.
+    /// The changes above this one are applied first, so its parent exists.
     fn apply_to(self, state: &mut Value) {
         let Self(mut path, edit) = self;
         let removed = if matches!(edit, Edit::Remove) { path.pop() } else { None };
-        let place = path.iter().fold(state, |value, key| match key {
+        let target = path.iter().fold(state, |value, key| match key {
             Key::Index(index) => &mut value[index - 1],
             Key::Name(name) => &mut value[name],
         });
-        match (edit, place, removed) {
-            (Edit::Set(value), place, _) => *place = value,
+        match (edit, target, removed) {
+            (Edit::Set(value), target, _) => *target = value,
             (Edit::Resize(length), Value::Array(items), _) => items.resize(length, Value::Null),
             (Edit::Remove, Value::Object(fields), Some(Key::Name(name))) => drop(fields.remove(&name)),
             _ => debug_assert!(false, "only a list is resized, and only an object loses a field"),
@@ -361,7 +361,7 @@ impl IntoLua for Key {
 }
 
 /// The value at a path; null if there is none.
-fn at<'a>(state: &'a Value, path: &[Key]) -> &'a Value {
+fn get_at<'a>(state: &'a Value, path: &[Key]) -> &'a Value {
     path.iter().fold(state, |value, key| match key {
         Key::Index(index) => &value[index - 1],
         Key::Name(name) => &value[name],

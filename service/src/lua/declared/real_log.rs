@@ -1,4 +1,4 @@
-//! What of a script can judge a real log. That takes states which can be stored, and events alone.
+//! Extracts the invariants of a script that can judge a real log. They must have storable states, and use only events.
 
 use dacapo_core::EventType;
 
@@ -11,10 +11,10 @@ impl LuaWorkload {
     /// Loads any workload, or a file with invariants alone. Its requests and mocks do not matter.
     #[doc(hidden)]
     pub fn for_real_log(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        Self::read(script, settings)
+        Self::new(script, settings)
     }
 
-    /// Returns what can judge a real log, and the names of the other invariants.
+    /// Returns the declarations that can judge a real log, and the names of the other invariants.
     #[doc(hidden)]
     pub fn of_real_log(&self) -> (Declarations, Vec<String>) {
         let (mut declarations, mut others) = (self.declarations(), [self.names(), self.endings()].concat());

@@ -1,6 +1,6 @@
-//! Calls the rules of a fold, and makes their arguments `states` and `request`.
+//! Calls the Lua rules of a fold, and builds their arguments `states` and `request`.
 //!
-//! The methods of both tables live for one call. One that ends the rule raises an error, and leaves its objection beside it.
+//! The methods of both tables live for one call. A method that ends the rule stores its objection, and raises an error.
 
 use std::cell::RefCell;
 
@@ -20,12 +20,12 @@ use crate::{
         registered::Handler,
         stack::ValueRef,
         value,
-        vm::{Vm, sentence},
+        vm::{Vm, message_of},
     },
 };
 
 /// The error that such a method raises.
-const ENDS: &str = "this ends the rule";
+const END_OF_RULE: &str = "this ends the rule";
 
 /// One call of a rule.
 struct RuleCall<'a> {
@@ -34,12 +34,12 @@ struct RuleCall<'a> {
     handler: &'a Handler,
     states: &'a dyn States,
     fields: RefCell<&'a mut FieldWatch>,
-    /// What the last method that has failed objects to.
+    /// The objection of the last method that has failed.
     raised: RefCell<Option<Objection>>,
 }
 
 impl Interpreter {
-    /// `which` has the places of the declaration and of the rule.
+    /// `which` holds the indices of the declaration and of the rule.
     pub(super) fn judge_event(
         &mut self,
         which: (usize, usize),
@@ -50,7 +50,7 @@ impl Interpreter {
         let returned = self.vm.lua().scope(|scope| {
             Ok(call(rule.vm, rule.handler, event.happened, |lua| {
                 let mut fields = rule.fields.borrow_mut();
-                let root = fields.of(rule.invariant, &rule.handler.line);
+                let root = fields.root(rule.invariant, &rule.handler.line);
                 let table = table_of(lua, root, partial, event, event.parsed(), None)?;
                 if let LuaValue::Table(table) = &table {
                     rule.add_time(lua, scope, table, || states.time())?;
@@ -85,26 +85,26 @@ impl Interpreter {
 }
 
 impl<'a> RuleCall<'a> {
-    fn new(vm: &'a Vm, fields: &'a mut FieldWatch, (place, rule): (usize, usize), states: &'a dyn States) -> Self {
-        let declared = &vm.registered.declared[place];
+    fn new(vm: &'a Vm, fields: &'a mut FieldWatch, (index, rule): (usize, usize), states: &'a dyn States) -> Self {
+        let declared = &vm.registered.declared[index];
         let (_, handler) = &declared.functions().expect("only a fold has rules").rules[rule];
         Self { vm, invariant: &declared.name, handler, states, fields: fields.into(), raised: RefCell::default() }
     }
 
     fn verdict(&self, returned: mlua::Result<RuleResult<MultiValue>>) -> RuleResult {
-        match returned.map_err(|error| mistake(self.handler, sentence(&error)))? {
+        match returned.map_err(|error| mistake(self.handler, message_of(&error)))? {
             Ok(returned) => verdict_of(self.handler, returned, None),
-            Err(failure) if failure.message.ends_with(ENDS) => Err(self.raised.take().unwrap_or(failure)),
+            Err(failure) if failure.message.ends_with(END_OF_RULE) => Err(self.raised.take().unwrap_or(failure)),
             Err(failure) => Err(failure),
         }
     }
 
-    /// Passes a value on, or ends the rule at the line of the script that calls.
+    /// Passes a value on, or ends the rule with an objection at the script's calling line.
     fn or_end<T>(&self, lua: &Lua, result: RuleResult<T>) -> mlua::Result<T> {
         result.map_err(|mut objection| {
             objection.line = Some(line(lua));
             self.raised.replace(Some(objection));
-            Error::RuntimeError(ENDS.to_owned())
+            Error::RuntimeError(END_OF_RULE.to_owned())
         })
     }
 
@@ -113,7 +113,7 @@ impl<'a> RuleCall<'a> {
             let id = id_of(&id).ok_or_else(|| misuse("states:get(id), with a text or a number"))?;
             let mut table = Ok(LuaValue::Nil);
             let mut convert =
-                |state: &Value| table = self.fields.borrow_mut().of(self.invariant, STATE).state(lua, state);
+                |state: &Value| table = self.fields.borrow_mut().root(self.invariant, STATE).state(lua, state);
             self.or_end(lua, self.states.read(&id, &mut convert))?;
             table
         };
@@ -129,10 +129,10 @@ impl<'a> RuleCall<'a> {
         let table = lua.create_table_from([("service", service), ("method", method), ("path", path)])?;
         table.raw_set("caller", request.caller)?;
         table.raw_set("status", request.status)?;
-        let (query, nothing, mut fields) = (json!(request.query), json!({}), self.fields.borrow_mut());
-        let root = fields.of(self.invariant, &self.handler.line);
+        let (query, empty, mut fields) = (json!(request.query), json!({}), self.fields.borrow_mut());
+        let root = fields.root(self.invariant, &self.handler.line);
         for (name, part) in [("query", &query), ("body", request.body), ("response", request.response)] {
-            table.raw_set(name, root.part_of_request(lua, name, if part.is_null() { &nothing } else { part })?)?;
+            table.raw_set(name, root.part_of_request(lua, name, if part.is_null() { &empty } else { part })?)?;
         }
         let events = lua.create_table()?;
         for event in request.events {
@@ -152,7 +152,7 @@ impl<'a> RuleCall<'a> {
         let needs = move |lua: &Lua, (own, value, why, status): (LuaValue, LuaValue, LuaValue, LuaValue)| {
             let (why, status) = reason_and_status(&own, &why, &status)?;
             let is_unmet = matches!(value, LuaValue::Nil | LuaValue::Boolean(false));
-            if is_unmet && !request.goes_on_behind(status) {
+            if is_unmet && !request.skips_need(status) {
                 return self.or_end(lua, Err(Objection::unmet(status, &why)));
             }
             Ok(value)
@@ -169,9 +169,9 @@ impl<'a> RuleCall<'a> {
             let fields = if has_key { third } else { second };
             let fields = if fields.is_nil() { json!({}) } else { value::of_lua(lua, &fields)? };
             let demand = Demand::of_type(&name.as_str(), key.as_deref(), fields);
-            event_table(lua, self.or_end(lua, demand.and_then(|demand| request.find_event(&demand)))?)
+            event_table(lua, self.or_end(lua, demand.and_then(|demand| request.expect_event(&demand)))?)
         };
-        let nothing_else = move |lua: &Lua, ()| self.or_end(lua, request.find_no_other_event()).map(|()| true);
+        let nothing_else = move |lua: &Lua, ()| self.or_end(lua, request.expect_no_other_event()).map(|()| true);
         let shows = move |lua: &Lua, (_, given): (LuaValue, mlua::Variadic<LuaValue>)| {
             let fields = match given.first() {
                 Some(LuaValue::Nil) => return Err(misuse("request:shows(fields), or request:shows() for any success")),
@@ -180,7 +180,7 @@ impl<'a> RuleCall<'a> {
                 Some(fields) => value::of_lua(lua, fields)?,
                 None => json!({}),
             };
-            self.or_end(lua, request.find_in_response(&fields)).map(|()| true)
+            self.or_end(lua, request.expect_response(&fields)).map(|()| true)
         };
         table.raw_set("needs", scope.create_function(needs)?)?;
         table.raw_set("emits", scope.create_function(emits)?)?;
@@ -188,7 +188,7 @@ impl<'a> RuleCall<'a> {
         table.raw_set("shows", scope.create_function(shows)?)
     }
 
-    /// Gives a table the field `time`, in seconds. It is looked up only when it is read, since an unknown one skips the verdict.
+    /// Gives a table the field `time`, in seconds. It is looked up only when it is read, since an unknown time skips the verdict.
     fn add_time<'s>(
         &'s self,
         lua: &Lua,
@@ -196,12 +196,12 @@ impl<'a> RuleCall<'a> {
         table: &Table,
         time: impl Fn() -> RuleResult<WallTime> + 's,
     ) -> mlua::Result<()> {
-        let former = table.metatable();
-        if former == Some(value::metatable_of_partial(lua)) {
-            // All its data is forgotten, and the table must keep the metatable that sees a read of that.
+        let old_meta = table.metatable();
+        if old_meta == Some(value::metatable_of_partial(lua)) {
+            // All its data is forgotten, and the table must keep the metatable that records a read of that.
             return table.raw_set("time", self.or_end(lua, time())?.0 / 1_000_000);
         }
-        let absent: Option<mlua::Function> = former.map(|former| former.raw_get("__index")).transpose()?;
+        let absent: Option<mlua::Function> = old_meta.map(|old_meta| old_meta.raw_get("__index")).transpose()?;
         let index = move |lua: &Lua, (table, name): (LuaValue, LuaValue)| {
             if name.as_string().is_some_and(|name| *name == "time") {
                 return Ok(Some(self.or_end(lua, time())?.0 / 1_000_000));
@@ -216,7 +216,7 @@ fn event_table(lua: &Lua, event: &Observed<'_>) -> mlua::Result<LuaValue> {
     value::borrowed_to_lua(lua, ValueRef::Object(&fields_of(event.event, event.parsed(), event.happened)))
 }
 
-/// Reads the arguments of `needs`. A call with a dot has the condition in the place of the request.
+/// Parses the arguments of `needs`. In a call with a dot instead of a colon, `own` is the condition, not the request.
 fn reason_and_status(own: &LuaValue, why: &LuaValue, status: &LuaValue) -> mlua::Result<(String, Option<u16>)> {
     let wrong = || misuse("request:needs(condition, reason, status), with a status from 400 to 499 or none");
     let is_request = own.as_table().is_some_and(|table| table.raw_get("needs").is_ok_and(|it: LuaValue| !it.is_nil()));

@@ -1,7 +1,7 @@
-//! The variables that the functions of a script use, and whether they have changed since it was loaded.
+//! Finds the variables that the functions of a script use, and whether they have changed since the script was loaded.
 //!
 //! * A function uses its upvalues and the globals that it names, and all that the functions in those use.
-//! * A function that only takes some fields of a table uses only those. Each such view of a variable has its own number.
+//! * A function that reads only some fields of a table uses only those. Each such *view* of a variable has its own number.
 //! * Variables are numbered in a fixed order, so a number means the same in every interpreter of a script.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +12,10 @@ use mlua::{Function, Lua, Table, Value as LuaValue};
 use super::words::Words;
 use crate::lua::{stack, vm::Vm};
 
-/// Tables below this depth are not looked into.
+/// Tables below this depth are not inspected.
 const DEPTH_MAX: usize = 8;
 
-/// The tables of the sandbox. They are large, and no script counts in them.
+/// The tables of the sandbox. They are large, and no script keeps its data in them.
 const LIBRARIES: [&str; 13] =
     ["_G", "_ENV", "bus", "redis", "log", "json", "decimal", "os", "math", "string", "table", "utf8", "coroutine"];
 
@@ -27,6 +27,7 @@ pub(super) struct Variables {
 struct Variable {
     name: String,
     identity: Identity,
+    /// The fields that this view uses. `None` if it uses the whole value.
     fields: Option<BTreeSet<String>>,
     /// The closure and the index of an upvalue; none for a global.
     upvalue: Option<(Function, u8)>,
@@ -39,7 +40,7 @@ enum Identity {
     Global(String),
 }
 
-/// What some functions use.
+/// The variables and functions that a group of functions uses.
 #[derive(Default)]
 pub(super) struct Uses {
     /// The number of each variable, with the addresses of the closures that name it.
@@ -56,7 +57,7 @@ impl Variables {
             let address = value.to_pointer() as usize;
             match value {
                 LuaValue::Table(table) if visited.insert(address) => {
-                    let inner = sorted(&table).into_iter().map(|(_, value)| value);
+                    let inner = sorted_fields(&table).into_iter().map(|(_, value)| value);
                     unvisited.extend(inner.filter(|value| value.is_table() || value.is_function()));
                 }
                 LuaValue::Function(function) if is_of_script(&function) && visited.insert(address) => {
@@ -75,7 +76,7 @@ impl Variables {
         uses
     }
 
-    /// The closures among some that name a variable, in any view.
+    /// Returns the addresses of the closures in `uses` that name a variable, in any view.
     pub(super) fn closures(&self, uses: &Uses, number: usize) -> BTreeSet<usize> {
         let views =
             uses.variables.iter().filter(|(other, _)| self.list[**other].identity == self.list[number].identity);
@@ -86,7 +87,7 @@ impl Variables {
         &self.list[number].name
     }
 
-    /// The numbers of those that have changed, each with the function that runs in this interpreter.
+    /// Returns the numbers of the changed variables, each paired with `function`, which runs in this interpreter.
     pub(super) fn changed_by(&self, function: &str, vm: &Vm) -> Vec<(String, usize)> {
         let changed = self.list.iter().enumerate().filter(|(_, it)| it.digest(vm.lua()) != it.first_digest);
         changed.map(|(number, _)| (function.to_owned(), number)).collect()
@@ -102,21 +103,21 @@ impl Variables {
             let Some((name, address, _)) = stack::upvalue(lua, function, index) else { break };
             if name != "_ENV" {
                 numbers
-                    .push(self.number(lua, view(Identity::Upvalue(address), &name, Some((function.clone(), index)))));
+                    .push(self.intern(lua, view(Identity::Upvalue(address), &name, Some((function.clone(), index)))));
                 continue;
             }
             for name in words.variables_in(function) {
                 let is_global = lua.globals().raw_get::<LuaValue>(name).is_ok_and(|value| !value.is_nil());
                 if (is_global || words.may_be_global(name)) && !LIBRARIES.contains(&name) && !name.starts_with("HTTP_")
                 {
-                    numbers.push(self.number(lua, view(Identity::Global(name.to_owned()), name, None)));
+                    numbers.push(self.intern(lua, view(Identity::Global(name.to_owned()), name, None)));
                 }
             }
         }
         numbers
     }
 
-    fn number(&mut self, lua: &Lua, variable: Variable) -> usize {
+    fn intern(&mut self, lua: &Lua, variable: Variable) -> usize {
         let known = self.list.iter().position(|it| it.identity == variable.identity && it.fields == variable.fields);
         known.unwrap_or_else(|| {
             self.list.push(Variable { first_digest: variable.digest(lua), ..variable });
@@ -149,7 +150,7 @@ fn is_of_script(function: &Function) -> bool {
 fn digest(value: &LuaValue, depth: usize, visited: &mut BTreeSet<usize>) -> u64 {
     match value {
         LuaValue::Table(table) if depth < DEPTH_MAX && visited.insert(table.to_pointer() as usize) => {
-            let fields = sorted(table).into_iter();
+            let fields = sorted_fields(table).into_iter();
             fields.fold(0, |sum, (key, value)| digest_of(sum, &(key, digest(&value, depth + 1, visited))))
         }
         LuaValue::String(text) => digest_of(1, &text.as_bytes().to_vec()),
@@ -160,8 +161,8 @@ fn digest(value: &LuaValue, depth: usize, visited: &mut BTreeSet<usize>) -> u64 
     }
 }
 
-/// The fields of a table by the digests of their keys. Lua's own order differs between interpreters.
-fn sorted(table: &Table) -> Vec<(u64, LuaValue)> {
+/// Returns the fields of a table, sorted by the digests of their keys. Lua's own order differs between interpreters.
+fn sorted_fields(table: &Table) -> Vec<(u64, LuaValue)> {
     let pairs = table.pairs::<LuaValue, LuaValue>().flatten();
     let mut fields: Vec<_> = pairs.map(|(key, value)| (digest(&key, DEPTH_MAX, &mut BTreeSet::new()), value)).collect();
     fields.sort_by_key(|(key, _)| *key);

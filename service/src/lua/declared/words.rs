@@ -1,4 +1,4 @@
-//! The names and quoted texts of a script, and of the modules that it requires. Comments have none.
+//! A simple lexer that finds the names and string literals in a script and the modules that it requires. It skips comments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ enum Token {
     Sign(&'static str),
 }
 
-/// The signs that matter here. Any other is the empty one.
+/// The operators and punctuation that matter here. Any other becomes `Sign("")`.
 const SIGNS: [&str; 8] = ["..", "==", "~=", ".", ":", "=", "{", ","];
 
 #[derive(Debug, Default)]
@@ -21,9 +21,9 @@ pub(super) struct Words {
     /// The tokens of each file, with their lines.
     files: BTreeMap<String, Vec<(usize, Token)>>,
     counts: BTreeMap<String, usize>,
-    /// The names that stand as in `.name =`.
+    /// The names that occur as in `.name =`.
     assigned: BTreeSet<String>,
-    /// The names that a statement assigns to, and those that follow `local`.
+    /// The names that a statement assigns to. `locals` has those that follow `local` or `for`.
     targets: BTreeSet<String>,
     locals: BTreeSet<String>,
 }
@@ -36,11 +36,11 @@ impl Words {
             if words.files.contains_key(&file) {
                 continue;
             }
-            let tokens = tokens(text);
-            for (place, (_, token)) in tokens.iter().enumerate() {
+            let tokens = tokenize(text);
+            for (index, (_, token)) in tokens.iter().enumerate() {
                 let (Token::Name(word) | Token::Text(word)) = token else { continue };
                 *words.counts.entry(word.clone()).or_default() += 1;
-                match (&tokens[..place], &tokens[place + 1..]) {
+                match (&tokens[..index], &tokens[index + 1..]) {
                     ([.., (_, Token::Sign("."))], [(_, Token::Sign("=")), ..]) => {
                         _ = words.assigned.insert(word.clone());
                     }
@@ -77,7 +77,7 @@ impl Words {
         self.files.contains_key(file) || self.files.values().any(|tokens| tokens.windows(4).any(is_computed))
     }
 
-    /// Whether a function may make a global of this name.
+    /// Whether a function may create a global of this name.
     pub(super) fn may_be_global(&self, name: &str) -> bool {
         self.targets.contains(name) && !self.locals.contains(name)
     }
@@ -86,7 +86,7 @@ impl Words {
         self.assigned.contains(field) && self.counts.get(field) == Some(&1)
     }
 
-    /// The names in the lines of a function that are no fields.
+    /// Returns the names in the lines of a function that are not field names.
     pub(super) fn variables_in(&self, function: &Function) -> BTreeSet<&str> {
         let mut names = BTreeSet::new();
         for pair in self.tokens_of(function).windows(2) {
@@ -99,36 +99,36 @@ impl Words {
         names
     }
 
-    /// The fields that a function takes of a variable, if it uses that in no other way than `variable.field`.
+    /// Returns the fields that a function reads of a variable, if it uses the variable only as `variable.field`.
     pub(super) fn fields_in(&self, function: &Function, variable: &str) -> Option<BTreeSet<String>> {
         let (tokens, mut fields) = (self.tokens_of(function), BTreeSet::new());
-        for (place, (_, token)) in tokens.iter().enumerate() {
+        for (index, (_, token)) in tokens.iter().enumerate() {
             if matches!(token, Token::Name(name) if name == variable) {
-                let [(_, Token::Sign(".")), (_, Token::Name(field)), ..] = &tokens[place + 1..] else { return None };
+                let [(_, Token::Sign(".")), (_, Token::Name(field)), ..] = &tokens[index + 1..] else { return None };
                 fields.insert(field.clone());
             }
         }
         Some(fields).filter(|fields| !fields.is_empty())
     }
 
-    /// What a function takes of the event in a parameter, if it uses that in no other way than `parameter.field`.
-    pub(super) fn taken_of_event(&self, function: &Function, parameter: &str) -> Option<TakenFields> {
+    /// Returns the fields that a function reads of the event in a parameter, if it uses that only as `parameter.field`.
+    pub(super) fn event_fields_in(&self, function: &Function, parameter: &str) -> Option<UsedFields> {
         let (tokens, mut is_declared) = (self.tokens_of(function), false);
-        let mut taken = TakenFields { fields: BTreeSet::new(), of_data: Some(BTreeSet::new()) };
-        for (place, (_, token)) in tokens.iter().enumerate() {
+        let mut taken = UsedFields { fields: BTreeSet::new(), of_data: Some(BTreeSet::new()) };
+        for (index, (_, token)) in tokens.iter().enumerate() {
             if !matches!(token, Token::Name(name) if name == parameter) {
                 continue;
             }
-            match field_at(&tokens[place + 1..]) {
-                Some(field) => taken.add(field, field_at(&tokens[place + 3..])),
-                None if ends_among_parameters(&tokens[..place]) => is_declared = true,
+            match field_at(&tokens[index + 1..]) {
+                Some(field) => taken.add(field, field_at(&tokens[index + 3..])),
+                None if ends_among_parameters(&tokens[..index]) => is_declared = true,
                 None => return None,
             }
         }
         is_declared.then_some(taken)
     }
 
-    /// The texts that a function compares as in `event.type == "Paid"`.
+    /// Returns the strings that a function compares as in `event.type == "Paid"`.
     pub(super) fn types_in(&self, function: &Function) -> BTreeSet<String> {
         use Token::{Name, Sign, Text};
         let tokens: Vec<&Token> = self.tokens_of(function).iter().map(|(_, token)| token).collect();
@@ -154,14 +154,14 @@ impl Words {
     }
 }
 
-/// The fields that a function takes of an event.
-pub(super) struct TakenFields {
+/// The fields that a function reads of an event.
+pub(super) struct UsedFields {
     pub(super) fields: BTreeSet<String>,
-    /// None if it takes the data whole.
+    /// The fields that it reads of the event's data. `None` if it uses the data as a whole.
     pub(super) of_data: Option<BTreeSet<String>>,
 }
 
-impl TakenFields {
+impl UsedFields {
     fn add(&mut self, field: &str, below: Option<&str>) {
         self.fields.insert(field.to_owned());
         match (field, below, &mut self.of_data) {
@@ -172,7 +172,7 @@ impl TakenFields {
     }
 }
 
-/// The name with which these tokens begin, after a dot.
+/// Returns the field name, if these tokens begin with a dot and a name.
 fn field_at(tokens: &[(usize, Token)]) -> Option<&str> {
     if let [(_, Token::Sign(".")), (_, Token::Name(field)), ..] = tokens { Some(field) } else { None }
 }
@@ -190,7 +190,7 @@ fn ends_among_parameters(mut tokens: &[(usize, Token)]) -> bool {
     }
 }
 
-fn tokens(mut text: &str) -> Vec<(usize, Token)> {
+fn tokenize(mut text: &str) -> Vec<(usize, Token)> {
     let (mut tokens, mut line) = (Vec::new(), 1);
     while let Some(first) = text.chars().next() {
         let (token, length) = token_at(text, first);
@@ -201,9 +201,9 @@ fn tokens(mut text: &str) -> Vec<(usize, Token)> {
     tokens
 }
 
-/// Returns the token with which a text begins, if any, and how many bytes to go on.
+/// Returns the token with which a text begins, if any, and the number of bytes to advance.
 fn token_at(text: &str, first: char) -> (Option<Token>, usize) {
-    let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let is_name_char = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     if let Some(comment) = text.strip_prefix("--") {
         (None, 2 + long_bracket(comment).or(comment.find('\n')).unwrap_or(comment.len()))
     } else if let Some(length) = long_bracket(text) {
@@ -218,8 +218,8 @@ fn token_at(text: &str, first: char) -> (Option<Token>, usize) {
             }
         }
         (None, text.len())
-    } else if is_of_name(first) {
-        let length = text.find(|letter| !is_of_name(letter)).unwrap_or(text.len());
+    } else if is_name_char(first) {
+        let length = text.find(|letter| !is_name_char(letter)).unwrap_or(text.len());
         (Some(Token::Name(text[..length].to_owned())), length)
     } else if let Some(sign) = SIGNS.into_iter().find(|sign| text.starts_with(sign)) {
         (Some(Token::Sign(sign)), sign.len())
@@ -228,7 +228,7 @@ fn token_at(text: &str, first: char) -> (Option<Token>, usize) {
     }
 }
 
-/// The length of a text such as `[[…]]` or `[==[…]==]` at the beginning.
+/// Returns the length of a long string such as `[[…]]` or `[==[…]==]` at the beginning.
 fn long_bracket(text: &str) -> Option<usize> {
     let after = text.strip_prefix('[')?;
     let level = after.len() - after.trim_start_matches('=').len();

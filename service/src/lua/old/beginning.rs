@@ -1,4 +1,4 @@
-//! The request by which an instance of an old script tells its service where the log ended when it came.
+//! The internal request by which an instance of an old script tells its service where the log ended when it connected.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,13 +9,13 @@ use crate::{
     service::{Method, Request},
 };
 
-/// No path is like it.
+/// The route of the request. It cannot clash with a path.
 const ROUTE: &str = "beginning";
 
-/// These requests are numbered from here: above those of HTTP, below those of timers.
-const IDS_FROM: u64 = 1 << 61;
+/// The ids of these requests start here: above those of HTTP requests, below those of timers.
+const IDS_START: u64 = 1 << 61;
 
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Repeats the request until it has succeeded, once for each log.
 #[derive(Debug, Clone, Default)]
@@ -24,18 +24,18 @@ pub(in crate::lua) struct Beginning {
     welcomed_at: Option<Position>,
     /// The number of the log, and where it ended at the first welcome.
     log: Option<(u64, Position)>,
-    asked: u64,
-    due: Option<Timestamp>,
+    attempts: u64,
+    send_at: Option<Timestamp>,
     now: Timestamp,
 }
 
 impl Beginning {
-    /// What the request tells, if it is this one.
+    /// Returns the end of the log that a request reports, if it is this request.
     pub(super) fn position_in(request: &Request) -> Option<Position> {
         (request.route == ROUTE).then(|| request.body.parse().ok().map(Position)).flatten()
     }
 
-    /// Hands an input to the machine, and then the request if it is due.
+    /// Passes an input to the machine, and then the request if it is due.
     pub(in crate::lua) fn handle_input(&mut self, machine: &mut impl Machine, now: Now, input: Input) {
         self.now = now.monotonic;
         if let Input::Frame(FromBus::Welcome(welcome)) = &input {
@@ -44,35 +44,35 @@ impl Beginning {
         machine.handle_input(now, input);
         if self.log.is_none_or(|(log, _)| log != machine.logs_replaced()) {
             self.log = self.welcomed_at.map(|end| (machine.logs_replaced(), end));
-            self.due = self.log.map(|_| now.monotonic);
+            self.send_at = self.log.map(|_| now.monotonic);
         }
-        let (Some((_, end)), Some(_)) = (self.log, self.due.take_if(|due| *due <= now.monotonic)) else { return };
-        machine.handle_input(now, Input::RequestGone { id: IDS_FROM + self.asked });
-        self.asked += 1;
+        let (Some((_, end)), Some(_)) = (self.log, self.send_at.take_if(|due| *due <= now.monotonic)) else { return };
+        machine.handle_input(now, Input::RequestGone { id: IDS_START + self.attempts });
+        self.attempts += 1;
         let request = Request {
             method: Method::Get,
             route: ROUTE,
             parameters: BTreeMap::new(),
-            idempotency_key: Some(format!("{:x}-{}", machine.incarnation(), self.asked)),
+            idempotency_key: Some(format!("{:x}-{}", machine.incarnation(), self.attempts)),
             caller: None,
             at_least: None,
             body: end.0.to_string(),
         };
-        machine.handle_input(now, Input::Request { id: IDS_FROM + self.asked, request });
+        machine.handle_input(now, Input::Request { id: IDS_START + self.attempts, request });
     }
 
-    /// Whether this output is the answer, which is for nobody else.
-    pub(in crate::lua) fn takes(&mut self, output: &Output) -> bool {
+    /// Consumes an output if it is the response to this request. Returns whether it was.
+    pub(in crate::lua) fn consume(&mut self, output: &Output) -> bool {
         let Output::Respond { id, response } = output else { return false };
-        let is_own = (IDS_FROM..=IDS_FROM + self.asked).contains(id);
+        let is_own = (IDS_START..=IDS_START + self.attempts).contains(id);
         if is_own && response.status >= 400 {
             tracing::warn!(target: "lua", "the script has not begun, and tries again: {}", response.body);
-            self.due = Some(self.now + AGAIN_AFTER);
+            self.send_at = Some(self.now + RETRY_DELAY);
         }
         is_own
     }
 
-    pub(in crate::lua) fn due(&self) -> Option<Timestamp> {
-        self.due
+    pub(in crate::lua) fn deadline(&self) -> Option<Timestamp> {
+        self.send_at
     }
 }

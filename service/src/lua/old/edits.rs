@@ -1,9 +1,9 @@
-//! The difference between two values. The log keeps it instead of the whole value, which may be a list that only grows.
+//! The difference between two values. The log stores it instead of the whole value, which may be a list that only grows.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// A change at a place, which the names of fields lead to.
+/// A change at the path of field names in `at`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Edit {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -15,7 +15,7 @@ pub(super) struct Edit {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum What {
-    /// Null removes it.
+    /// Setting null removes the value.
     Set(Value),
     Append(Vec<Value>),
 }
@@ -26,14 +26,14 @@ impl Edit {
         Self { at: Vec::new(), what: What::Set(value.cloned().unwrap_or_default()) }
     }
 
-    /// Whether one of the two would undo the other.
-    pub(super) fn meets(&self, other: &Self) -> bool {
+    /// Whether one of the two edits would undo the other.
+    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
         let both_append = matches!((&self.what, &other.what), (What::Append(_), What::Append(_)));
         !both_append && self.at.iter().zip(&other.at).all(|(one, other)| one == other)
     }
 }
 
-/// What makes the one of the other.
+/// Returns the edits that turn `from` into `to`.
 pub(super) fn between(from: Option<&Value>, to: Option<&Value>) -> Vec<Edit> {
     match (from, to) {
         _ if from == to => Vec::new(),
@@ -57,7 +57,7 @@ pub(super) fn between(from: Option<&Value>, to: Option<&Value>) -> Vec<Edit> {
 /// The value after these edits.
 pub(super) fn applied(value: Option<&Value>, edits: Vec<Edit>) -> Option<Value> {
     let mut value = value.cloned().unwrap_or_default();
-    // No script makes a deeper value, but anybody may publish.
+    // No script creates a deeper value, but anybody may publish an entry.
     for Edit { at, what } in edits.into_iter().filter(|edit| edit.at.len() <= crate::lua::value::DEPTH_MAX) {
         apply(&mut value, &at, what);
     }

@@ -1,6 +1,6 @@
-//! The journal of an old script: the events on `script/SERVICE`, and the state that they make.
+//! The journal of an old script: the events on the key `script/SERVICE`, and the state that they produce.
 //!
-//! Its first entry says where the past ends. The rebuild handlers fold the past; after it, only entries change the state.
+//! Its first entry says where the *past* ends. The rebuild handlers fold the past; after it, only entries change the state.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,22 +23,22 @@ use crate::{
     },
 };
 
-/// How many events are held back until the first entry tells whether they are past. It is written within moments of the
-/// first start; what is this much older is past in any case.
+/// At most this many events are held back until the first entry shows whether they belong to the past. That entry is written
+/// within moments of the first start, so an event that is this much older is past in any case.
 const UNDECIDED_MAX: usize = 10_000;
 
 /// The bus's event for a delivery that an administrator has skipped.
 pub(super) const SKIPPED: &str = "$Skipped";
 
-/// What an instance knows of the journal beside the state.
+/// What an instance knows of the journal, apart from the state.
 #[derive(Debug, Default)]
 pub(in crate::lua) struct Journal {
     undecided: VecDeque<Event>,
-    /// Where the log ended when this instance came.
+    /// Where the log ended when this instance connected.
     pub(super) started_at: Position,
 }
 
-/// What a `ScriptWrote` event says.
+/// The data of a `ScriptWrote` event.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Entry {
@@ -76,45 +76,45 @@ impl LuaService {
         Key::of(format!("script/{}", self.name))
     }
 
-    /// Where the past ends; none before the first entry.
+    /// Returns the position at which the past ends. `None` before the first entry.
     pub(super) fn end_of_past(&self) -> Option<Position> {
-        self.noted("past", "")
+        self.stored_position("past", "")
     }
 
-    /// After which position the script listens to a type.
+    /// Returns the position after which the script listens to a type.
     pub(super) fn listens_after(&self, event_type: &EventType) -> Option<Position> {
-        self.noted("listens", event_type.as_str())
+        self.stored_position("listens", event_type.as_str())
     }
 
-    /// Up to which position a key's lane is done.
-    pub(super) fn done(&self, key: &Key) -> Position {
-        self.noted("done", key.as_str()).max(self.end_of_past()).unwrap_or_default()
+    /// Returns the position up to which a key's lane is done.
+    pub(super) fn done_until(&self, key: &Key) -> Position {
+        self.stored_position("done", key.as_str()).max(self.end_of_past()).unwrap_or_default()
     }
 
-    fn noted(&self, what: &str, of: &str) -> Option<Position> {
+    fn stored_position(&self, what: &str, of: &str) -> Option<Position> {
         self.gathered().value(&hidden(what, of))?.as_u64().map(Position)
     }
 
-    /// A value, or the keys of a pattern, with these writes on top of the state.
-    pub(super) fn value_under(&self, over: &Writes, asked: &str) -> Option<Arc<Value>> {
+    /// Returns a value, or the keys of a pattern, with the writes of `over` on top of the state.
+    pub(super) fn value_with(&self, over: &Writes, name: &str) -> Option<Arc<Value>> {
         let (gathered, initial) = (self.gathered(), &self.vm.initial.writes);
-        if let Some(pattern) = asked.strip_prefix(KEYS_OF) {
-            let kept = gathered.keys(pattern);
-            let all = kept.iter().chain(over.keys()).chain(initial.keys());
+        if let Some(pattern) = name.strip_prefix(KEYS_OF) {
+            let stored = gathered.keys(pattern);
+            let all = stored.iter().chain(over.keys()).chain(initial.keys());
             let found = all.filter(|key| over.get(*key) != Some(&None) && glob::matches_redis(pattern, key));
             return Some(Arc::new(json!(found.collect::<Vec<_>>())));
         }
-        match over.get(asked) {
+        match over.get(name) {
             Some(value) => value.clone(),
-            None => gathered.value(asked).or_else(|| initial.get(asked)?.value.clone()),
+            None => gathered.value(name).or_else(|| initial.get(name)?.value.clone()),
         }
     }
 
-    /// These writes as an entry has them.
+    /// Converts writes to the edits that an entry stores.
     pub(super) fn edits_of(&self, writes: Writes) -> BTreeMap<String, Vec<Edit>> {
         let gathered = self.gathered();
         let edits = writes.into_iter().map(|(name, value)| {
-            // What rebuild handlers made changes with the script, so no entry builds on it.
+            // What rebuild handlers wrote changes with the script's code, so no entry builds on it.
             let edits = match gathered.value(&hidden("rebuilt", &name)) {
                 Some(_) => vec![Edit::whole(value.as_deref())],
                 None => edits::between(gathered.value(&name).as_deref(), value.as_deref()),
@@ -124,11 +124,11 @@ impl LuaService {
         edits.filter(|(_, edits)| !edits.is_empty()).collect()
     }
 
-    /// Takes the next event of the log, and tells each change with the event that made it.
-    pub(in crate::lua) fn follow_journal(&self, event: &Event, mut changed: impl FnMut(Change, &Event)) {
+    /// Applies the next event of the log, and reports each change together with the event that caused it.
+    pub(in crate::lua) fn follow_journal(&self, event: &Event, mut on_change: impl FnMut(Change, &Event)) {
         let entry = self.entry_of(event);
         let mut writes = Writes::new();
-        let mut note = |what, of: &str, at: Position| writes.insert(hidden(what, of), Some(Arc::new(at.0.into())));
+        let mut record = |what, of: &str, at: Position| writes.insert(hidden(what, of), Some(Arc::new(at.0.into())));
         if self.end_of_past().is_none() {
             let mut journal = self.journal();
             let Some(begins) = &entry.begins else {
@@ -136,23 +136,23 @@ impl LuaService {
                 if journal.undecided.len() > UNDECIDED_MAX
                     && let Some(past) = journal.undecided.pop_front()
                 {
-                    changed(self.fold_past(&past), &past);
+                    on_change(self.fold_past(&past), &past);
                 }
                 return;
             };
             let end = begins.after.min(event.position).max(self.gathered().position());
             for past in std::mem::take(&mut journal.undecided).iter().filter(|held| held.position <= end) {
-                changed(self.fold_past(past), past);
+                on_change(self.fold_past(past), past);
             }
-            note("past", "", end);
+            record("past", "", end);
         }
         if let Some(Begins { after, types }) = entry.begins {
             for event_type in types {
-                note("listens", event_type.as_str(), after.min(event.position));
+                record("listens", event_type.as_str(), after.min(event.position));
             }
         }
         if let Some(LanePosition { key, position }) = entry.handled {
-            note("done", key.as_str(), position.max(self.done(&key)));
+            record("done", key.as_str(), position.max(self.done_until(&key)));
         }
         let mut gathered = self.gathered();
         for (name, edits) in entry.writes {
@@ -161,12 +161,12 @@ impl LuaService {
             let value = edits::applied(gathered.value(&name).as_deref(), edits);
             writes.insert(name, value.map(Arc::new));
         }
-        let change = gathered.take_values(event, writes);
+        let change = gathered.apply_values(event, writes);
         drop(gathered);
-        changed(change, event);
+        on_change(change, event);
     }
 
-    /// An empty one for what is not about this service's journal.
+    /// Returns the entry that an event stands for. It is empty if the event is not about this service's journal.
     fn entry_of(&self, event: &Event) -> Entry {
         match event.event_type.as_str() {
             SCRIPT_WROTE if event.key == self.journal_key() => event.data.to().unwrap_or_else(|error| {
@@ -182,12 +182,12 @@ impl LuaService {
     }
 
     fn fold_past(&self, event: &Event) -> Change {
-        // The script may have given numbers while it had today's meaning.
+        // The script may have given out numbers while it ran with the current meaning.
         if event.event_type.as_str() == SCRIPT_COUNTED {
             return self.gather_number(event);
         }
         let mut writes = Writes::new();
-        match self.rebuild(event, &mut |asked| Ok(self.value_under(&Writes::new(), asked))) {
+        match self.rebuild(event, &mut |asked| Ok(self.value_with(&Writes::new(), asked))) {
             Some(CallOutcome { result: Ok(_), run }) => {
                 writes.extend(run.writes.keys().map(|name| (hidden("rebuilt", name), Some(Arc::new(true.into())))));
                 writes.extend(run.values());
@@ -197,6 +197,6 @@ impl LuaService {
             }
             _ => {}
         }
-        self.gathered().take_values(event, writes)
+        self.gathered().apply_values(event, writes)
     }
 }

@@ -1,13 +1,13 @@
-//! The meaning that scripts had on the old platform; docs/guides/migration.md is the manual.
+//! Runs scripts with the semantics (*meaning*) that they had on the old platform. docs/guides/migration.md is the manual.
 //!
-//! There, listeners and routes wrote to one Redis server, and rebuild handlers were for the past only. Here, what a call
-//! writes is an entry of the service's journal, in the same commit as what it sends. An entry expects the journal's
+//! There, listeners and routes wrote to one Redis server, and rebuild handlers were only for past events. Here, a call's
+//! writes become an entry in the service's *journal*, in the same commit as what it sends. An entry expects the journal's
 //! version, so the calls of all instances take effect one after the other, each on the state that it saw.
 //!
 //! | file | content |
 //! |---|---|
 //! | `meaning`, `reading`, `trial` | which meaning a script has: by its text, and by trying its functions |
-//! | `journal`, `edits`, `beginning` | entries, and the state that they make; the first entry |
+//! | `journal`, `edits`, `beginning` | the entries, and the state that they produce; the first entry |
 //! | `unhandled` | deciding on events that are in the log and not yet in the state |
 //! | `lua53.lua` | Lua 5.3, where it differs |
 
@@ -30,7 +30,7 @@ pub(super) use self::{beginning::Beginning, journal::Journal, meaning::HINT, unh
 use super::{
     LuaService, LuaState,
     api::EVENTS_OF,
-    calls::{Left, interrupt_of},
+    calls::{Intent, to_interrupt},
     checks,
     gathered::Writes,
     run::Run,
@@ -40,16 +40,16 @@ use crate::{
     service::{Context, Interrupt, Method, Request, Response},
 };
 
-/// What follows the prelude for an old script.
+/// The Lua code that runs after the prelude for an old script.
 pub(super) const LUA_53: &str = include_str!("lua53.lua");
 
-/// What the view follows beside the script's own types.
+/// The event types that the view follows besides the script's own.
 pub(super) const FOLLOWED: [&str; 3] = [SCRIPT_WROTE, SKIPPED, SCRIPT_COUNTED];
 
 impl LuaService {
     pub(super) fn handle_old(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
-        // An instance that has lost the lane may find the event's own effect, and fail by no fault of the script.
-        let is_open = event.position > self.done(&event.key);
+        // An instance that has lost the lane may see the event's own effect, and fail through no fault of the script.
+        let is_open = event.position > self.done_until(&event.key);
         self.decide(event, context).inspect_err(|error| {
             if is_open {
                 self.report(error, Some(event), context);
@@ -64,7 +64,7 @@ impl LuaService {
         let is_own = self.has_sent(event);
         let has_listener = registered.listeners.contains_key(&event.event_type)
             || (is_own && registered.receipts.contains_key(&event.event_type));
-        // The call that sent an event has written what its rebuild handler would.
+        // The call that sent an event has already written what the event's rebuild handler would write.
         let is_missed = !is_own && event.position <= self.journal().started_at;
         let is_past = event.position <= self.end_of_past().ok_or(Interrupt::Behind)?;
         if is_past || !(has_listener || is_missed) {
@@ -74,6 +74,7 @@ impl LuaService {
             return Err(Interrupt::Behind);
         }
         self.take_turn(context)?;
+        // `over` holds writes that the call sees on top of the state.
         let call = |over: &Writes, context: &mut Context<'_, LuaState>| {
             let run = if has_listener { self.listen_old(event, over, context) } else { self.rebuild_old(event, over) };
             run.map(|run| ((), run))
@@ -82,7 +83,7 @@ impl LuaService {
         if self.settings.compares {
             let again = repeating(|| call(&Writes::new(), context)).map(|((), run)| run);
             let found = [
-                (Check::SecondCall, checks::against_again(&first.1, &again)),
+                (Check::SecondCall, checks::diff_rerun(&first.1, &again)),
                 (Check::RebuildHandler, repeating(|| self.contradiction(event, &first.1))),
                 (Check::Errors, None),
             ];
@@ -91,7 +92,7 @@ impl LuaService {
         let ((), run) = self.with_unhandled(first, Some(event), call, context)?;
         let handled = Some(LanePosition { key: event.key.clone(), position: event.position });
         let entry = Entry { handled, writes: self.edits_of(run.values()), ..Entry::default() };
-        self.commit(&entry, Left::of(&run), event.id.as_str(), context)
+        self.commit(&entry, Intent::of(&run), event.id.as_str(), context)
     }
 
     pub(super) fn request_old(
@@ -107,35 +108,35 @@ impl LuaService {
         self.end_of_past().ok_or(Interrupt::Behind)?;
         if request.method == Method::Get {
             let key = self.journal_key();
-            context.followed(&key, self.gathered().version(&key))?;
+            context.followed_version(&key, self.gathered().version(&key))?;
         } else {
             self.take_turn(context)?;
         }
-        let call = |over: &Writes, context: &mut Context<'_, LuaState>| {
-            self.call_route(request, context.now().wall, &mut |asked| self.look_old(over, asked, context))
+        let call = |overlay: &Writes, context: &mut Context<'_, LuaState>| {
+            self.call_route(request, context.now().wall, &mut |asked| self.read_old(overlay, asked, context))
         };
         let first = call(&Writes::new(), context)?;
         if self.settings.compares {
             let again = repeating(|| call(&Writes::new(), context));
-            let effects = |(response, run): &(Response, Run)| (response.clone(), Left::of(run));
-            let answer = checks::answer_again(
+            let effects = |(response, run): &(Response, Run)| (response.clone(), Intent::of(run));
+            let answer = checks::diff_route_rerun(
                 request.route,
                 &effects(&first),
                 &again.as_ref().map(effects).map_err(Clone::clone),
             );
-            let flaw = checks::against_again(&first.1, &again.map(|(_, run)| run)).or(answer);
+            let flaw = checks::diff_rerun(&first.1, &again.map(|(_, run)| run)).or(answer);
             checks::record(self, context, Position::ZERO, [(Check::SecondCall, flaw), (Check::Errors, None)]);
         }
         let (response, run) = self.with_unhandled(first, None, call, context)?;
-        let (entry, left) = (Entry { writes: self.edits_of(run.values()), ..Entry::default() }, Left::of(&run));
-        if !entry.writes.is_empty() || left != Left::default() {
+        let (entry, left) = (Entry { writes: self.edits_of(run.values()), ..Entry::default() }, Intent::of(&run));
+        if !entry.writes.is_empty() || left != Intent::default() {
             self.commit(&entry, left, &self.cause_of(request), context)?;
-            context.despite_the_status();
+            context.publish_despite_status();
         }
         Ok(response)
     }
 
-    /// Writes the first entry, or one for the listeners that the journal does not know.
+    /// Writes the first entry, or an entry for the listeners that the journal does not know yet.
     fn begin(&self, end_of_log: Position, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         self.journal().started_at = end_of_log;
         let listened = self.vm.registered.listeners.keys();
@@ -146,65 +147,65 @@ impl LuaService {
         }
         // In a simulation all services are there from the beginning, however late a fault lets them connect.
         let after = if self.settings.compares { Position::ZERO } else { end_of_log };
-        let left = if is_first { Left::of(&self.vm.initial) } else { Left::default() };
-        self.commit(&Entry { begins: Some(Begins { after, types }), ..Entry::default() }, left, "", context)
+        let intent = if is_first { Intent::of(&self.vm.initial) } else { Intent::default() };
+        self.commit(&Entry { begins: Some(Begins { after, types }), ..Entry::default() }, intent, "", context)
     }
 
     fn take_turn(&self, context: &mut Context<'_, LuaState>) -> Result<Expectation, Interrupt> {
         let key = self.journal_key();
-        context.in_turn(&key, self.gathered().version(&key)).map(Expectation::Version)
+        context.version_in_turn(&key, self.gathered().version(&key)).map(Expectation::Version)
     }
 
     fn commit(
         &self,
         entry: &Entry,
-        left: Left,
+        intent: Intent,
         cause: &str,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
         let expectation = self.take_turn(context)?;
-        self.send(left, cause, context)?;
+        self.send(intent, cause, context)?;
         context.emit_as(EventType::of(SCRIPT_WROTE), self.journal_key(), Data::of(entry), expectation, None);
         Ok(())
     }
 
-    fn look_old(
+    fn read_old(
         &self,
-        over: &Writes,
-        asked: &str,
+        overlay: &Writes,
+        name: &str,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Option<Arc<Value>>, Interrupt> {
-        if asked.starts_with(EVENTS_OF) {
-            self.look_at(context, None, asked)
+        if name.starts_with(EVENTS_OF) {
+            self.read_key(context, None, name)
         } else {
-            Ok(self.value_under(over, asked))
+            Ok(self.value_with(overlay, name))
         }
     }
 
     fn listen_old(&self, event: &Event, over: &Writes, context: &mut Context<'_, LuaState>) -> Result<Run, Interrupt> {
-        self.call_listeners(Run::idle(), event, &mut |asked| self.look_old(over, asked, context))
+        self.call_listeners(Run::idle(), event, &mut |asked| self.read_old(over, asked, context))
     }
 
-    fn rebuild_old(&self, event: &Event, over: &Writes) -> Result<Run, Interrupt> {
-        let called = self.rebuild(event, &mut |asked| Ok(self.value_under(over, asked)));
-        called.map_or_else(|| Ok(Run::idle()), |called| called.result.map(|_| called.run).map_err(interrupt_of))
+    fn rebuild_old(&self, event: &Event, overlay: &Writes) -> Result<Run, Interrupt> {
+        let called = self.rebuild(event, &mut |asked| Ok(self.value_with(overlay, asked)));
+        called.map_or_else(|| Ok(Run::idle()), |called| called.result.map(|_| called.run).map_err(to_interrupt))
     }
 
-    /// A listener and its rebuild handler may differ. But if one adds to a number what the other takes from it, the
-    /// script cannot be rebuilt from its past.
+    /// Describes a contradiction, if any. A listener and its rebuild handler may differ. But if one adds to a number what the
+    /// other subtracts from it, the script cannot be rebuilt from its past.
     fn contradiction(&self, event: &Event, run: &Run) -> Option<String> {
         let rebuilt = self.rebuild_old(event, &Writes::new()).ok()?;
         run.writes.iter().find_map(|(name, live)| {
-            let (past, before) = (rebuilt.writes.get(name)?, self.value_under(&Writes::new(), name).unwrap_or_default());
+            let (past, before) = (rebuilt.writes.get(name)?, self.value_with(&Writes::new(), name).unwrap_or_default());
             let (one, other) = (live.value.as_deref()?, past.value.as_deref()?);
             are_opposed(&before, one, other).then(|| {
                 format!(
                     "{name} was {} before {}: the listener changes it to {} ({}), the rebuild handler the other way, to {} ({})",
-                    checks::shown(Some(&before).filter(|before| !before.is_null())),
+                    checks::preview(Some(&before).filter(|before| !before.is_null())),
                     event.event_type,
-                    checks::shown(live.value.as_ref()),
+                    checks::preview(live.value.as_ref()),
                     live.line,
-                    checks::shown(past.value.as_ref()),
+                    checks::preview(past.value.as_ref()),
                     past.line,
                 )
             })

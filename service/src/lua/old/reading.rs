@@ -1,11 +1,11 @@
-//! What the text of a script tells of its meaning: its comments, its calls, and which functions write state.
+//! Scans the text of a script for evidence of its meaning: its comments, its calls, and which functions write state.
 
 use std::{collections::BTreeSet, ops::Range};
 
 use crate::lua::registered::{Handler, Registrations};
 
-/// What no old script can have called.
-const OF_TODAY: [(&str, &str, &[&str]); 3] = [
+/// The calls that the old platform did not have, as (table, separator, names).
+const NEW_CALLS: [(&str, &str, &[&str]); 3] = [
     (
         "bus",
         ":",
@@ -27,7 +27,7 @@ const OF_TODAY: [(&str, &str, &[&str]); 3] = [
     ("json", ".", &["list"]),
 ];
 
-/// A script as words and signs, each with its line. A string is one of them.
+/// A script as tokens, each with its line. A string literal is one token.
 #[derive(Default)]
 pub(super) struct Source<'a> {
     tokens: Vec<&'a str>,
@@ -44,7 +44,7 @@ impl<'a> Source<'a> {
     pub(super) fn of(mut text: &'a str) -> Self {
         let (mut source, mut line) = (Self::default(), 1);
         while !text.is_empty() {
-            let (token, rest) = text.split_at(length_of_first(text));
+            let (token, rest) = text.split_at(token_length(text));
             if let Some(comment) = token.strip_prefix("--") {
                 source.comments.push((line, comment));
             } else if !token.trim().is_empty() {
@@ -57,23 +57,23 @@ impl<'a> Source<'a> {
         source
     }
 
-    /// The first call that the old platform did not have.
-    pub(super) fn call_of_today(&self) -> Option<(usize, String)> {
+    /// Returns the first call that the old platform did not have, with its line.
+    pub(super) fn first_new_call(&self) -> Option<(usize, String)> {
         self.tokens.windows(3).zip(&self.lines).find_map(|(call, line)| {
             let is_it =
                 |(table, sign, names): &(&str, &str, &[&str])| call[..2] == [*table, *sign] && names.contains(&call[2]);
-            OF_TODAY.iter().any(is_it).then(|| (*line, call.concat()))
+            NEW_CALLS.iter().any(is_it).then(|| (*line, call.concat()))
         })
     }
 
-    /// The line of a `redis:set` that routes lead to, and nothing else does.
+    /// Returns the line of a `redis:set` that only routes can reach.
     pub(super) fn write_in_a_route(&self, file: &str, registered: &Registrations) -> Option<usize> {
         let functions = self.functions();
         let reached = |handlers: Vec<&Handler>| self.reached(&functions, file, &handlers);
         let Registrations { routes, listeners, rebuilds, receipts, .. } = registered;
         let by_routes = reached(routes.iter().map(|(_, handler)| handler).collect());
         let by_events = reached(listeners.values().chain(rebuilds.values()).chain(receipts.values()).collect());
-        // A route that catches the refusal runs today.
+        // A route that catches the refusal of its write runs with the current meaning too.
         if by_routes.iter().any(|at| matches!(self.tokens[*at], "pcall" | "xpcall")) {
             return None;
         }
@@ -81,7 +81,7 @@ impl<'a> Source<'a> {
         only.find(|at| matches!(self.tokens[**at..], ["redis", ":", "set", ..])).map(|at| self.lines[*at])
     }
 
-    /// The tokens of these handlers, and of the functions that they call by a name that only one has.
+    /// Returns the token indices of these handlers, and of the functions that they call by an unambiguous name.
     fn reached(&self, functions: &[Function<'_>], file: &str, handlers: &[&Handler]) -> BTreeSet<usize> {
         let mut open: Vec<&Function<'_>> = Vec::new();
         for info in handlers.iter().map(|handler| handler.function.info()) {
@@ -122,8 +122,8 @@ impl<'a> Source<'a> {
     }
 }
 
-/// The bytes of the comment, string, word or sign that a text begins with.
-fn length_of_first(text: &str) -> usize {
+/// Returns the length in bytes of the comment, string, word or punctuation that a text begins with.
+fn token_length(text: &str) -> usize {
     if let Some(comment) = text.strip_prefix("--") {
         return 2 + long_brackets(comment).or_else(|| comment.find('\n')).unwrap_or(comment.len());
     }
@@ -143,7 +143,7 @@ fn length_of_first(text: &str) -> usize {
     }
 }
 
-/// The bytes of `[==[ … ]==]`.
+/// Returns the length in bytes of a leading `[==[ … ]==]`.
 fn long_brackets(text: &str) -> Option<usize> {
     let inner = text.strip_prefix('[')?.trim_start_matches('=').strip_prefix('[')?;
     let end = format!("]{}]", "=".repeat(text.len() - inner.len() - 2));

@@ -1,8 +1,8 @@
-//! An explicit send must rest on every event of its key, also on those whose listeners have not been called yet.
+//! An explicit send must take every event of its key into account, including those whose listeners have not run yet.
 //!
 //! A debit is in the log some moments before it is in the balance. Waiting for it is not always possible: it may be
-//! behind the deciding event in the same lane. So its listener is called on trial, and the decision is made again on top
-//! of what that wrote. An event whose listener demands the same key is left out: that decision will see this one.
+//! behind the deciding event in the same lane. So its listener is called speculatively, and the decision is repeated on top
+//! of what that wrote. An event whose listener expects a version of the same key is left out: that decision will see this one.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -17,24 +17,24 @@ use crate::{
     service::{Context, Interrupt},
 };
 
-/// How many unhandled events of a key are kept: each costs every decision on that key a call.
+/// At most this many unhandled events of a key are kept. Each costs every decision on that key a call.
 const UNHANDLED_MAX: usize = 4_096;
 
 /// The latest events of a key that may not have been handled.
 #[derive(Debug, Clone, Default)]
 pub(in crate::lua) struct UnhandledEvents {
     events: VecDeque<Arc<Event>>,
-    /// The latest that is not kept.
+    /// The position of the latest event that was dropped from the list.
     dropped: Position,
 }
 
 impl LuaService {
-    /// All that an old script keeps of a key's own events.
-    pub(in crate::lua) fn note_unhandled(&self, unhandled: &mut UnhandledEvents, event: &Event) {
+    /// Records an event. The unhandled events are all that an old script keeps in a key's own state.
+    pub(in crate::lua) fn track_unhandled(&self, unhandled: &mut UnhandledEvents, event: &Event) {
         if self.vm.registered.listeners.contains_key(&event.event_type) {
             unhandled.events.push_back(Arc::new(event.clone()));
         }
-        let done = self.done(&event.key);
+        let done = self.done_until(&event.key);
         while let Some(oldest) = unhandled.events.front()
             && (oldest.position <= done || unhandled.events.len() > UNHANDLED_MAX)
         {
@@ -43,7 +43,7 @@ impl LuaService {
         }
     }
 
-    /// The call that counts: the `first`, or one that has seen the unhandled events of the keys that it demands.
+    /// Returns the call that counts: the `first`, or one that has seen the unhandled events of the keys that it guards.
     pub(super) fn with_unhandled<T: PartialEq>(
         &self,
         first: (T, Run),
@@ -51,76 +51,76 @@ impl LuaService {
         call: impl Fn(&Writes, &mut Context<'_, LuaState>) -> Result<(T, Run), Interrupt>,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(T, Run), Interrupt> {
-        let mut keys: BTreeSet<Key> = first.1.demanded().cloned().collect();
+        let mut keys: BTreeSet<Key> = first.1.guarded_keys().cloned().collect();
         loop {
-            let (over, can_wait) = self.foreseen(&keys, handled, context)?;
+            let (over, can_wait) = self.predict_writes(&keys, handled, context)?;
             if over.is_empty() {
                 return Ok(first);
             }
             let (answer, run) = repeating(|| call(&over, context))?;
-            if run.demanded().any(|key| !keys.contains(key)) {
-                keys.extend(run.demanded().cloned());
+            if run.guarded_keys().any(|key| !keys.contains(key)) {
+                keys.extend(run.guarded_keys().cloned());
                 continue;
             }
             if answer == first.0 && run.sends == first.1.sends {
                 return Ok(first);
             }
-            return match self.without(&over, run) {
+            return match self.own_changes(&over, run) {
                 Some(run) => Ok((answer, run)),
                 None if can_wait => Err(Interrupt::Behind),
-                // It changes the very value that later events will change, so it goes first.
+                // It changes the same value that later events will change, so it goes first.
                 None => Ok(first),
             };
         }
     }
 
-    /// What the listeners of unhandled events will write, and whether one of them is sure to be called before this.
-    fn foreseen(
+    /// Predicts what the listeners of unhandled events will write. Also returns whether one of them is sure to run before this.
+    fn predict_writes(
         &self,
         keys: &BTreeSet<Key>,
         handled: Option<&Event>,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(Writes, bool), Interrupt> {
-        let mut open: Vec<&Arc<Event>> = Vec::new();
+        let mut pending: Vec<&Arc<Event>> = Vec::new();
         for key in keys {
-            let (unhandled, done) = (&context.state(key)?.unhandled, self.done(key));
+            let (unhandled, done) = (&context.state(key)?.unhandled, self.done_until(key));
             if unhandled.dropped > done && handled.is_none_or(|own| own.key != *key && own.position > unhandled.dropped)
             {
                 return Err(Interrupt::Behind);
             }
             let is_listened_to =
                 |event: &Event| self.listens_after(&event.event_type).is_some_and(|it| it < event.position);
-            open.extend(unhandled.events.iter().filter(|event| event.position > done && is_listened_to(event)));
+            pending.extend(unhandled.events.iter().filter(|event| event.position > done && is_listened_to(event)));
         }
-        open.retain(|event| handled.is_none_or(|own| own.position != event.position));
-        open.sort_by_key(|event| event.position);
+        pending.retain(|event| handled.is_none_or(|own| own.position != event.position));
+        pending.sort_by_key(|event| event.position);
         let (mut over, mut can_wait) = (Writes::new(), false);
         let mut lanes: BTreeSet<&Key> = handled.iter().map(|own| &own.key).collect();
-        for event in open {
+        for event in pending {
             let is_next = lanes.insert(&event.key);
             match repeating(|| self.listen_old(event, &over, context)) {
-                Ok(run) if run.demanded().all(|key| !keys.contains(key)) => {
+                Ok(run) if run.guarded_keys().all(|key| !keys.contains(key)) => {
                     over.extend(run.values());
-                    can_wait |= is_next && run.demanded().next().is_none();
+                    can_wait |= is_next && run.guarded_keys().next().is_none();
                 }
                 Ok(_) | Err(Interrupt::Failed(_)) => {}
-                Err(waits) => return Err(waits),
+                Err(interrupt) => return Err(interrupt),
             }
         }
         Ok((over, can_wait))
     }
 
-    /// The call with its own changes only, if they can be told from those that it was shown.
-    fn without(&self, over: &Writes, mut run: Run) -> Option<Run> {
+    /// Returns the call with only its own changes, if they do not conflict with the predicted ones that it was shown.
+    fn own_changes(&self, over: &Writes, mut run: Run) -> Option<Run> {
         for (name, written) in &mut run.writes {
             let Some(shown) = over.get(name) else { continue };
-            let kept = self.value_under(&Writes::new(), name);
-            let theirs = edits::between(kept.as_deref(), shown.as_deref());
+            let stored = self.value_with(&Writes::new(), name);
+            let theirs = edits::between(stored.as_deref(), shown.as_deref());
             let own = edits::between(shown.as_deref(), written.value.as_deref());
-            if own.iter().any(|own| theirs.iter().any(|theirs| own.meets(theirs))) {
+            if own.iter().any(|own| theirs.iter().any(|theirs| own.conflicts_with(theirs))) {
                 return None;
             }
-            written.value = edits::applied(kept.as_deref(), own).map(Arc::new);
+            written.value = edits::applied(stored.as_deref(), own).map(Arc::new);
         }
         Some(run)
     }

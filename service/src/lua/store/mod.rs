@@ -1,9 +1,8 @@
 //! State stores: an instance saves its state, with its position in the log, to start faster the next time.
 //!
-//! The machine waits for the store only if it holds just a part of the state in memory.
-//! Changes are written in order and in transactions; after a restart, the
-//! instance continues the log from the saved position. If a part or all of the state is lost, it is rebuilt from the
-//! log. A [`Checkpoint`], the event at the saved position, shows whether the log is still the same.
+//! The instance waits for the store only if it holds just a part of the state in memory. Changes are written in order and
+//! in transactions. After a restart, the instance continues the log from the saved position. If some or all of the state is
+//! lost, it is rebuilt from the log. A [`Checkpoint`], the event at the saved position, shows whether the log is still the same.
 
 mod redis;
 mod saved;
@@ -28,12 +27,12 @@ pub(super) use self::{
 };
 use crate::service::Checkpoint;
 
-/// What a listener has made of a key, where no rebuild handler does.
+/// A listener's write to a key that no rebuild handler rebuilds.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Live {
-    /// It has this value.
+    /// The key has this value.
     Set(Arc<Value>),
-    /// It is not there.
+    /// The key was deleted.
     Deleted,
 }
 
@@ -64,27 +63,27 @@ pub struct Change {
     pub values: Vec<(String, Option<Arc<Value>>)>,
     /// Keys that an event of another key has written for the first time.
     pub foreign: Vec<String>,
-    /// What no rebuild handler rebuilds; none: a rebuild handler has written it after all.
+    /// The writes that no rebuild handler rebuilds. `None` removes an entry, since a rebuild handler has written the key after all.
     pub live: Vec<(String, Option<Live>)>,
 }
 
-/// Everything that was kept.
+/// Everything that a store has saved.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Snapshot {
     /// It reflects the log up to here.
     pub position: Position,
     /// The values.
     pub values: BTreeMap<String, Arc<Value>>,
-    /// Those of them that an event of another key has written.
+    /// The names of the values that an event of another key has written.
     pub foreign: std::collections::BTreeSet<String>,
     /// The latest version of each key.
     pub versions: BTreeMap<Key, Version>,
-    /// What no rebuild handler rebuilds.
+    /// The writes of listeners that no rebuild handler rebuilds.
     pub live: BTreeMap<String, Live>,
 }
 
 impl Snapshot {
-    /// Takes in a change.
+    /// Applies a change.
     pub fn take(&mut self, change: Change) {
         self.position = change.position;
         self.versions.extend(change.version);
@@ -95,8 +94,8 @@ impl Snapshot {
                 None => drop(self.values.remove(&key)),
             }
         }
-        for (key, kept) in change.live {
-            match kept {
+        for (key, live) in change.live {
+            match live {
                 Some(value) => drop(self.live.insert(key, value)),
                 None => drop(self.live.remove(&key)),
             }
@@ -104,28 +103,28 @@ impl Snapshot {
     }
 }
 
-/// Takes what has changed, without making anybody wait.
+/// Saves the changes of a state, without blocking the caller.
 pub trait StateStore: Send + Sync {
-    /// The next change.
+    /// Saves the next change.
     fn save(&self, change: Change);
 
-    /// The next change, made by following this event. A store that can keeps its [`Checkpoint`] with the change.
+    /// Saves the next change, which this event has caused. A store that supports it saves the event's [`Checkpoint`] too.
     fn follow(&self, change: Change, event: &Event) {
         let _ = event;
         self.save(change);
     }
 
-    /// The last event that was followed before the store was opened. Without it, what the store has kept may be of any
-    /// log, and is made again.
+    /// The last event that was followed before the store was opened. Without it, the saved state may be of any log, and is
+    /// rebuilt.
     fn checkpoint(&self) -> Option<Checkpoint> {
         None
     }
 
-    /// Everything is made again from the log: throws away all but what no rebuild handler rebuilds.
+    /// Discards all that can be rebuilt from the log, and keeps only what no rebuild handler rebuilds.
     fn clear(&self) {}
 
-    /// Saves a change, and erases all traces of the values that it replaces. Returns whether the store can do that. With an event, the
-    /// checkpoint is made anew of that.
+    /// Saves a change, and erases all traces of the values that it replaces. Returns whether the store can do that. If an event
+    /// is given, it replaces the checkpoint.
     #[doc(hidden)]
     fn overwrite(&self, change: Change, event: Option<&Event>) -> bool {
         let _ = (change, event);
@@ -133,10 +132,10 @@ pub trait StateStore: Send + Sync {
     }
 }
 
-/// Where a state is kept, as the command line says it. It is shown without a password.
+/// Where a state is stored, as given on the command line. It is displayed without a password.
 #[derive(Clone, PartialEq, Eq)]
 pub enum StateAt {
-    /// Nowhere: each life begins from the log.
+    /// It is not stored: each incarnation starts from the log.
     Memory,
     /// In a file of its own.
     Sqlite(PathBuf),
@@ -144,9 +143,9 @@ pub enum StateAt {
     Redis(String),
 }
 
-/// A store that was opened: what it has kept, and where changes go.
+/// An opened store, with what it has saved.
 pub struct Opened {
-    /// What it has kept.
+    /// What it has saved.
     pub snapshot: Snapshot,
     /// Where changes go.
     pub store: Arc<dyn StateStore>,
@@ -155,28 +154,28 @@ pub struct Opened {
 /// Why a state store cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The file.
+    /// The SQLite file cannot be used.
     #[error(
         "cannot use the file of the state: {0}; stop the process that has it open, or give this instance another name \
          with --instance; if nothing has it open, delete it: the state is rebuilt from the log"
     )]
     Sqlite(#[from] rusqlite::Error),
-    /// The server.
+    /// The Redis server cannot be used.
     #[error("cannot use the Redis server: {0}; check its address, or use another --state")]
     Redis(#[from] ::redis::RedisError),
-    /// What is in it.
+    /// A stored value is damaged.
     #[error("the state store is damaged, a value is not JSON: {0}; delete it: the state is rebuilt from the log")]
     Json(#[from] serde_json::Error),
-    /// What is in it.
+    /// A stored key is damaged.
     #[error("the state store is damaged, a key is invalid: {0}; delete it: the state is rebuilt from the log")]
     Name(#[from] NameError),
-    /// The thread.
+    /// The writer's thread cannot be started.
     #[error("cannot start the thread of the state store: {0}; are there too many processes?")]
     Thread(#[from] io::Error),
 }
 
 impl StateAt {
-    /// Opens it for an instance of a service, whose code has this version; none for memory.
+    /// Opens the store for an instance of a service whose code has this version. Returns `None` for `Memory`.
     pub fn open(&self, service: &str, instance: &str, code: u32) -> Result<Option<Opened>, StoreError> {
         self.open_trusting(service, instance, code, None)
     }
@@ -205,7 +204,7 @@ impl FromStr for StateAt {
             None if text == "memory" => Ok(Self::Memory),
             Some(("sqlite", path)) if !path.is_empty() => Ok(Self::Sqlite(path.into())),
             Some(("redis" | "rediss", _)) => Ok(Self::Redis(text.to_owned())),
-            // Refused when it is opened: a parser of command lines would repeat it, with its password.
+            // This is refused only when it is opened, since the command line parser would print it with its password.
             Some((scheme, rest)) if scheme.starts_with("redis") || rest.contains('@') => {
                 Ok(Self::Redis(text.to_owned()))
             }

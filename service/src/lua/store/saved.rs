@@ -1,6 +1,6 @@
-//! Reads single rows of a state in SQLite, while its writer goes on.
+//! Reads single rows of a state in SQLite, while its writer continues.
 //!
-//! A read that fails finds nothing, and is noted. From then on nothing is saved or sent, and the instance ends.
+//! A read that fails finds nothing, and is recorded. From then on nothing is saved or sent, and the instance exits.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{StoreError, writer::Writer};
 
-/// Values, versions and marks of gathered values that an instance holds before it reads them from the file instead.
+/// The most rows (values, versions and marks) that an instance holds in memory before it reads them from the file instead.
 pub(in crate::lua) const ROWS_IN_MEMORY_MAX: usize = 8_192;
 
 /// Why the state store of a running instance could not be read.
@@ -27,26 +27,26 @@ pub(in crate::lua) struct SavedRows {
 
 impl SavedRows {
     /// Waits until the file has every change so far. False if that takes too long.
-    pub(in crate::lua) fn catches_up(&self) -> bool {
+    pub(in crate::lua) fn flush(&self) -> bool {
         self.writer.flush()
     }
 
     pub(in crate::lua) fn value(&self, name: &str) -> Option<Arc<Value>> {
-        let text: String = self.cell("SELECT value FROM state WHERE key = ?1", name)?;
-        self.unless_failed(serde_json::from_str(&text).map_err(StoreError::from)).map(Arc::new)
+        let text: String = self.query_one("SELECT value FROM state WHERE key = ?1", name)?;
+        self.ok_or_record(serde_json::from_str(&text).map_err(StoreError::from)).map(Arc::new)
     }
 
     pub(in crate::lua) fn version(&self, key: &Key) -> Option<Version> {
-        let version: i64 = self.cell("SELECT version FROM versions WHERE key = ?1", key.as_str())?;
+        let version: i64 = self.query_one("SELECT version FROM versions WHERE key = ?1", key.as_str())?;
         Some(Version(version as u64))
     }
 
     pub(in crate::lua) fn is_foreign(&self, name: &str) -> bool {
-        self.cell("SELECT 1 FROM gathered WHERE key = ?1", name).unwrap_or(false)
+        self.query_one("SELECT 1 FROM gathered WHERE key = ?1", name).unwrap_or(false)
     }
 
     pub(in crate::lua) fn has_foreign(&self) -> bool {
-        self.cell("SELECT 1 FROM gathered WHERE key >= ?1 LIMIT 1", "").unwrap_or(false)
+        self.query_one("SELECT 1 FROM gathered WHERE key >= ?1 LIMIT 1", "").unwrap_or(false)
     }
 
     pub(in crate::lua) fn names(&self, prefix: &str) -> BTreeSet<String> {
@@ -58,16 +58,16 @@ impl SavedRows {
         names.unwrap_or_default()
     }
 
-    fn cell<T: FromSql>(&self, select: &str, name: &str) -> Option<T> {
+    fn query_one<T: FromSql>(&self, select: &str, name: &str) -> Option<T> {
         self.read(|connection| connection.prepare_cached(select)?.query_row([name], |row| row.get(0)).optional())?
     }
 
     fn read<T>(&self, read: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Option<T> {
         let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-        self.unless_failed(read(&connection).map_err(StoreError::from))
+        self.ok_or_record(read(&connection).map_err(StoreError::from))
     }
 
-    fn unless_failed<T>(&self, result: Result<T, StoreError>) -> Option<T> {
+    fn ok_or_record<T>(&self, result: Result<T, StoreError>) -> Option<T> {
         result.map_err(|error| self.failure.get_or_init(|| error)).ok()
     }
 }

@@ -1,4 +1,4 @@
-//! Erasing all traces of replaced values from a state in SQLite, while reads go on.
+//! Erases all traces of replaced values from a state in SQLite, while reads continue.
 //!
 //! SQLite zeroes what is deleted, but a page may keep an old copy of a row that has moved. Only a new table has none. `VACUUM` would
 //! block all reads, so the rows are copied and the old table is emptied in slices. The caller is the only writer.
@@ -11,7 +11,7 @@ use std::{
 
 use rusqlite::{Connection, Result};
 
-/// It exists only meanwhile, or after a crash.
+/// The table that the rows are copied to. It exists only during a scrub, or after a crash.
 pub(super) const SPARE_TABLE: &str = "spare";
 
 const SLICE_ROWS: usize = 512;

@@ -19,15 +19,15 @@ use super::{
     Change, Opened, Snapshot, StoreError,
     saved::{ROWS_IN_MEMORY_MAX, ReadFailure, SavedRows},
     scrub::{SPARE_TABLE, scrub},
-    writer::{Keeper, Writer},
+    writer::{Backend, Writer},
 };
 use crate::service::Checkpoint;
 
-/// Of the tables below; another one is made anew.
+/// The version of the tables below. A file with another version is recreated.
 const SCHEMA: i64 = 1;
 
-/// How long a file is waited for that another process has open: one that is ending.
-const BUSY: Duration = Duration::from_secs(1);
+/// How long to wait for a file that another process, presumably one that is exiting, still has open.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 
 const TABLES: &str = "
     CREATE TABLE about (one INTEGER PRIMARY KEY CHECK (one = 1), code INTEGER NOT NULL, position INTEGER NOT NULL);
@@ -37,9 +37,9 @@ const TABLES: &str = "
     CREATE TABLE live (key TEXT PRIMARY KEY, value TEXT) WITHOUT ROWID;
 ";
 
-/// The event at `about.position`. A table of its own, since the files of former versions have none, and those versions
-/// go on working with a file that has one. They do not keep it up to date, so it counts only where the positions agree.
-const CHECKPOINT: &str = "
+/// Holds the event at `about.position`. It is a separate table, so that files stay compatible with older versions, which have
+/// none. Those do not keep it up to date, so it counts only if the positions agree.
+const CHECKPOINT_TABLE: &str = "
     CREATE TABLE IF NOT EXISTS checkpoint (
         one INTEGER PRIMARY KEY CHECK (one = 1),
         position INTEGER NOT NULL, key TEXT NOT NULL, version INTEGER NOT NULL, checksum INTEGER NOT NULL
@@ -50,20 +50,20 @@ const CHECKPOINT: &str = "
 pub(in crate::lua) struct Readable {
     pub(in crate::lua) opened: Opened,
     pub(in crate::lua) saved: SavedRows,
-    /// The snapshot has only the position and what listeners wrote.
+    /// Whether the snapshot has only the position and what listeners wrote.
     pub(in crate::lua) is_partial: bool,
 }
 
 impl Readable {
     pub(in crate::lua) fn open(path: &Path, code: u32, failure: ReadFailure) -> Result<Self, StoreError> {
         let connection = connect(path, code)?;
-        let beyond = "SELECT EXISTS (SELECT 1 FROM state UNION ALL SELECT 1 FROM versions LIMIT 1 OFFSET ?1)";
-        let is_partial = connection.query_row(beyond, [ROWS_IN_MEMORY_MAX as i64], |row| row.get(0))?;
+        let exceeds_limit = "SELECT EXISTS (SELECT 1 FROM state UNION ALL SELECT 1 FROM versions LIMIT 1 OFFSET ?1)";
+        let is_partial = connection.query_row(exceeds_limit, [ROWS_IN_MEMORY_MAX as i64], |row| row.get(0))?;
         Self::start(connection, is_partial, failure)
     }
 
     fn start(connection: Connection, is_partial: bool, failure: ReadFailure) -> Result<Self, StoreError> {
-        let (mut snapshot, checkpoint) = (load_live(&connection)?, checkpoint(&connection)?);
+        let (mut snapshot, checkpoint) = (load_live(&connection)?, load_checkpoint(&connection)?);
         if !is_partial {
             load_rebuilt(&connection, &mut snapshot)?;
         }
@@ -80,13 +80,13 @@ pub(super) fn open(path: &Path, code: u32) -> Result<Opened, StoreError> {
     Ok(Readable::start(connect(path, code)?, false, ReadFailure::default())?.opened)
 }
 
-/// Opens the file, or makes a new one. What another code has made is thrown away.
+/// Opens or creates the file. A state that another version of the script's code has saved is discarded.
 fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
     #[cfg(unix)]
     keep_private(path);
     let mut connection = Connection::open(path)?;
-    connection.busy_timeout(BUSY)?;
-    // Two processes on one file would each keep half of the state.
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    // Two processes on one file would each save half of the state.
     connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
     // On a Mac, only this keeps the writes of a checkpoint in order. Other systems ignore it.
     connection.pragma_update(None, "fullfsync", true)?;
@@ -95,19 +95,19 @@ fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
     // Scrubbing relies on free pages that hold nothing.
     connection.pragma_update(None, "secure_delete", true)?;
     let schema: i64 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
-    let made_by: Option<u32> = match schema {
+    let saved_code: Option<u32> = match schema {
         SCHEMA => connection.query_row("SELECT code FROM about", [], |row| row.get(0)).optional()?,
         _ => None,
     };
-    if made_by == Some(code) {
-        connection.execute_batch(CHECKPOINT)?;
+    if saved_code == Some(code) {
+        connection.execute_batch(CHECKPOINT_TABLE)?;
     } else {
         let transaction = connection.transaction()?;
         for table in ["about", "state", "gathered", "versions", "live", "checkpoint", SPARE_TABLE] {
             transaction.execute_batch(&format!("DROP TABLE IF EXISTS {table}"))?;
         }
         transaction.execute_batch(TABLES)?;
-        transaction.execute_batch(CHECKPOINT)?;
+        transaction.execute_batch(CHECKPOINT_TABLE)?;
         transaction.execute("INSERT INTO about VALUES (1, ?1, 0)", [code])?;
         transaction.pragma_update(None, "user_version", SCHEMA)?;
         transaction.commit()?;
@@ -116,8 +116,8 @@ fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
     Ok(connection)
 }
 
-/// A state holds what the log holds, so it is for its owner alone, like every file that is made from a bus. SQLite gives
-/// new side files the mode of the main one. A file that was opened to a group, and not to all, stays so.
+/// Restricts the file to its owner, since a state holds what the log holds, like every file made from a bus. SQLite gives
+/// new side files the mode of the main one. A file that was opened to a group, but not to all users, is left as it is.
 #[cfg(unix)]
 fn keep_private(path: &Path) {
     use std::{
@@ -125,11 +125,11 @@ fn keep_private(path: &Path) {
         os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
     };
 
-    // SQLite does not take these for names of files.
+    // SQLite does not treat these as file names.
     if path.to_str().is_some_and(|name| name == ":memory:" || name.starts_with("file:")) {
         return;
     }
-    // Closing a file that exists would end this process's locks on it. If none can be made, SQLite says why.
+    // Closing an existing file would release this process's locks on it. If it cannot be created, SQLite reports why.
     if !path.exists() {
         drop(fs::File::options().append(true).create(true).mode(0o600).open(path));
     }
@@ -146,7 +146,7 @@ fn keep_private(path: &Path) {
     }
 }
 
-fn checkpoint(connection: &Connection) -> Result<Option<Checkpoint>, StoreError> {
+fn load_checkpoint(connection: &Connection) -> Result<Option<Checkpoint>, StoreError> {
     let mut rows = connection.prepare("SELECT position, key, version, checksum FROM checkpoint")?;
     let mut rows = rows.query([])?;
     let Some(row) = rows.next()? else { return Ok(None) };
@@ -194,7 +194,7 @@ struct File {
     failure: ReadFailure,
 }
 
-impl Keeper for File {
+impl Backend for File {
     // Reads wait for a transaction, so there should be few.
     const GATHERS_FOR: Duration = Duration::from_millis(10);
 
@@ -212,8 +212,8 @@ impl Keeper for File {
             for key in &change.foreign {
                 transaction.prepare_cached("INSERT OR IGNORE INTO gathered VALUES (?1)")?.execute([key])?;
             }
-            for (key, kept) in &change.live {
-                match kept {
+            for (key, entry) in &change.live {
+                match entry {
                     Some(live) => {
                         let text = live.value().map(|value| value.to_string());
                         let mut insert = transaction.prepare_cached("INSERT OR REPLACE INTO live VALUES (?1, ?2)")?;

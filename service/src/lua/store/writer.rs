@@ -1,4 +1,4 @@
-//! The thread that writes changes, so that the machine does not wait for a disk.
+//! The thread that writes changes to a state store, so that the instance does not wait for a disk.
 //!
 //! Changes are written in order; all that are waiting go into one transaction. A failed transaction is repeated until
 //! it succeeds or the process ends. A store that is behind is no problem, since the rest is rebuilt from the log.
@@ -19,36 +19,36 @@ use dacapo_core::Event;
 use super::{Change, StateStore, StoreError};
 use crate::service::Checkpoint;
 
-/// Changes of one transaction.
+/// The most changes in one transaction.
 const BATCH_MAX: usize = 1_024;
-/// How long it is waited before a failed transaction is tried again.
-const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// The longest wait until a keeper tries to catch up again; the wait doubles, since an attempt may write the whole state.
+/// The delay before a failed transaction is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The longest wait until a backend tries to catch up again. The wait doubles, since an attempt may write the whole state.
 const CATCH_UP_AFTER_MAX: Duration = Duration::from_secs(4);
 
-/// How long a flush is waited for: less than the shortest heartbeat deadline that a bus has by default.
-const FLUSH_WITHIN: Duration = Duration::from_secs(1);
+/// How long to wait for a flush: less than the shortest heartbeat deadline that a bus has by default.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Something that keeps changes durably, in order.
-pub(super) trait Keeper: Send + 'static {
-    /// How long its last changes are waited for; none: until they are written.
+/// Stores changes durably, in order.
+pub(super) trait Backend: Send + 'static {
+    /// How long to wait for its last changes at shutdown. `None` waits until they are written.
     const END_WITHIN: Option<Duration> = None;
 
-    /// How long a change that the log can tell again waits for others, to share their transaction.
+    /// How long a change that can be rebuilt from the log waits for others, to share their transaction.
     const GATHERS_FOR: Duration = Duration::ZERO;
 
-    /// Writes them in one transaction, with the checkpoint that the last of them leaves, if there is a new one.
+    /// Writes changes in one transaction, with the checkpoint after the last of them, if there is a new one.
     fn keep(&mut self, changes: &[Change], checkpoint: Option<&Checkpoint>) -> Result<(), StoreError>;
 
-    /// Throws everything away, in one transaction, but what no rebuild handler rebuilds.
+    /// Discards, in one transaction, all that can be rebuilt from the log.
     fn clear(&mut self) -> Result<(), StoreError>;
 
-    /// Erases what is left of replaced values.
+    /// Erases all traces of replaced values.
     fn scrub(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// Writes what it has taken and put off. It is called whenever nothing waits.
+    /// Writes the changes that it has accepted but deferred. It is called whenever no message is waiting.
     fn catch_up(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
@@ -60,28 +60,28 @@ enum Message {
     Clear,
     /// It holds [`Writer::scrubs`] until it is done.
     Scrub(Arc<()>),
-    /// Is answered when all before it is written.
+    /// It is answered when all earlier messages are written.
     Flush(Sender<()>),
 }
 
-/// A store behind its thread. Dropping it waits until everything is written, the last attempt has failed, or the
-/// keeper's time to end is over.
+/// A state store that writes in a thread of its own. Dropping it waits until everything is written, the last attempt has
+/// failed, or the backend's `END_WITHIN` is over.
 pub(super) struct Writer {
     sender: Option<Sender<Message>>,
     thread: Option<JoinHandle<()>>,
     /// Disconnected when the thread is done.
     done: Mutex<Receiver<()>>,
     end_within: Option<Duration>,
-    /// What was found.
+    /// The checkpoint that the store had when it was opened.
     checkpoint: Option<Checkpoint>,
-    /// Has a further owner for each scrub that is not done.
+    /// Has one more owner for each scrub that is not done.
     scrubs: Arc<()>,
 }
 
 impl Writer {
-    pub(super) fn start<K: Keeper>(keeper: K, checkpoint: Option<Checkpoint>) -> io::Result<Self> {
+    pub(super) fn start<K: Backend>(backend: K, checkpoint: Option<Checkpoint>) -> io::Result<Self> {
         let (sender, inbox) = channel();
-        let mut work = Work { keeper, inbox, waiting: VecDeque::new(), ended: false, catch_up_after: AGAIN_AFTER };
+        let mut work = Worker { backend, inbox, waiting: VecDeque::new(), ended: false, catch_up_after: RETRY_DELAY };
         let (working, done) = channel();
         let thread = thread::Builder::new().name("lua-state".to_owned()).spawn(move || {
             work.run();
@@ -97,19 +97,19 @@ impl Writer {
         })
     }
 
-    /// Waits until all is written that it was given. False if that takes too long, or would.
+    /// Waits until all changes so far are written. Returns false if that takes too long, or would because of a scrub.
     pub(super) fn flush(&self) -> bool {
         if Arc::strong_count(&self.scrubs) > 1 {
             return false;
         }
         let (written, wait) = channel();
         self.send(Message::Flush(written));
-        wait.recv_timeout(FLUSH_WITHIN).is_ok()
+        wait.recv_timeout(FLUSH_TIMEOUT).is_ok()
     }
 
     fn send(&self, message: Message) {
         if let Some(thread) = &self.sender {
-            // The thread ends only after this end of the channel has.
+            // The thread ends only after this end of the channel is dropped.
             let _ = thread.send(message);
         }
     }
@@ -154,27 +154,27 @@ impl Drop for Writer {
     }
 }
 
-/// The thread's work.
-struct Work<K> {
-    keeper: K,
+/// The state of the writer's thread.
+struct Worker<K> {
+    backend: K,
     inbox: Receiver<Message>,
-    /// What came and is not worked on yet.
+    /// The messages that were received and not processed yet.
     waiting: VecDeque<Message>,
-    /// Nothing more will come.
+    /// Whether the channel is closed, so that no more messages will come.
     ended: bool,
     catch_up_after: Duration,
 }
 
-impl<K: Keeper> Work<K> {
+impl<K: Backend> Worker<K> {
     fn run(&mut self) {
         while let Some(first) = self.next() {
-            self.take_what_came();
+            self.drain_inbox();
             let done = match first {
-                Message::Clear => self.until_done(Keeper::clear),
+                Message::Clear => self.retry(Backend::clear),
                 Message::Scrub(_) if self.waiting.iter().any(|later| matches!(later, Message::Scrub(_))) => true,
-                Message::Scrub(_pending) => self.until_done(Keeper::scrub),
+                Message::Scrub(_pending) => self.retry(Backend::scrub),
                 Message::Flush(written) => {
-                    // Whoever asked may have given up.
+                    // The caller may have timed out.
                     let _ = written.send(());
                     true
                 }
@@ -182,9 +182,9 @@ impl<K: Keeper> Work<K> {
                     let mut changes = vec![change];
                     while changes.len() < BATCH_MAX {
                         match self.waiting.pop_front() {
-                            Some(Message::Change(change, left)) => {
+                            Some(Message::Change(change, newer)) => {
                                 changes.push(change);
-                                checkpoint = left.or(checkpoint);
+                                checkpoint = newer.or(checkpoint);
                             }
                             Some(other) => {
                                 self.waiting.push_front(other);
@@ -193,7 +193,7 @@ impl<K: Keeper> Work<K> {
                             None => break,
                         }
                     }
-                    self.until_done(|keeper| keeper.keep(&changes, checkpoint.as_ref()))
+                    self.retry(|keeper| keeper.keep(&changes, checkpoint.as_ref()))
                 }
             };
             if !done {
@@ -204,15 +204,15 @@ impl<K: Keeper> Work<K> {
 
     fn next(&mut self) -> Option<Message> {
         while self.waiting.is_empty() {
-            let Err(error) = self.keeper.catch_up() else {
-                self.catch_up_after = AGAIN_AFTER;
+            let Err(error) = self.backend.catch_up() else {
+                self.catch_up_after = RETRY_DELAY;
                 let first = self.inbox.recv().ok()?;
                 if matches!(first, Message::Change(_, Some(_))) && !K::GATHERS_FOR.is_zero() {
                     thread::park_timeout(K::GATHERS_FOR);
                 }
                 return Some(first);
             };
-            if !self.wait_after(&error, self.catch_up_after) {
+            if !self.back_off(&error, self.catch_up_after) {
                 return None;
             }
             self.catch_up_after = (self.catch_up_after * 2).min(CATCH_UP_AFTER_MAX);
@@ -220,7 +220,7 @@ impl<K: Keeper> Work<K> {
         self.waiting.pop_front()
     }
 
-    fn take_what_came(&mut self) {
+    fn drain_inbox(&mut self) {
         loop {
             match self.inbox.try_recv() {
                 Ok(message) => self.waiting.push_back(message),
@@ -233,25 +233,25 @@ impl<K: Keeper> Work<K> {
         }
     }
 
-    /// Tries until it succeeds, or has failed after the store was dropped.
-    fn until_done(&mut self, mut attempt: impl FnMut(&mut K) -> Result<(), StoreError>) -> bool {
-        while let Err(error) = attempt(&mut self.keeper) {
-            if !self.wait_after(&error, AGAIN_AFTER) {
+    /// Retries until the attempt succeeds, or has failed after the store was dropped. Returns whether it succeeded.
+    fn retry(&mut self, mut attempt: impl FnMut(&mut K) -> Result<(), StoreError>) -> bool {
+        while let Err(error) = attempt(&mut self.backend) {
+            if !self.back_off(&error, RETRY_DELAY) {
                 return false;
             }
         }
         true
     }
 
-    /// Tells of a failure; whether to try again.
-    fn wait_after(&mut self, error: &StoreError, time: Duration) -> bool {
+    /// Logs a failure, and waits. Returns whether to try again.
+    fn back_off(&mut self, error: &StoreError, time: Duration) -> bool {
         if self.ended {
             tracing::warn!(%error, "cannot save the state; the next start rebuilds the missing part from the log");
             return false;
         }
         tracing::warn!(%error, "cannot save the state; trying again");
         thread::park_timeout(time);
-        self.take_what_came();
+        self.drain_inbox();
         true
     }
 }

@@ -1,13 +1,13 @@
-//! When a call is too old to be sent. All ages are by [the bus's clock](crate::outside::bus_clock).
+//! Decides when a call is too old to be sent. All ages are by [the bus's clock](crate::outside::bus_clock).
 //!
 //! * No attempt begins after the call's expiry.
-//! * An outside forgets an idempotency key after its *key lifetime*. That counts from the commit of the first call under the key
-//!   that may have taken effect: this one, an [earlier one](crate::outside::earlier_calls), or one that the bus has marked it as
-//!   repeating. An attempt must arrive by then, so the last one begins a timeout before, but at least half of the lifetime is used.
-//! * So with a key lifetime of 0, a call takes effect at most once.
-//! * A call that is too old ends as unknown. Its response waits twice as long for each earlier call, so a handler that asks again without
-//!   end does not spin.
-//! * Without a key lifetime, a call in doubt is warned of when it is nearly a day old.
+//! * An external service forgets an idempotency key after its *key lifetime*. That is counted from the commit of the first call
+//!   with this key that may have taken effect: this one, an [earlier one](crate::outside::earlier_calls), or one that the bus has
+//!   marked it as repeating. An attempt must arrive within the lifetime, so the last one begins one timeout before its end. But
+//!   at least half of the lifetime is used. So with a key lifetime of 0, a call takes effect at most once.
+//! * A call that is too old ends as unknown. Its response is delayed twice as long for each earlier call, so a handler that keeps
+//!   asking again does not spin.
+//! * Without a key lifetime, a warning is logged when a call in doubt is nearly a day old.
 
 use std::time::Duration;
 
@@ -24,77 +24,77 @@ use crate::outside::{Transport, earlier_calls::History, open::Open};
 const RESPONSE_DELAY_FIRST: Duration = Duration::from_millis(100);
 const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(600);
 
-/// A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
+/// A call that the bus has marked as a repeat waits as if it had this many earlier ones: its handler may use a new key each time.
 const EARLIER_CALLS_IF_MARKED: usize = 5;
 
 const KEY_FORGOTTEN: &str = "not sent again, since the external service may have forgotten its idempotency key";
 
 /// Why a call that is due gets no attempt now.
 #[derive(Debug, Clone, Copy)]
-enum Hindrance {
+enum Blocker {
     Expired,
     EarlierCallsUnread,
     ReadUnanswered,
     KeyForgotten,
-    /// It is too old only by the courier's own clock.
+    /// The call is too old only by the courier's own clock.
     ClocksDisagree,
 }
 
 impl<T: Transport> Courier<T> {
-    /// Afterwards, every call that is ready may be attempted.
+    /// Ends or postpones the calls that must not be sent now. Afterwards, every call that is ready may be attempted.
     pub(super) fn hold_back_late_calls(&mut self, own_now: Now) {
         let now = self.clock.now(own_now);
-        while let Some((position, hindrance)) =
-            self.open.iter().find_map(|(position, open)| Some((*position, self.hindrance(open, own_now)?)))
+        while let Some((position, blocker)) =
+            self.open.iter().find_map(|(position, open)| Some((*position, self.blocker(open, own_now)?)))
         {
             let done = self.instance.service().broken.first_of(&self.open[&position].event).cloned();
             if let Some(done) = done {
                 self.finish(position, done);
-                self.follow_deliveries(now);
+                self.sync_with_deliveries(now);
                 continue;
             }
-            match hindrance {
-                Hindrance::Expired => self.finish(position, self.open[&position].expired()),
-                Hindrance::EarlierCallsUnread => {
+            match blocker {
+                Blocker::Expired => self.finish(position, self.open[&position].expired()),
+                Blocker::EarlierCallsUnread => {
                     let history = self.histories.take(&self.open[&position].event);
                     self.read_history(now, position, history);
                 }
-                Hindrance::ReadUnanswered => {
-                    self.put_off(now, position, Duration::ZERO, "its earlier calls cannot be read");
+                Blocker::ReadUnanswered => {
+                    self.postpone(now, position, Duration::ZERO, "its earlier calls cannot be read");
                 }
-                Hindrance::KeyForgotten => self.end_unsent(now, position),
-                Hindrance::ClocksDisagree => {
-                    self.clock.ask_again(own_now, position);
-                    self.put_off(now, position, Duration::ZERO, "the courier asks for the bus's time");
+                Blocker::KeyForgotten => self.end_unsent(now, position),
+                Blocker::ClocksDisagree => {
+                    self.clock.give_back(own_now, position);
+                    self.postpone(now, position, Duration::ZERO, "the courier asks for the bus's time");
                 }
             }
-            self.follow_deliveries(now);
+            self.sync_with_deliveries(now);
         }
         if self.key_lifetime.is_none() {
             self.warn_of_old_calls(now.wall);
         }
     }
 
-    fn hindrance(&self, open: &Open, own_now: Now) -> Option<Hindrance> {
+    fn blocker(&self, open: &Open, own_now: Now) -> Option<Blocker> {
         let now = self.clock.now(own_now);
         if open.has_expired(now) {
-            return Some(Hindrance::Expired);
+            return Some(Blocker::Expired);
         }
         if open.reading.is_some() {
-            return (open.due <= now.monotonic).then_some(Hindrance::ReadUnanswered);
+            return (open.due <= now.monotonic).then_some(Blocker::ReadUnanswered);
         }
         if self.leaving.is_some() || self.is_recalled || !open.is_ready(now.monotonic, self.transport.hurries()) {
             return None;
         }
         if self.needs_earlier_calls(open) {
-            return Some(Hindrance::EarlierCallsUnread);
+            return Some(Blocker::EarlierCallsUnread);
         }
         if self.is_key_forgotten(open, now.wall) {
-            return Some(Hindrance::KeyForgotten);
+            return Some(Blocker::KeyForgotten);
         }
-        let latest = self.clock.at_the_latest(own_now);
+        let latest = self.clock.upper_bound(own_now);
         let may_be_late = open.has_expired(latest) || self.is_key_forgotten(open, latest.wall);
-        (may_be_late && self.instance.inner.may_pause()).then_some(Hindrance::ClocksDisagree)
+        (may_be_late && self.instance.inner.may_pause()).then_some(Blocker::ClocksDisagree)
     }
 
     /// Whether a repeat of a call that is done takes no further effect, if it comes soon.
@@ -102,7 +102,7 @@ impl<T: Transport> Courier<T> {
         is_safe(&open.call.request.method) || self.key_lifetime.is_some_and(|lifetime| !lifetime.is_zero())
     }
 
-    /// Keys mean nothing in a request that only reads.
+    /// The key lifetime that applies to this call. Idempotency keys mean nothing in a request that only reads.
     fn key_lifetime_of(&self, open: &Open) -> Option<Duration> {
         self.key_lifetime.filter(|_| !is_safe(&open.call.request.method))
     }
@@ -111,20 +111,20 @@ impl<T: Transport> Courier<T> {
         if self.key_lifetime_of(open).is_none() || open.progress.earlier.is_some() {
             return false;
         }
-        let has_own_key = open.names_its_key && open.event.attributes.get(PLACE).is_none();
+        let has_own_key = open.has_explicit_key && open.event.attributes.get(PLACE).is_none();
         has_own_key && self.instance.service().doubts.as_ref().is_none_or(|it| it.may_be_asked_again(&open.event))
     }
 
     fn is_key_forgotten(&self, open: &Open, now: WallTime) -> bool {
         let Some(lifetime) = self.key_lifetime_of(open) else { return false };
-        let on_the_way = Duration::from_millis(open.call.timeout_ms).min(lifetime / 2);
-        self.first_possible_effect(open).is_some_and(|first| now.since(first) + on_the_way >= lifetime)
+        let transit_time = Duration::from_millis(open.call.timeout_ms).min(lifetime / 2);
+        self.first_possible_effect(open).is_some_and(|first| now.since(first) + transit_time >= lifetime)
     }
 
     fn first_possible_effect(&self, open: &Open) -> Option<WallTime> {
         let may_have_acted = self.instance.service().doubts.as_ref().is_none_or(|it| it.may_have_acted(&open.event));
-        let of_earlier_call = open.progress.earlier.and_then(|earlier| earlier.since);
-        [may_have_acted.then_some(open.event.time), of_earlier_call, repeats_since(&open.event)]
+        let earlier_effect = open.progress.earlier.and_then(|earlier| earlier.since);
+        [may_have_acted.then_some(open.event.time), earlier_effect, repeats_since(&open.event)]
             .into_iter()
             .flatten()
             .min()
@@ -132,20 +132,20 @@ impl<T: Transport> Courier<T> {
 
     fn end_unsent(&mut self, now: Now, position: Position) {
         let open = self.open.get_mut(&position).expect("it is open");
-        let at_least = if repeats_since(&open.event).is_some() { EARLIER_CALLS_IF_MARKED } else { 0 };
-        let earlier = open.progress.earlier.map_or(0, |earlier| earlier.count).max(at_least);
+        let min_count = if repeats_since(&open.event).is_some() { EARLIER_CALLS_IF_MARKED } else { 0 };
+        let earlier = open.progress.earlier.map_or(0, |earlier| earlier.count).max(min_count);
         let delay = RESPONSE_DELAY_FIRST.saturating_mul((1 << earlier.min(20)) - 1).min(RESPONSE_DELAY_MAX);
         let left = delay.saturating_sub(now.wall.since(open.event.time));
         if !left.is_zero() && !open.progress.has_delayed_response && !self.transport.hurries() {
             open.progress.has_delayed_response = true;
-            return self.put_off(now, position, left, KEY_FORGOTTEN);
+            return self.postpone(now, position, left, KEY_FORGOTTEN);
         }
         tracing::error!(outside = open.call.to.as_str(), key = open.event.key.as_str(), "a call is {KEY_FORGOTTEN}");
         let outcome = open.without_status(format!("{KEY_FORGOTTEN}; an earlier attempt may have taken effect"));
         self.finish(position, outcome);
     }
 
-    fn put_off(&mut self, now: Now, position: Position, pause: Duration, reason: &str) {
+    fn postpone(&mut self, now: Now, position: Position, pause: Duration, reason: &str) {
         let open = self.open.get_mut(&position).expect("it is open");
         (open.due, open.reading) = (now.monotonic + pause, None);
         self.pause_because(position, pause, reason);
@@ -159,8 +159,8 @@ impl<T: Transport> Courier<T> {
         (open.reading, open.due) = (Some((request, history)), now.monotonic + READ_DEADLINE);
     }
 
-    /// Takes a page, if a call waits for it before its first attempt.
-    pub(super) fn history_read(&mut self, now: Now, page: &Events) {
+    /// Handles a page of earlier calls, if a call waits for that page before its first attempt.
+    pub(super) fn receive_history_page(&mut self, now: Now, page: &Events) {
         for (&position, open) in &mut self.open {
             let Some((_, mut history)) = open.reading.take_if(|(request, _)| *request == page.request) else {
                 continue;
@@ -169,9 +169,9 @@ impl<T: Transport> Courier<T> {
             if page.more {
                 return self.read_history(now, position, history);
             }
-            open.progress.earlier = Some(history.before(&open.event));
+            open.progress.earlier = Some(history.calls_before(&open.event));
             open.due = now.monotonic;
-            return self.histories.keep(history);
+            return self.histories.cache_if_long(history);
         }
     }
 

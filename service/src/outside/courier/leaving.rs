@@ -1,9 +1,9 @@
-//! A courier that is asked to end, or that an operator has paused.
+//! The graceful shutdown of a courier, and its pause by an operator.
 //!
-//! * It begins no attempt, and gives back each call that it holds. Of one that cannot have taken effect it says so, and the bus
-//!   tells the next courier. Otherwise an outside without idempotency keys would never get that call.
-//! * To end, it sets its credit to 0, and the bus says when the last delivery has come. It then waits for its open attempts, and
-//!   until their completions are durable.
+//! * The courier begins no new attempt, and gives each of its calls back to the bus. It marks those that cannot have taken effect,
+//!   and the bus tells the next courier. Otherwise an external service without idempotency keys would never get such a call.
+//! * To shut down, the courier sets its credit to 0, and the bus says when the last delivery has been sent. The courier then waits
+//!   for its attempts in flight, and until their completions are durable.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use crate::{
     outside::Transport,
 };
 
-/// How long a courier that is asked to end waits for its open attempts. Kubernetes kills after 30 s by default.
+/// How long a courier that shuts down waits for its attempts in flight. Kubernetes kills after 30 s by default.
 const GRACE_PERIOD: Duration = Duration::from_secs(20);
 const GRACE_PERIOD_WITHOUT_DOUBT: Duration = Duration::from_secs(2);
 
-/// A bus up to 0.6.0 never says that the last delivery has come.
+/// The longest wait for the last delivery. A bus up to 0.6.0 never says which delivery is the last.
 const LAST_DELIVERY_WITHIN: Duration = Duration::from_secs(1);
 
-/// A courier that was asked to end.
+/// The deadlines of a courier that is shutting down.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Leaving {
     ends_at: Timestamp,
@@ -31,26 +31,26 @@ pub(super) struct Leaving {
 }
 
 impl Leaving {
-    pub(super) fn due(self) -> Timestamp {
+    pub(super) fn next_deadline(self) -> Timestamp {
         self.last_delivery_by.unwrap_or(self.ends_at)
     }
 }
 
 impl<T: Transport> Courier<T> {
     pub(super) fn begin_shutdown(&mut self, now: Now) {
-        let doubts = self.instance.service().doubts.is_some();
+        let tracks_doubts = self.instance.service().doubts.is_some();
         let gives_back = !self.is_of_0_6 && self.instance.inner.may_pause();
         self.leaving.get_or_insert(Leaving {
-            ends_at: now.monotonic + if doubts { GRACE_PERIOD } else { GRACE_PERIOD_WITHOUT_DOUBT },
+            ends_at: now.monotonic + if tracks_doubts { GRACE_PERIOD } else { GRACE_PERIOD_WITHOUT_DOUBT },
             last_delivery_by: gives_back.then(|| now.monotonic + LAST_DELIVERY_WITHIN),
         });
-        if gives_back || (doubts && self.attempts_under_way() > 0) {
+        if gives_back || (tracks_doubts && self.attempts_in_flight() > 0) {
             // New keys go to other instances meanwhile.
             self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
         }
     }
 
-    /// Gives back the calls that have no attempt under way. One that has had a 2xx ends with that.
+    /// Gives the calls that have no attempt in flight back to the bus. A call that has had a 2xx is finished with that instead.
     pub(super) fn give_calls_back(&mut self) {
         let idle = self.open.iter().filter(|(_, open)| open.attempt.is_none()).map(|(position, _)| *position);
         for position in idle.collect::<Vec<Position>>() {
@@ -63,7 +63,7 @@ impl<T: Transport> Courier<T> {
     }
 
     /// Ends the courier if nothing is left to wait for.
-    pub(super) fn leave_if_done(&mut self, now: Now) {
+    pub(super) fn shut_down_if_done(&mut self, now: Now) {
         let Some(leaving) = &mut self.leaving else { return };
         let is_late = now.monotonic >= leaving.ends_at;
         leaving.last_delivery_by.take_if(|by| self.is_recalled || *by <= now.monotonic);

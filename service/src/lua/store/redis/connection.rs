@@ -1,7 +1,7 @@
 //! A connection to one Redis server, on which every call has a time-out.
 //!
-//! The library writes commands and reads answers. The socket is ours, so that a pipeline ends at its first time-out, and
-//! certificates are trusted by the same rules as those of a bus.
+//! The `redis` crate encodes commands and parses replies. This module owns the socket, so that a pipeline ends at its first
+//! time-out, and certificates are trusted by the same rules as those of a bus.
 
 use std::{
     io::{self, Read, Write},
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const NO_CLUSTER: &str = "Redis Cluster and Sentinel are not supported, since a state is written in transactions over \
                           many keys; name a single server";
 
-/// Plain or encrypted.
+/// A plain or encrypted socket.
 pub(super) trait Socket: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Socket for T {}
@@ -37,8 +37,8 @@ pub(super) struct Address {
 }
 
 impl Address {
-    /// Reads a URL. No error repeats a part of it, which may be a password.
-    pub(super) fn of(url: &str, tls_ca: Option<&Path>) -> RedisResult<Self> {
+    /// Parses a URL. No error quotes a part of it, which may be a password.
+    pub(super) fn parse(url: &str, tls_ca: Option<&Path>) -> RedisResult<Self> {
         let unreadable = || {
             failure(
                 "its address is not of the form redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE], with a password \
@@ -46,8 +46,8 @@ impl Address {
             )
         };
         let (scheme, rest) = url.split_once("://").ok_or_else(unreadable)?;
-        let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-        if scheme.contains("cluster") || scheme.contains("sentinel") || place.contains(',') {
+        let (login, location) = rest.rsplit_once('@').unwrap_or(("", rest));
+        if scheme.contains("cluster") || scheme.contains("sentinel") || location.contains(',') {
             return Err(failure(NO_CLUSTER));
         }
         if !matches!(scheme, "redis" | "rediss") || login.contains(['/', '?', '#']) {
@@ -65,17 +65,17 @@ impl Address {
             Some(tls) => tls.connect(|| self.tcp()),
             None => self.tcp().map(|tcp| Box::new(tcp) as Box<dyn Socket>),
         };
-        let socket = socket.map_err(|error| explained(error.into()))?;
+        let socket = socket.map_err(|error| explain(error.into()))?;
         let mut connection = Connection { socket, parser: Parser::new(), db: self.login.db() };
         if let Some(password) = self.login.password() {
             let answer = redis::cmd("AUTH").arg(self.login.username()).arg(password).exec(&mut connection);
-            // A server that does not know the command repeats its arguments.
+            // A server that does not know the command echoes its arguments, which include the password.
             answer.map_err(|error| match error.code() {
                 Some(code) => failure(&format!("it does not accept the user and the password ({code})")),
                 None => error,
             })?;
         }
-        // A user who may not ask learns of a cluster at the first transaction.
+        // If the user may not run `INFO`, a cluster is detected at the first transaction.
         match redis::cmd("INFO").arg("server").query::<String>(&mut connection) {
             Ok(info) if info.contains("_mode:cluster") || info.contains("_mode:sentinel") => {
                 return Err(failure(NO_CLUSTER));
@@ -102,7 +102,7 @@ impl Address {
     }
 }
 
-/// A URL for people: without its user, password and query, also if it cannot be read.
+/// Returns a URL for display, without its user, password and query, even if it cannot be parsed.
 pub(in crate::lua::store) fn without_password(url: &str) -> String {
     let is_scheme = |end: &usize| !url[..*end].contains([':', '@']);
     let (scheme, rest) = url.split_at(url.find("://").filter(is_scheme).map_or(0, |end| end + 3));
@@ -114,7 +114,7 @@ pub(in crate::lua::store) fn without_password(url: &str) -> String {
     }
 }
 
-/// After an error of a pipeline, answers may be left on it: it is dropped then.
+/// A connection to the server. It is dropped after an error in a pipeline, since unread replies may be left on it.
 pub(super) struct Connection {
     socket: Box<dyn Socket>,
     parser: Parser,
@@ -123,26 +123,26 @@ pub(super) struct Connection {
 
 impl Connection {
     fn send(&mut self, commands: &[u8]) -> RedisResult<()> {
-        self.socket.write_all(commands).and_then(|()| self.socket.flush()).map_err(|error| explained(error.into()))
+        self.socket.write_all(commands).and_then(|()| self.socket.flush()).map_err(|error| explain(error.into()))
     }
 
-    fn answer(&mut self) -> RedisResult<Value> {
-        self.parser.parse_value(&mut self.socket).and_then(Value::extract_error).map_err(explained)
+    fn read_reply(&mut self) -> RedisResult<Value> {
+        self.parser.parse_value(&mut self.socket).and_then(Value::extract_error).map_err(explain)
     }
 }
 
 impl ConnectionLike for Connection {
     fn req_packed_command(&mut self, command: &[u8]) -> RedisResult<Value> {
         self.send(command)?;
-        self.answer()
+        self.read_reply()
     }
 
     fn req_packed_commands(&mut self, commands: &[u8], offset: usize, count: usize) -> RedisResult<Vec<Value>> {
         self.send(commands)?;
         for _ in 0..offset {
-            self.answer()?;
+            self.read_reply()?;
         }
-        (0..count).map(|_| self.answer()).collect()
+        (0..count).map(|_| self.read_reply()).collect()
     }
 
     fn get_db(&self) -> i64 {
@@ -158,7 +158,7 @@ impl ConnectionLike for Connection {
     }
 }
 
-fn explained(error: RedisError) -> RedisError {
+fn explain(error: RedisError) -> RedisError {
     match error.code() {
         Some("MOVED" | "ASK" | "CROSSSLOT" | "CLUSTERDOWN") => failure(NO_CLUSTER),
         _ if error.is_timeout() => failure(&format!("it did not answer within {} seconds", TIMEOUT.as_secs())),
@@ -166,6 +166,6 @@ fn explained(error: RedisError) -> RedisError {
     }
 }
 
-fn failure(sentence: &str) -> RedisError {
-    io::Error::other(sentence).into()
+fn failure(message: &str) -> RedisError {
+    io::Error::other(message).into()
 }

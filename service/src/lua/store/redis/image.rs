@@ -1,4 +1,4 @@
-//! A state as the texts that a Redis server holds of it, and the seal that shows whether they belong together.
+//! An in-memory *image* of the strings that a Redis server holds for a state, and the *seal* (checksum) over them.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,31 +18,31 @@ pub(super) enum Part {
     Foreign,
     Versions,
     Live,
-    /// The [marks](crate::lua::refolding) among the values. They stand apart, since other programs read the values.
+    /// The [marks](crate::lua::refolding) among the values. They are stored separately, since other programs read the values.
     Linked,
 }
 
 impl Part {
-    /// Those that the log can tell again.
+    /// The parts that can be rebuilt from the log.
     pub(super) const FOLDED: [Self; 4] = [Self::Values, Self::Foreign, Self::Versions, Self::Linked];
-    /// Those of them that the seal covers, as in releases without marks.
+    /// The folded parts that the seal covers, as in releases without marks.
     const SEALED: [Self; 3] = [Self::Values, Self::Foreign, Self::Versions];
 }
 
-/// Written with every transaction.
+/// The checksums of a state. They are written with every transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Seal {
     pub(super) position: Position,
-    /// Over the folded parts, the code and the checkpoint.
+    /// The checksum of the folded parts, the code and the checkpoint.
     folded: u64,
-    /// Over what only listeners write, which is worth keeping when the rest is not whole.
+    /// The checksum of what only listeners write, which is worth keeping when the rest is damaged.
     pub(super) live: u64,
 }
 
 #[derive(Default)]
 struct Texts {
     by_key: BTreeMap<String, String>,
-    /// Of the hashes of all entries, so that a change costs what it changes.
+    /// The sum of the hashes of all entries, so that a change updates it without reading the others.
     sum: u64,
 }
 
@@ -51,7 +51,7 @@ struct Texts {
 pub(super) struct Image {
     pub(super) code: u32,
     pub(super) position: Position,
-    /// As JSON.
+    /// The checkpoint as JSON.
     pub(super) checkpoint: Option<String>,
     /// Whether the marks are complete.
     pub(super) has_marks: bool,
@@ -72,11 +72,11 @@ impl Image {
         let hash = |text: Option<&str>| text.map_or(0, |text| digest_of(digest_of(0, key), text));
         let Texts { by_key, sum } = &mut self.parts[part as usize];
         *sum = sum.wrapping_add(hash(text.as_deref()));
-        let former = match text {
+        let previous = match text {
             Some(text) => by_key.insert(key.to_owned(), text),
             None => by_key.remove(key),
         };
-        *sum = sum.wrapping_sub(hash(former.as_deref()));
+        *sum = sum.wrapping_sub(hash(previous.as_deref()));
     }
 
     pub(super) fn clear(&mut self, parts: &[Part]) {
@@ -91,19 +91,19 @@ impl Image {
         Seal { position: self.position, folded, live: self.parts[Part::Live as usize].sum }
     }
 
-    /// Shows whether the marks that were read are those that were written.
+    /// Returns a checksum that shows whether the marks that were read are those that were written.
     pub(super) fn hash_of_marks(&self) -> String {
         self.parts[Part::Linked as usize].sum.to_string()
     }
 
-    /// Takes the position of a change, and whether the marks are complete there.
+    /// Advances to the position of a change, and records whether the marks are complete there.
     pub(super) fn advance(&mut self, change: &Change) {
         if std::mem::replace(&mut self.position, change.position) != change.position {
             self.has_marks = change.values.iter().any(|(name, _)| name == MARKED_UNTIL);
         }
     }
 
-    /// None if a text is not what its part holds.
+    /// Parses the image. Returns `None` if a string is not valid for its part.
     pub(super) fn snapshot(&self) -> Option<Snapshot> {
         let mut snapshot = Snapshot { position: self.position, ..Snapshot::default() };
         for (key, text) in self.texts(Part::Values) {

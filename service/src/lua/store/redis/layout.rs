@@ -1,4 +1,4 @@
-//! Where the parts of a state are in a Redis server. They are read and written in pages, so that no call takes long.
+//! The Redis keys under which a state is stored. Its parts are read and written in pages, so that no call takes long.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::{
     image::{Image, Part, Seal},
 };
 
-/// Keys in one call.
+/// The most keys in one call.
 const PAGE: usize = 1_000;
 
 /// The keys of one instance.
@@ -23,9 +23,9 @@ impl Layout {
         Self { prefix: format!("dacapo:{service}:{instance}") }
     }
 
-    /// Whatever is there of this code's state, and the seal that was written last.
+    /// Reads the saved state, if this code has written it, and the seal that was written last.
     pub(super) fn read(&self, connection: &mut Connection, code: u32) -> RedisResult<Option<(Image, Option<Seal>)>> {
-        let mut about: BTreeMap<String, String> = connection.hgetall(self.about())?;
+        let mut about: BTreeMap<String, String> = connection.hgetall(self.about_key())?;
         if about.get("code") != Some(&code.to_string()) {
             return Ok(None);
         }
@@ -33,7 +33,7 @@ impl Layout {
         image.position = Position(about.get("position").and_then(|text| text.parse().ok()).unwrap_or_default());
         image.checkpoint = about.remove("checkpoint");
         for page in self.scan::<String>(connection, "SSCAN", Part::Values)?.chunks(PAGE) {
-            let texts: Vec<Option<Vec<u8>>> = redis::cmd("MGET").arg(self.values(page)).query(connection)?;
+            let texts: Vec<Option<Vec<u8>>> = redis::cmd("MGET").arg(self.value_keys(page)).query(connection)?;
             for (key, text) in page.iter().zip(texts) {
                 image.put(Part::Values, key, text.and_then(|text| String::from_utf8(text).ok()));
             }
@@ -52,19 +52,19 @@ impl Layout {
         Ok(Some((image, about.get("seal").and_then(|text| serde_json::from_str(text).ok()))))
     }
 
-    /// Replaces whatever is there. If it ends halfway, the seal does not fit, and what only listeners write is whole.
+    /// Replaces the saved state. If that ends halfway, the seal does not match, but what only listeners write is complete.
     pub(super) fn write(&self, connection: &mut Connection, image: &Image) -> RedisResult<()> {
         let mut first = redis::pipe();
-        first.unlink(self.part(Part::Live)).ignore();
+        first.unlink(self.part_key(Part::Live)).ignore();
         for (key, text) in image.texts(Part::Live) {
             self.put(&mut first, Part::Live, key, Some(text));
         }
         self.commit(connection, first, image)?;
         for page in self.scan::<String>(connection, "SSCAN", Part::Values)?.chunks(PAGE) {
-            let _: () = connection.unlink(self.values(page))?;
+            let _: () = connection.unlink(self.value_keys(page))?;
         }
         for part in Part::FOLDED {
-            let _: () = connection.unlink(self.part(part))?;
+            let _: () = connection.unlink(self.part_key(part))?;
             for page in image.texts(part).iter().collect::<Vec<_>>().chunks(PAGE) {
                 let mut commands = redis::pipe();
                 for (key, text) in page {
@@ -78,10 +78,10 @@ impl Layout {
 
     /// Adds the commands that set or remove an entry.
     pub(super) fn put(&self, commands: &mut Pipeline, part: Part, key: &str, text: Option<&str>) {
-        let name = self.part(part);
+        let name = self.part_key(part);
         match (part, text) {
-            (Part::Values, Some(text)) => commands.sadd(name, key).ignore().set(self.value(key), text),
-            (Part::Values, None) => commands.del(self.value(key)).ignore().srem(name, key),
+            (Part::Values, Some(text)) => commands.sadd(name, key).ignore().set(self.value_key(key), text),
+            (Part::Values, None) => commands.del(self.value_key(key)).ignore().srem(name, key),
             (Part::Foreign | Part::Linked, Some(_)) => commands.sadd(name, key),
             (Part::Foreign | Part::Linked, None) => commands.srem(name, key),
             (Part::Versions | Part::Live, Some(text)) => commands.hset(name, key, text),
@@ -90,7 +90,7 @@ impl Layout {
         .ignore();
     }
 
-    /// Carries the commands out in one transaction with the seal of the image; the seal that was there before.
+    /// Executes the commands in one transaction with the seal of the image. Returns the seal that was there before.
     pub(super) fn commit(
         &self,
         connection: &mut Connection,
@@ -104,17 +104,17 @@ impl Layout {
         ];
         fields.extend(image.checkpoint.clone().map(|text| ("checkpoint", text)));
         fields.extend(image.has_marks.then(|| ("marks", image.hash_of_marks())));
-        let about = self.about();
+        let about = self.about_key();
         commands.atomic().hget(&about, "seal").del(&about).ignore().hset_multiple(&about, &fields).ignore();
-        let (former,): (Option<String>,) = commands.query(connection)?;
-        Ok(former.and_then(|text| serde_json::from_str(&text).ok()))
+        let (previous,): (Option<String>,) = commands.query(connection)?;
+        Ok(previous.and_then(|text| serde_json::from_str(&text).ok()))
     }
 
     fn scan<T: FromRedisValue>(&self, connection: &mut Connection, command: &str, part: Part) -> RedisResult<Vec<T>> {
         let (mut cursor, mut all) = (0, Vec::new());
         loop {
             let (next, page): (u64, Vec<T>) =
-                redis::cmd(command).arg(self.part(part)).arg(cursor).arg("COUNT").arg(PAGE).query(connection)?;
+                redis::cmd(command).arg(self.part_key(part)).arg(cursor).arg("COUNT").arg(PAGE).query(connection)?;
             all.extend(page);
             if next == 0 {
                 return Ok(all);
@@ -123,11 +123,11 @@ impl Layout {
         }
     }
 
-    fn about(&self) -> String {
+    fn about_key(&self) -> String {
         format!("{}:about", self.prefix)
     }
 
-    fn part(&self, part: Part) -> String {
+    fn part_key(&self, part: Part) -> String {
         let name = match part {
             Part::Values => "keys",
             Part::Foreign => "gathered",
@@ -138,11 +138,11 @@ impl Layout {
         format!("{}:{name}", self.prefix)
     }
 
-    fn value(&self, key: &str) -> String {
+    fn value_key(&self, key: &str) -> String {
         format!("{}:state:{key}", self.prefix)
     }
 
-    fn values(&self, keys: &[String]) -> Vec<String> {
-        keys.iter().map(|key| self.value(key)).collect()
+    fn value_keys(&self, keys: &[String]) -> Vec<String> {
+        keys.iter().map(|key| self.value_key(key)).collect()
     }
 }

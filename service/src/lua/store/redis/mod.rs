@@ -1,9 +1,9 @@
 //! A state store in a Redis server. Values are JSON texts under `dacapo:SERVICE:INSTANCE:state:KEY`, which other
 //! programs may read.
 //!
-//! A server may lose its last seconds, evict any key, or be restored. So every transaction writes a seal over the whole
-//! state, and a state that does not fit its seal is rebuilt from the log. A running instance that finds another seal
-//! than its last one, or has lost its connection, writes its whole state again.
+//! A server may lose its last seconds, evict any key, or be restored. So every transaction writes a *seal*, a checksum of the
+//! whole state, and a state that does not match its seal is rebuilt from the log. A running instance that finds a seal
+//! other than its last one, or has lost its connection, writes its whole state again.
 
 mod connection;
 mod image;
@@ -26,11 +26,11 @@ use self::{
 };
 use super::{
     Change, Opened, Snapshot, StoreError,
-    writer::{Keeper, Writer},
+    writer::{Backend, Writer},
 };
 use crate::service::Checkpoint;
 
-/// Connects, and takes what is there. What another code has made is thrown away.
+/// Connects, and loads the saved state. A state that another version of the script's code has saved is discarded.
 pub(super) fn open(
     url: &str,
     tls_ca: Option<&Path>,
@@ -38,7 +38,7 @@ pub(super) fn open(
     instance: &str,
     code: u32,
 ) -> Result<Opened, StoreError> {
-    let address = Address::of(url, tls_ca)?;
+    let address = Address::parse(url, tls_ca)?;
     let mut connection = address.connect()?;
     let layout = Layout::new(service, instance);
     let (mut image, seal) = layout.read(&mut connection, code)?.unwrap_or_else(|| (Image::empty(code), None));
@@ -58,10 +58,10 @@ pub(super) fn open(
     Ok(Opened { snapshot, store: Arc::new(Writer::start(server, checkpoint)?) })
 }
 
-/// Leaves what can be used of a state that is not known to be whole. Without a checkpoint, it is folded again.
+/// Keeps the usable part of a state that is not known to be complete. Without a checkpoint, it is folded again.
 fn salvage(image: &mut Image, seal: Option<Seal>) {
     image.checkpoint = None;
-    // Former versions write no seal, and leave one that they find behind.
+    // Older versions write no seal, and leave an existing one out of date.
     let seal = seal.filter(|seal| seal.position == image.position);
     if seal.is_some() || image.position == Position::ZERO {
         image.clear(&Part::FOLDED);
@@ -72,7 +72,7 @@ fn salvage(image: &mut Image, seal: Option<Seal>) {
         tracing::warn!("values that only listeners write were among that part; the log does not have them");
         image.clear(&[Part::Live]);
     }
-    // The position tells which of the listeners' values are newer than the log's.
+    // The position shows which of the listeners' values are newer than the log's.
     if image.texts(Part::Live).is_empty() {
         image.position = Position::ZERO;
     }
@@ -81,13 +81,13 @@ fn salvage(image: &mut Image, seal: Option<Seal>) {
 struct Server {
     address: Address,
     layout: Layout,
-    /// What the server should hold. Changes end here while it is away, so that they do not pile up.
+    /// What the server should hold. While it is unreachable, changes are only applied here, so that they do not pile up.
     image: Image,
-    /// None while the server is not known to hold the image.
+    /// `None` while the server is not known to hold the image.
     connection: Option<Connection>,
 }
 
-impl Keeper for Server {
+impl Backend for Server {
     const END_WITHIN: Option<Duration> = Some(Duration::from_secs(4));
 
     fn keep(&mut self, changes: &[Change], checkpoint: Option<&Checkpoint>) -> Result<(), StoreError> {

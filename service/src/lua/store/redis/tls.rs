@@ -12,13 +12,13 @@ use rustls::{ClientConfig, ClientConnection, StreamOwned, pki_types::ServerName}
 use super::connection::Socket;
 use crate::driver::TlsRoots;
 
-/// Names the certificates to trust in place of the system's, as for programs that use OpenSSL.
+/// Names the certificates to trust instead of the system's, as for programs that use OpenSSL.
 const ROOTS_VARIABLE: &str = "SSL_CERT_FILE";
 
 /// The name that the server's certificate must bear, and who may have signed it.
 pub(super) struct Tls {
     name: ServerName<'static>,
-    /// One for each source of trust: the file that was named may be meant for the bus alone.
+    /// One for each source of trust, since the file of `--tls-ca` may be meant only for the bus.
     configs: Vec<Arc<ClientConfig>>,
 }
 
