@@ -1,4 +1,4 @@
-//! What holds for calls to other systems.
+//! The property `calls_are_answered`, for calls to external services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,28 +22,28 @@ const ANSWERED: Promise = Promise {
     source: "docs/guides/calls.md",
 };
 
-/// The outside that an event asks to call, and the request with its idempotency key.
+/// The external service that an event asks to call, and the request with its idempotency key.
 #[doc(hidden)]
 pub fn requested_by(event: &Event) -> Option<(String, CallRequest)> {
     event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
     let data: Value = event.data.to().ok()?;
     let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
     if request.idempotency_key.is_empty() {
-        let of_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
-        request.idempotency_key = event.attributes.get("dacapofact").map_or_else(of_id, str::to_owned);
+        let key_from_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+        request.idempotency_key = event.attributes.get("dacapofact").map_or_else(key_from_id, str::to_owned);
     }
     Some((data["call"]["to"].as_str()?.to_owned(), request))
 }
 
-/// Judges that promise.
+/// Checks that a call is made only after its commit, is not objected to, and gets one response on its key.
 #[derive(Debug, Default)]
 pub struct CallsAreAnswered {
-    position: Position,
-    /// Calls without an answer.
+    seen_through: Position,
+    /// The calls without a response, with their keys.
     open: BTreeMap<EventId, Key>,
     /// The couriers that calls were committed for, with their keys.
-    asked: BTreeSet<(String, Key)>,
-    /// A courier may go on with a call of a former log, until it notices.
+    requested: BTreeSet<(String, Key)>,
+    /// Whether the log was replaced. A courier may then continue a call of the previous log, until it notices.
     was_replaced: bool,
     checks: u64,
 }
@@ -75,7 +75,7 @@ impl Property for CallsAreAnswered {
                     return ANSWERED.broken(record, format!("{outside} objects to a call for {key}: {why}"), &[]);
                 }
                 let courier = record.node.as_str().rsplit_once('-').unwrap_or_default().0;
-                if !self.was_replaced && !self.asked.contains(&(courier.to_owned(), key.clone())) {
+                if !self.was_replaced && !self.requested.contains(&(courier.to_owned(), key.clone())) {
                     return ANSWERED.broken(
                         record,
                         format!("{outside} is called for {key} before any commit asks for it"),
@@ -84,14 +84,14 @@ impl Property for CallsAreAnswered {
                 }
             }
             What::CommitDurable { commit } => {
-                // What was proved durable later comes once more.
-                let known = self.position;
+                // A commit that is proved durable later is recorded again, so events that were seen are skipped.
+                let known = self.seen_through;
                 for event in commit.events.iter().filter(|event| event.position > known) {
-                    self.position = event.position;
+                    self.seen_through = event.position;
                     if let Some(courier) = event.event_type.as_str().strip_prefix(CALL_REQUESTED) {
-                        self.asked.insert((courier.to_owned(), event.key.clone()));
+                        self.requested.insert((courier.to_owned(), event.key.clone()));
                         self.open.insert(event.id.clone(), event.key.clone());
-                    } else if self.asked.contains(&(event.source.to_string(), event.key.clone()))
+                    } else if self.requested.contains(&(event.source.to_string(), event.key.clone()))
                         && event.causation.as_ref().and_then(|call| self.open.remove(call)).as_ref() != Some(&event.key)
                     {
                         return ANSWERED.broken(
@@ -131,7 +131,7 @@ mod tests {
         run.commit_events(is_committed.then(|| Event { event_type, ..event("call", "k", 1, 1) }));
         let (outside, key, request) = (ServiceName::of("mail"), Key::of("k"), CallRequest::default());
         let called = Box::new(Called { outside, key, request, served: Served::Not, mishap: None });
-        run.node("shop.mail-0", What::Called { called });
+        run.push("shop.mail-0", What::Called { called });
         let answer = |n| Event { source: Source::of("shop.mail"), ..caused(event("answer", "k", n, n), "call") };
         run.commit_events((2..2 + answers).map(answer));
         let mut property = CallsAreAnswered::default();

@@ -1,5 +1,4 @@
-//! The connections of the bus: which service an instance belongs to, its open deliveries, and the publishes that wait
-//! for receipts.
+//! Tracks the connections of the bus from the trace: which instance is on each, and the publishes that wait for receipts.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,9 +19,9 @@ use crate::{log::Log, property::Moment};
 pub struct Delivery {
     /// Its token.
     pub token: Token,
-    /// To whom.
+    /// The instance that it was sent to.
     pub instance: InstanceName,
-    /// To which life of it.
+    /// The incarnation of that instance.
     pub incarnation: u64,
     /// On which connection of the bus.
     pub connection: u64,
@@ -32,7 +31,7 @@ pub struct Delivery {
 
 impl Delivery {
     /// Adds it to a digest, without its time.
-    pub(crate) fn memory(&self, to: &mut StableHasher) {
+    pub(crate) fn hash_state(&self, to: &mut StableHasher) {
         let Self { token, instance, incarnation, connection, sent: _ } = self;
         (token, instance, incarnation, connection).hash(to);
     }
@@ -49,14 +48,14 @@ impl std::fmt::Display for Delivery {
     }
 }
 
-/// Who an instance said that it is.
+/// What an instance has declared in its `hello`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Introduced {
     /// Its service.
     pub service: ServiceName,
     /// Its name.
     pub instance: InstanceName,
-    /// Which life of it.
+    /// Its incarnation.
     pub incarnation: u64,
     /// The credit that it asked for.
     pub credit: u32,
@@ -69,7 +68,7 @@ pub struct Connection {
     pub introduced: Option<Introduced>,
     /// How it was welcomed.
     pub welcome: Option<Welcome>,
-    /// When something last came.
+    /// When the last frame was received on it.
     pub heard: Moment,
     /// When it ended, or was about to: a `bye`, a newer connection of the same instance, a `closing`, an error.
     pub leaving: Option<Moment>,
@@ -109,12 +108,12 @@ impl Connections {
         self.answered.as_ref()
     }
 
-    /// Adds to a digest what is said of each connection, without steps and absolute times.
-    pub(crate) fn memory(&self, log: &Log, now: Timestamp, to: &mut StableHasher) {
+    /// Adds the state of each connection to a digest, without steps and absolute times.
+    pub(crate) fn hash_state(&self, log: &Log, now: Timestamp, to: &mut StableHasher) {
         for (node, connections) in &self.by_node {
             for (number, Connection { introduced, welcome, heard, leaving, publishes }) in connections {
                 (node, number, introduced, welcome.is_some(), leaving.is_some()).hash(to);
-                // Who has left cannot become silent.
+                // A peer that has left cannot time out, so its silence does not count.
                 leaving.is_none().then(|| now.since(heard.at)).hash(to);
                 for (request, Asked { at, ids }) in
                     publishes.iter().flat_map(|(request, waiting)| waiting.iter().map(move |asked| (request, asked)))
@@ -136,30 +135,30 @@ impl Connections {
             What::Started { .. } => {
                 self.by_node.remove(&record.node);
             }
-            What::Disconnected { connection } => self.disconnected(record, *connection, now),
+            What::Disconnected { connection } => self.on_disconnected(record, *connection, now),
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
-                self.received(&record.node, *connection, frame, now);
+                self.on_received(&record.node, *connection, frame, now);
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
-                self.sent(&record.node, *connection, frame, now);
+                self.on_sent(&record.node, *connection, frame, now);
             }
             _ => {}
         }
     }
 
-    fn disconnected(&mut self, record: &Record, number: u64, now: Moment) {
+    fn on_disconnected(&mut self, record: &Record, number: u64, now: Moment) {
         let Some(connections) = self.by_node.get_mut(&record.node) else { return };
         let Some(connection) = connections.get_mut(&number) else { return };
         if connection.introduced.is_none() {
             connections.remove(&number);
             return;
         }
-        // Who it was stays known: a frame may have been on its way out.
+        // The instance's identity is kept, because a frame to it may still be recorded.
         connection.leaving.get_or_insert(now);
         connection.publishes.clear();
     }
 
-    fn received(&mut self, bus: &NodeName, number: u64, frame: &ToBus, now: Moment) {
+    fn on_received(&mut self, bus: &NodeName, number: u64, frame: &ToBus, now: Moment) {
         let connections = self.by_node.entry(bus.clone()).or_default();
         if let ToBus::Hello(hello) = frame {
             Self::introduce(connections, number, hello, now);
@@ -200,7 +199,7 @@ impl Connections {
         });
     }
 
-    fn sent(&mut self, bus: &NodeName, number: u64, frame: &FromBus, now: Moment) {
+    fn on_sent(&mut self, bus: &NodeName, number: u64, frame: &FromBus, now: Moment) {
         let Some(connection) = self.by_node.get_mut(bus).and_then(|connections| connections.get_mut(&number)) else {
             return;
         };

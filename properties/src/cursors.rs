@@ -1,5 +1,5 @@
-//! The cursors that a restart continues from: a service's frontier, and the next version of each lane behind. They must
-//! not pass over an event that has not ended.
+//! Checks the *cursors* from which a restarted bus continues: a service's frontier, and the next version of each lane that
+//! is behind. They must not skip an event that has not ended.
 //!
 //! A cursor that ran ahead does no harm until the bus crashes, and then loses an event silently; so it is judged at the
 //! commit that moves it.
@@ -16,49 +16,49 @@ use crate::{
     property::Moment,
 };
 
-/// What a cursor has passed over.
-pub(crate) type Passed = (String, Vec<Moment>);
+/// A description of the event that a cursor has skipped, and the moments that are evidence for it.
+pub(crate) type Skipped = (String, Vec<Moment>);
 
-/// How far each service's frontier was found right.
+/// How far each service's frontier has been verified.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cursors {
     frontiers: BTreeMap<ServiceName, Position>,
-    moved: u64,
+    checks: u64,
 }
 
 impl Cursors {
-    /// The log is another one.
-    pub(crate) fn begin_anew(&mut self, log: &Log) {
+    /// Starts afresh after the log was replaced.
+    pub(crate) fn reset(&mut self, log: &Log) {
         self.frontiers = log.services().map(|(name, service)| (name.clone(), service.frontier())).collect();
     }
 
-    /// How many moves were judged.
-    pub(crate) fn moved(&self) -> u64 {
-        self.moved
+    /// How many cursor moves were checked.
+    pub(crate) fn checks(&self) -> u64 {
+        self.checks
     }
 
-    /// What the cursors of this commit, which the log holds already, have passed over.
-    pub(crate) fn commit(&mut self, log: &Log, commit: &Commit) -> Option<Passed> {
+    /// The first event that a cursor of this commit has skipped, if any. `log` must already hold the commit.
+    pub(crate) fn check_commit(&mut self, log: &Log, commit: &Commit) -> Option<Skipped> {
         for record in &commit.services {
-            // Registered, or its types changed: what is before was judged, or does not count.
+            // The service was registered, or its types changed. Earlier events were checked already, or do not count.
             self.frontiers.insert(record.name.clone(), record.frontier);
         }
         for change in &commit.lanes {
             if let LaneChange::Put(lane) = change
-                && let Some(passed) = self.lane(log, lane)
+                && let Some(skipped) = self.check_lane(log, lane)
             {
-                return Some(passed);
+                return Some(skipped);
             }
         }
-        commit.frontiers.iter().find_map(|(service, frontier)| self.frontier(log, service, *frontier))
+        commit.frontiers.iter().find_map(|(service, frontier)| self.check_frontier(log, service, *frontier))
     }
 
-    fn lane(&mut self, log: &Log, lane: &LaneRecord) -> Option<Passed> {
-        self.moved += 1;
+    fn check_lane(&mut self, log: &Log, lane: &LaneRecord) -> Option<Skipped> {
+        self.checks += 1;
         let service = log.service(&lane.service)?;
         let before = log.positions_of(&lane.key);
         let before = &before[..before.len().min(lane.next_version.0.saturating_sub(1) as usize)];
-        // From the end: what ran ahead is there. All that is further back was judged when the lane moved over it.
+        // A skipped event would be at the end. Those further back were checked when the lane moved over them.
         let undone = before
             .iter()
             .rev()
@@ -69,8 +69,8 @@ impl Cursors {
         Some((describe(&subject, undone), vec![undone.durable]))
     }
 
-    fn frontier(&mut self, log: &Log, name: &ServiceName, frontier: Position) -> Option<Passed> {
-        self.moved += 1;
+    fn check_frontier(&mut self, log: &Log, name: &ServiceName, frontier: Position) -> Option<Skipped> {
+        self.checks += 1;
         let service = log.service(name)?;
         let judged = self.frontiers.entry(name.clone()).or_default();
         let start = (*judged).min(log.end()).0 as usize;

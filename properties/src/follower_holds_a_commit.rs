@@ -2,7 +2,7 @@
 //!
 //! * A file that has changed is a state of the present log, and holds all that it held before. So it cannot have
 //!   followed a store that was set back.
-//! * A file that is said to be current is the state after the last commit.
+//! * A file that the follower reports as current is the state after the last commit.
 //! * A follower stops only after the store was replaced.
 
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use dacapo_core::{
 };
 
 use crate::{
-    always::backups_hold_the_log::{Beside, differs},
+    always::backups_hold_the_log::{BusTables, describe_mismatch},
     kinds::Kinds,
     known::Known,
     observer::Observer,
@@ -53,10 +53,10 @@ impl Observer for FollowerHoldsACommit {
         let broken = |how: &str| {
             PROMISE.broken(record, format!("the following backup at position {} {how}", recovered.position), &[])
         };
-        let commits: Vec<&Commit> = known.log().made_of().map(|commit| &**commit).collect();
+        let commits: Vec<&Commit> = known.log().all_commits().map(|commit| &**commit).collect();
         let digest = digest_of(0, &(recovered, events, completions));
         if (digest != self.digest || *state == FollowerState::Current)
-            && let Some(how) = differs(&commits, recovered, events, completions)
+            && let Some(how) = describe_mismatch(&commits, recovered, events, completions)
         {
             return broken(&how);
         }
@@ -64,7 +64,7 @@ impl Observer for FollowerHoldsACommit {
             return broken("has lost events or completions that it held");
         }
         if *state == FollowerState::Current
-            && let Some(what) = outdated(known, recovered, completions)
+            && let Some(what) = outdated_part(known, recovered, completions)
         {
             return broken(&format!("is said to be current, but lacks the latest {what}"));
         }
@@ -84,16 +84,16 @@ impl Observer for FollowerHoldsACommit {
     }
 }
 
-/// Returns what is not as after the last commit.
-fn outdated(known: &Known, recovered: &Recovered, completions: &[Completion]) -> Option<&'static str> {
+/// Names the part of the backup that differs from the state after the last commit, if any.
+fn outdated_part(known: &Known, recovered: &Recovered, completions: &[Completion]) -> Option<&'static str> {
     if recovered.position != known.log().end() {
         return Some("events");
     }
-    let mut beside = Beside::default();
-    for commit in known.log().made_of() {
+    let mut beside = BusTables::default();
+    for commit in known.log().all_commits() {
         beside.apply(commit);
     }
-    beside.differs(recovered, completions)
+    beside.differing_table(recovered, completions)
 }
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ mod tests {
         for &(state, end) in seen {
             let recovered = Box::new(Recovered { position: Position(end), ..Recovered::default() });
             let events = (1..=end).map(nth).map(Arc::new).collect();
-            run.node("bus", What::Followed { state, recovered, events, completions: Vec::new() });
+            run.push("bus", What::Followed { state, recovered, events, completions: Vec::new() });
         }
         run
     }

@@ -1,6 +1,6 @@
-//! Promise 33: an instance that has heard of a forgetting keeps no state with a value of its persons.
+//! Promise 33: an instance that has learnt of a forgetting keeps no state with a value of its persons.
 //!
-//! That holds for all earlier forgettings too, since an instance that was away is told only of the latest.
+//! That holds for all earlier forgettings too, since an instance that was away is sent only the latest.
 
 use std::collections::BTreeMap;
 
@@ -29,12 +29,12 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ForgettingIsObeyed {
-    incarnations: BTreeMap<(InstanceName, u64), Memory>,
+    incarnations: BTreeMap<(InstanceName, u64), InstanceState>,
     checks: u64,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Memory {
+struct InstanceState {
     /// The latest forgetting that it has obeyed.
     obeyed: Position,
     /// For each state, the persons whose values went into it, and when.
@@ -55,7 +55,7 @@ impl Observer for ForgettingIsObeyed {
             What::Applied { instance, incarnation, key, position, .. } => {
                 let values = known.log().at(*position).into_iter().flat_map(|entry| personal::values(&entry.event));
                 for person in values.flat_map(|value| value.about) {
-                    self.memory(instance, *incarnation)
+                    self.state(instance, *incarnation)
                         .states
                         .entry(key.clone())
                         .or_default()
@@ -63,11 +63,11 @@ impl Observer for ForgettingIsObeyed {
                 }
             }
             What::Forgotten { instance, incarnation, key, .. } => {
-                self.memory(instance, *incarnation).states.retain(|own, _| key.as_ref().is_some_and(|key| key != own));
+                self.state(instance, *incarnation).states.retain(|own, _| key.as_ref().is_some_and(|key| key != own));
             }
             What::ForgettingObeyed { instance, incarnation, position, .. } => {
                 self.checks += 1;
-                return self.memory(instance, *incarnation).obey(known.log(), record, *position);
+                return self.state(instance, *incarnation).obey(known.log(), record, *position);
             }
             _ => {}
         }
@@ -82,15 +82,15 @@ impl Observer for ForgettingIsObeyed {
 }
 
 impl ForgettingIsObeyed {
-    fn memory(&mut self, instance: &InstanceName, incarnation: u64) -> &mut Memory {
+    fn state(&mut self, instance: &InstanceName, incarnation: u64) -> &mut InstanceState {
         self.incarnations.entry((instance.clone(), incarnation)).or_default()
     }
 }
 
-impl Memory {
+impl InstanceState {
     fn obey(&mut self, log: &Log, record: &Record, latest: Position) -> Verdict {
-        let news = std::mem::replace(&mut self.obeyed, latest).next()..=latest;
-        let changes = log.positions_of(&personal::key()).iter().filter(|position| news.contains(position));
+        let unchecked = std::mem::replace(&mut self.obeyed, latest).next()..=latest;
+        let changes = log.positions_of(&personal::key()).iter().filter(|position| unchecked.contains(position));
         for entry in changes.filter_map(|position| log.at(*position)) {
             let Some(Change::Forgotten(persons)) = Change::of(&entry.event) else { continue };
             for (key, folded) in &self.states {

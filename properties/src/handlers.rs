@@ -1,4 +1,4 @@
-//! What handlers in Lua are checked for ([`What::HandlerChecked`]), since the language guarantees none of it.
+//! Properties of handlers, timers and read models ([`What::HandlerChecked`]). Most are for Lua, which guarantees none of them.
 
 use dacapo_core::trace::{Check, Record, What};
 
@@ -29,7 +29,7 @@ const READ_MODELS: Promise = Promise {
     source: "docs/guides/rust-read-models.md",
 };
 
-/// The promise of read models in Rust. It must stand before that of timers, which takes every error for a timer's.
+/// The promise of read models in Rust. It must come before that of timers, which blames every error on a timer.
 #[doc(hidden)]
 pub fn of_read_models() -> Box<dyn Property> {
     Box::new(HandlerCheck { promise: &READ_MODELS, check: Check::Errors, checks: 0 })
@@ -40,7 +40,7 @@ pub fn of_timers() -> Box<dyn Property> {
     Box::new(HandlerCheck { promise: &TIMERS, check: Check::Errors, checks: 0 })
 }
 
-/// The promises of handlers. What a rebuild handler makes is judged by `rebuild_equals_live`.
+/// The promises of handlers. The result of a rebuild handler is judged by `rebuild_equals_live`.
 pub fn properties() -> Vec<Box<dyn Property>> {
     vec![
         Box::new(HandlerCheck { promise: &TRANSACTIONS, check: Check::SecondCall, checks: 0 }),
@@ -48,7 +48,7 @@ pub fn properties() -> Vec<Box<dyn Property>> {
     ]
 }
 
-/// Judges what was found.
+/// A property that fails when a `HandlerChecked` record of its kind reports a flaw.
 struct HandlerCheck {
     promise: &'static Promise,
     check: Check,

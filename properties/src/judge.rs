@@ -22,14 +22,14 @@ use crate::{
 };
 
 /// The promises that the code of a service can break.
-const OF_SERVICES: [&Promise; 4] = [
+const SERVICE_PROMISES: [&Promise; 4] = [
     &always::rebuild_equals_live::PROMISE,
     &always::cause_precedes_effect::PROMISE,
     &eventually::everything_is_done::PROMISE,
     &eventually::every_request_is_answered::PROMISE,
 ];
 
-/// What is said of one property after a run.
+/// The summary of one property after a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Judged {
     /// The property's name.
@@ -44,75 +44,75 @@ pub struct Judged {
     pub sometimes: Vec<(&'static str, u64)>,
 }
 
-/// All that must hold in a run. It feeds one [`Known`] and every observer; after the first violation it looks at
-/// nothing more, since what is broken would be found broken again.
+/// Checks all that must hold in a run. It feeds each record to one [`Known`] and to the observers. After the first
+/// violation it stops checking, since the same fault would only be found again.
 pub struct Judge {
     known: Known,
     observers: Vec<Box<dyn Observer>>,
     properties: Vec<Box<dyn Property>>,
-    /// What goes on in the place of `properties` when the log is replaced.
+    /// Fresh properties that take over from `properties` when the log is replaced.
     renewal: Renewal,
-    /// Who looks at a record of each kind.
-    lookers: Vec<Lookers>,
+    /// The subscribers of each kind of record.
+    subscribers: Vec<Subscribers>,
     violation: Option<Box<Violation>>,
 }
 
-/// Who looks at records of one kind: places among the observers and among the scenario's properties.
+/// The observers and the scenario's properties that want records of one kind, as indices.
 #[derive(Debug, Clone, Default)]
-struct Lookers {
+struct Subscribers {
     observers: Vec<usize>,
     properties: Vec<usize>,
 }
 
-impl Lookers {
-    /// By the kinds' places.
-    fn of(observers: &[Box<dyn Observer>], properties: &[Box<dyn Property>]) -> Vec<Self> {
+impl Subscribers {
+    /// The subscribers of every kind, by the kind's index.
+    fn by_kind(observers: &[Box<dyn Observer>], properties: &[Box<dyn Property>]) -> Vec<Self> {
         let by_kind = |kind: Kinds| Self {
             observers: (0..observers.len()).filter(|index| observers[*index].looks_at().holds(kind)).collect(),
             properties: (0..properties.len()).filter(|index| properties[*index].looks_at().holds(kind)).collect(),
         };
-        Kinds::each().map(by_kind).collect()
+        Kinds::all_singletons().map(by_kind).collect()
     }
 }
 
 impl Judge {
     /// The promises of a bus with these limits, and the scenario's own properties.
     pub fn new(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
-        Self::of(bus_observers(limits), scenario)
+        Self::from_parts(bus_observers(limits), scenario)
     }
 
     /// The judge of a run that trusts the bus: only those of its promises that the code of a service can break.
     #[doc(hidden)]
     pub fn of_services(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         let mut observers = bus_observers(limits);
-        observers.retain(|observer| OF_SERVICES.iter().any(|promise| promise.name == observer.promise().name));
-        Self::of(observers, scenario)
+        observers.retain(|observer| SERVICE_PROMISES.iter().any(|promise| promise.name == observer.promise().name));
+        Self::from_parts(observers, scenario)
     }
 
     /// The judge of several buses on a replicated database, with the [promises of a cluster](cluster).
     pub fn of_cluster(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
-        Self::of(bus_observers(limits).into_iter().chain(cluster::observers()).collect(), scenario)
+        Self::from_parts(bus_observers(limits).into_iter().chain(cluster::observers()).collect(), scenario)
     }
 
     /// For programs on a bus: [the promises that can be seen](of_programs::PROMISES) without looking into them.
     #[doc(hidden)]
     pub fn of_programs(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
-        Self::of(of_programs::observers(limits), scenario)
+        Self::from_parts(of_programs::observers(limits), scenario)
     }
 
     /// The scenario's own properties alone: for a run without a bus.
     pub fn without_bus(scenario: Vec<Box<dyn Property>>) -> Self {
-        Self::of(Vec::new(), scenario)
+        Self::from_parts(Vec::new(), scenario)
     }
 
-    fn of(observers: Vec<Box<dyn Observer>>, properties: Vec<Box<dyn Property>>) -> Self {
-        let lookers = Lookers::of(&observers, &properties);
+    fn from_parts(observers: Vec<Box<dyn Observer>>, properties: Vec<Box<dyn Property>>) -> Self {
+        let subscribers = Subscribers::by_kind(&observers, &properties);
         let renewal = Renewal::default();
-        Self { known: Known::default(), observers, properties, renewal, lookers, violation: None }
+        Self { known: Known::default(), observers, properties, renewal, subscribers, violation: None }
     }
 
-    /// Prepares for a run in which a backup may take the store's place, with one more set of the scenario's properties
-    /// for each time.
+    /// Prepares for a run in which a backup may replace the store. `spares` has a fresh set of the scenario's properties
+    /// for each replacement.
     #[must_use]
     pub fn renewing(self, spares: Vec<Vec<Box<dyn Property>>>) -> Self {
         Self { renewal: Renewal::with(spares), ..self }
@@ -123,7 +123,7 @@ impl Judge {
     #[must_use]
     pub fn judging_keys(mut self) -> Self {
         self.observers.push(Box::<OneKeyPerIntent>::default());
-        Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
+        Self { subscribers: Subscribers::by_kind(&self.observers, &self.properties), ..self }
     }
 
     /// Also demands [one key for each intent](crate::one_key_per_intent), of default keys and of those that services set.
@@ -131,7 +131,7 @@ impl Judge {
     #[must_use]
     pub fn judging_all_keys(mut self) -> Self {
         self.observers.push(Box::new(OneKeyPerIntent::with_own_keys()));
-        Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
+        Self { subscribers: Subscribers::by_kind(&self.observers, &self.properties), ..self }
     }
 
     /// Also judges [a following backup](crate::follower_holds_a_commit).
@@ -139,7 +139,7 @@ impl Judge {
     #[must_use]
     pub fn judging_follower(mut self) -> Self {
         self.observers.push(Box::<crate::follower_holds_a_commit::FollowerHoldsACommit>::default());
-        Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
+        Self { subscribers: Subscribers::by_kind(&self.observers, &self.properties), ..self }
     }
 
     /// Also judges [the pauses of services](crate::pause_is_obeyed), if the run has any.
@@ -166,12 +166,12 @@ impl Judge {
     fn with_observer_if<O: Observer + Default + 'static>(mut self, is_wanted: bool) -> Self {
         if is_wanted {
             self.observers.push(Box::<O>::default());
-            self.lookers = Lookers::of(&self.observers, &self.properties);
+            self.subscribers = Subscribers::by_kind(&self.observers, &self.properties);
         }
         self
     }
 
-    /// Looks at the next record. The first violation is told here, and afterwards only by
+    /// Checks the next record. The first violation is returned here once, and afterwards only by
     /// [`violation`](Self::violation) and [`finish`](Self::finish).
     pub fn observe(&mut self, record: &Record) -> Verdict {
         if self.violation.is_some() {
@@ -185,14 +185,14 @@ impl Judge {
         self.remember(verdict)
     }
 
-    /// The run is over, at its planned end: what must come eventually has to be there. Tells the first violation,
-    /// whenever it was.
+    /// Call this when the run has reached its planned end: whatever must happen eventually has to have happened. Returns
+    /// the first violation, whenever it occurred.
     pub fn finish(&mut self) -> Verdict {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
         let known = &self.known;
-        if known.leaders.has_lost() {
+        if known.leaders.has_lost_writes() {
             return Ok(());
         }
         let verdict = self
@@ -222,8 +222,8 @@ impl Judge {
             checks: observer.checks(),
             sometimes: observer.sometimes(),
         });
-        let own = self.properties.iter().enumerate().map(|(place, property)| {
-            let (checks, sometimes) = self.renewal.counted(place, &**property);
+        let own = self.properties.iter().enumerate().map(|(index, property)| {
+            let (checks, sometimes) = self.renewal.total_counts(index, &**property);
             let (name, sentence, source) = (property.name(), property.sentence(), property.source());
             Judged { name, sentence, source, checks, sometimes }
         });
@@ -241,26 +241,26 @@ impl Judge {
     }
 
     fn judge(&mut self, record: &Record) -> Verdict {
-        let lookers = &self.lookers[Kinds::of(&record.what).place()];
+        let subscribers = &self.subscribers[Kinds::of(&record.what).index()];
         let scope = self.known.leaders.scope(record);
-        for index in &lookers.observers {
+        for index in &subscribers.observers {
             let observer = &mut self.observers[*index];
-            if scope.holds(&**observer) {
+            if scope.includes(&**observer) {
                 observer.observe(&self.known, record)?;
             }
         }
-        if self.known.leaders.has_lost() {
+        if self.known.leaders.has_lost_writes() {
             return Ok(());
         }
         if let What::LogReplaced { as_of, .. } = &record.what {
             self.renewal.renew(&mut self.properties, *as_of);
         }
         self.renewal.observe(record);
-        lookers.properties.iter().try_for_each(|index| self.properties[*index].observe(record))
+        subscribers.properties.iter().try_for_each(|index| self.properties[*index].observe(record))
     }
 
-    /// Lost events have come back after a restore. No bus has decided them, so for its promises the log is replaced once
-    /// more. For the scenario's properties they are a commit.
+    /// Judges lost events that an operator has brought back after a restore. No bus has decided them, so for its promises
+    /// the log is replaced once more. For the scenario's properties they are a commit.
     fn judge_brought_back(&mut self, record: &Record, commit: &Arc<Commit>) -> Verdict {
         let what = What::LogReplaced { as_of: record.step, position: self.known.log().end() };
         let replaced = Record { what, ..record.clone() };
@@ -272,8 +272,8 @@ impl Judge {
         }
         let committed = Record { what: What::CommitDurable { commit: Arc::clone(commit) }, ..record.clone() };
         self.renewal.observe(&committed);
-        let lookers = &self.lookers[Kinds::COMMIT_DURABLE.place()];
-        lookers.properties.iter().try_for_each(|index| self.properties[*index].observe(&committed))
+        let subscribers = &self.subscribers[Kinds::COMMIT_DURABLE.index()];
+        subscribers.properties.iter().try_for_each(|index| self.properties[*index].observe(&committed))
     }
 
     fn remember(&mut self, verdict: Verdict) -> Verdict {

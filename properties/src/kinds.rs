@@ -11,7 +11,7 @@ pub struct Kinds(u64);
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// The place of each kind in a set: no two have the same.
+        /// The bit index of each kind in a set.
         #[expect(non_camel_case_types, clippy::upper_case_acronyms, reason = "they are the names of the constants")]
         enum Place {
             $($name,)*
@@ -186,8 +186,8 @@ impl Kinds {
             What::OperationAnswered { .. } => Self::OPERATION_ANSWERED,
             What::OperationUnknown { .. } => Self::OPERATION_UNKNOWN,
             What::OperationSkipped { .. } => Self::OPERATION_SKIPPED,
-            What::FrameReceived { frame: Frame::ToBus(frame), .. } => Self::received(frame),
-            What::FrameSent { frame: Frame::FromBus(frame), .. } => Self::said(frame),
+            What::FrameReceived { frame: Frame::ToBus(frame), .. } => Self::of_received(frame),
+            What::FrameSent { frame: Frame::FromBus(frame), .. } => Self::of_sent(frame),
             What::FrameSent { .. } | What::FrameReceived { .. } => Self::FRAME_AT_PEER,
             What::Connected { .. } => Self::CONNECTED,
             What::Showed { .. } => Self::SHOWED,
@@ -212,7 +212,7 @@ impl Kinds {
         }
     }
 
-    fn received(frame: &ToBus) -> Self {
+    fn of_received(frame: &ToBus) -> Self {
         match frame {
             ToBus::Hello(_) => Self::HELLO,
             ToBus::Publish(_) => Self::PUBLISH,
@@ -226,7 +226,7 @@ impl Kinds {
         }
     }
 
-    fn said(frame: &FromBus) -> Self {
+    fn of_sent(frame: &FromBus) -> Self {
         match frame {
             FromBus::Welcome(_) => Self::WELCOME,
             FromBus::Receipts(_) => Self::RECEIPTS,
@@ -243,13 +243,13 @@ impl Kinds {
         }
     }
 
-    /// Each kind as a set of one, by place.
-    pub(crate) fn each() -> impl Iterator<Item = Self> {
-        (0..u64::BITS).map(|place| Self(1 << place))
+    /// Each kind as a set of one, in the order of their indices.
+    pub(crate) fn all_singletons() -> impl Iterator<Item = Self> {
+        (0..u64::BITS).map(|bit| Self(1 << bit))
     }
 
-    /// For a table by kind: the place of a set of one.
-    pub(crate) fn place(self) -> usize {
+    /// The bit index of a set of one kind, for tables by kind.
+    pub(crate) fn index(self) -> usize {
         debug_assert_eq!(self.0.count_ones(), 1, "a record is of one kind");
         self.0.trailing_zeros() as usize
     }

@@ -1,4 +1,4 @@
-//! What the records so far tell, gathered once for all observers.
+//! The facts that follow from the records so far, collected once for all observers.
 
 use std::collections::BTreeSet;
 
@@ -36,18 +36,18 @@ impl Known {
         &self.logs.present
     }
 
-    /// The log that a node other than a bus goes by: after a backup has taken the store's place, that is the former one
-    /// until a bus has welcomed the node again.
+    /// The log as a node other than a bus knows it. After a backup has replaced the store, that is the previous log, until a
+    /// bus has welcomed the node again.
     pub fn log_of(&self, node: &NodeName) -> &Log {
-        self.logs.of(node)
+        self.logs.known_by(node)
     }
 
-    /// How often a backup has taken the store's place.
+    /// How often a backup has replaced the store.
     pub fn replacements(&self) -> usize {
         self.logs.replacements()
     }
 
-    /// Up to where the log that a node goes by is the present one, if it is a former one.
+    /// If a node still knows a previous log: the position up to which that log equals the present one.
     pub fn shared_with(&self, node: &NodeName) -> Option<Position> {
         self.logs.shared_with(node)
     }
@@ -55,7 +55,7 @@ impl Known {
     /// Whether the database of a cluster has lost writes. What services promise is not judged after that.
     #[doc(hidden)]
     pub fn has_lost_writes(&self) -> bool {
-        self.leaders.has_lost()
+        self.leaders.has_lost_writes()
     }
 
     /// The connections.
@@ -63,14 +63,14 @@ impl Known {
         &self.connections
     }
 
-    /// Adds to a digest what later verdicts may depend on and the contents of the store do not say; steps and absolute
-    /// times stay out.
+    /// Adds to a digest what later verdicts may depend on and the contents of the store do not show. Steps and absolute
+    /// times are left out.
     pub fn memory(&self, now: Timestamp, to: &mut StableHasher) {
-        self.log().memory(to);
-        self.connections.memory(self.log(), now, to);
+        self.log().hash_state(to);
+        self.connections.hash_state(self.log(), now, to);
     }
 
-    /// Takes a record in. One that was taken in already changes nothing, so that observers may share this.
+    /// Applies a record. Applying it a second time changes nothing, so that observers may share one `Known`.
     pub fn observe(&mut self, record: &Record) {
         if record.step <= self.step {
             return;
@@ -82,18 +82,18 @@ impl Known {
         if let What::FrameReceived { frame: Frame::ToBus(frame), .. } = &record.what
             && let ToBus::Hello(hello) = &**frame
         {
-            self.declared.hello(hello);
+            self.declared.record_hello(hello);
             self.retrying_parked.extend(hello.has_retry_parked().then(|| hello.service.clone()));
         }
         if let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &record.what
             && let FromBus::Deliver(deliver) = &**frame
-            && !self.leaders.is_beside_leader(record)
+            && !self.leaders.is_from_non_leader(record)
         {
-            self.delivered(record, *connection, deliver);
+            self.record_delivery(record, *connection, deliver);
         }
     }
 
-    fn delivered(&mut self, record: &Record, connection: u64, deliver: &Deliver) {
+    fn record_delivery(&mut self, record: &Record, connection: u64, deliver: &Deliver) {
         let Some(owner) = self.connections.introduced(&record.node, connection) else { return };
         let delivery = Delivery {
             token: deliver.token,

@@ -1,14 +1,14 @@
-//! What a simulated run is made of, and what must hold in it.
+//! The parts of a simulated run, and the properties that must hold in it.
 //!
 //! For those who write a [`Property`] that looks at single records of a run, or a [`Scenario`] for the `dacapo`
 //! command. A test of your own services begins with `dacapo_sim::Simulation`, and needs nothing of this crate.
 //!
-//! A [`Scenario`] brings services, a workload and properties. A [`Property`] observes the records of a run as they
-//! pass and shares no code with what it judges: log and trace are all it sees. The [`Judge`] puts the promises of the
-//! bus ([`PROMISES`]: one file each in [`always`] and [`eventually`]) and those of a scenario over one run.
+//! A [`Scenario`] supplies services, a workload and properties. A [`Property`] observes the records of a run as they
+//! pass, and shares no code with what it judges: it sees only the log and the trace. The [`Judge`] checks one run against
+//! the promises of the bus ([`PROMISES`]: one file each in [`always`] and [`eventually`]) and those of a scenario.
 //!
-//! The feature `testing`, on by default, brings what tests alone need: a reference model of the bus (`model`), and the
-//! facts that every store must keep to (`conformance`).
+//! The feature `testing`, on by default, adds what only tests need: a reference model of the bus (`model`), and the
+//! conformance suite that every store must pass (`conformance`).
 
 pub mod always;
 pub mod calls;

@@ -3,7 +3,7 @@
 //! It is built from `CommitDurable` records, and from a `Found` record where a run begins with a store of an older
 //! build. Events that do not fit (a gap, a known id) are left out, so that it stays a valid log;
 //! `versions_are_gap_free` and `publishing_is_idempotent` report them at that record. When a backup replaces the store,
-//! the log is set back (`logs`).
+//! the log is rolled back (see `logs`).
 
 use std::{collections::BTreeMap, hash::Hash as _, sync::Arc};
 
@@ -21,7 +21,7 @@ use crate::{connections::Delivery, property::Moment};
 pub struct Entry {
     /// The event.
     pub event: Arc<Event>,
-    /// When.
+    /// When it became durable.
     pub durable: Moment,
 }
 
@@ -32,13 +32,13 @@ pub struct Done {
     pub ended: Ended,
     /// What the handling produced.
     pub produced: Vec<Position>,
-    /// The last delivery of it before.
+    /// Its last delivery before it ended.
     pub delivery: Option<Delivery>,
-    /// When.
+    /// When the completion became durable.
     pub durable: Moment,
 }
 
-/// A lane on the list of lanes behind.
+/// A lane on the store's list of lanes that are behind.
 #[derive(Debug, Clone)]
 pub struct Behind {
     /// Its record.
@@ -74,8 +74,7 @@ pub struct ServiceLog {
 }
 
 impl ServiceLog {
-    /// How many events it has completed or skipped.
-    pub(crate) fn ended(&self) -> u64 {
+    pub(crate) fn ended_count(&self) -> u64 {
         self.ended.len() as u64
     }
 
@@ -147,42 +146,42 @@ impl ServiceLog {
 pub struct Log {
     entries: Vec<Entry>,
     ids: Unordered<EventId, Position>,
-    /// The positions of a key's events: version v stands at index v - 1.
+    /// The positions of a key's events: version v is at index v - 1.
     keys: Unordered<Key, Vec<Position>>,
     services: BTreeMap<ServiceName, ServiceLog>,
-    /// Completions of the last commit that repeat one, with how it ended first.
+    /// The completions of the last commit whose event had already ended, each with how it ended first.
     repeated: Vec<(Completion, Done)>,
     last_commit: Option<Moment>,
     commits: u64,
     term: Term,
-    /// What it is made of.
-    made: Vec<(Arc<Commit>, Moment)>,
+    /// The commits that it consists of, each with the moment when it became durable.
+    commit_history: Vec<(Arc<Commit>, Moment)>,
 }
 
 impl Log {
     /// The log as it was after a step of the run.
     pub(crate) fn as_of(&self, step: u64) -> Self {
         let mut log = Self::default();
-        for (commit, when) in self.made.iter().take_while(|(_, when)| when.step <= step) {
+        for (commit, when) in self.commit_history.iter().take_while(|(_, when)| when.step <= step) {
             log.append(commit, *when);
         }
         log
     }
 
-    /// What it is made of, in order.
-    pub(crate) fn made_of(&self) -> impl Iterator<Item = &Arc<Commit>> {
-        self.made.iter().map(|(commit, _)| commit)
+    /// The commits that it consists of, in order.
+    pub(crate) fn all_commits(&self) -> impl Iterator<Item = &Arc<Commit>> {
+        self.commit_history.iter().map(|(commit, _)| commit)
     }
 
-    /// Adds to a digest what the contents of a store do not say: the deliveries of what has not ended, and which facts
-    /// of the lanes behind are older than the last commit.
-    pub(crate) fn memory(&self, to: &mut StableHasher) {
+    /// Adds to a digest what the contents of a store do not show: the deliveries of events that have not ended, and which
+    /// records of lanes behind are older than the last commit.
+    pub(crate) fn hash_state(&self, to: &mut StableHasher) {
         (self.end(), self.term).hash(to);
         for (name, service) in &self.services {
             name.hash(to);
             for (position, delivery) in &service.delivered {
                 position.hash(to);
-                delivery.memory(to);
+                delivery.hash_state(to);
                 service.types_changed.map(|changed| delivery.sent < changed).hash(to);
             }
             for (key, behind) in &service.behind {
@@ -257,7 +256,7 @@ impl Log {
         self.services.iter()
     }
 
-    /// Completions of the last commit that repeat one, with how the event had ended before.
+    /// The completions of the last commit whose event had already ended, each with how it ended first.
     pub fn repeated(&self) -> &[(Completion, Done)] {
         &self.repeated
     }
@@ -270,7 +269,7 @@ impl Log {
     }
 
     pub(crate) fn append(&mut self, commit: &Arc<Commit>, now: Moment) {
-        self.made.push((Arc::clone(commit), now));
+        self.commit_history.push((Arc::clone(commit), now));
         self.last_commit = Some(now);
         self.commits += 1;
         self.term = commit.term;

@@ -1,6 +1,6 @@
-//! The present log, former ones that a backup has replaced, and which process still uses which.
+//! The present log, the earlier logs that a backup has replaced, and which process still uses which.
 //!
-//! When a backup replaces the store, the log is set back. The bus starts from it; every other process learns of it from
+//! When a backup replaces the store, the log is rolled back. The bus starts from it; every other process learns of it from
 //! the first welcome on a connection that was opened since. Until then a process can only use the log that it knows,
 //! and is judged by that one.
 
@@ -16,9 +16,9 @@ use crate::{log::Log, property::Moment};
 
 /// A log that was replaced.
 #[derive(Debug, Clone)]
-struct FormerLog {
+struct ReplacedLog {
     log: Log,
-    /// Up to here its successor is the same.
+    /// Up to this position, the log that replaced it is identical.
     shared: Position,
 }
 
@@ -26,9 +26,9 @@ struct FormerLog {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Logs {
     pub(crate) present: Log,
-    former: Vec<FormerLog>,
-    /// How many replacements a node has heard of.
-    known_to: BTreeMap<NodeName, usize>,
+    replaced: Vec<ReplacedLog>,
+    /// How many replacements each node has learnt of.
+    replacements_seen: BTreeMap<NodeName, usize>,
     /// The nodes that have opened a connection since the last replacement.
     connected: BTreeSet<NodeName>,
 }
@@ -39,7 +39,7 @@ impl Logs {
             What::CommitDurable { commit } => self.present.append(commit, Moment::from(record)),
             What::Found { commit } => {
                 self.present.append(commit, Moment::from(record));
-                let Some(FormerLog { log, shared }) = self.former.last_mut() else { return };
+                let Some(ReplacedLog { log, shared }) = self.replaced.last_mut() else { return };
                 for event in &commit.events {
                     if log.at(shared.next()).is_some_and(|entry| entry.event == *event) {
                         *shared = event.position;
@@ -49,42 +49,42 @@ impl Logs {
             What::LogReplaced { as_of, .. } => {
                 let before = self.present.as_of(*as_of);
                 let log = std::mem::replace(&mut self.present, before);
-                self.former.push(FormerLog { log, shared: self.present.end() });
+                self.replaced.push(ReplacedLog { log, shared: self.present.end() });
                 self.connected.clear();
             }
-            _ if self.former.is_empty() => {}
+            _ if self.replaced.is_empty() => {}
             What::Connected { .. } => {
                 self.connected.insert(record.node.clone());
             }
             What::FrameReceived { frame: Frame::FromBus(frame), .. }
                 if matches!(**frame, FromBus::Welcome(_)) && self.connected.contains(&record.node) =>
             {
-                self.known_to.insert(record.node.clone(), self.former.len());
+                self.replacements_seen.insert(record.node.clone(), self.replaced.len());
             }
             _ => {}
         }
     }
 
-    fn known_to(&self, node: &NodeName) -> usize {
-        self.known_to.get(node).copied().unwrap_or_default()
+    fn seen_by(&self, node: &NodeName) -> usize {
+        self.replacements_seen.get(node).copied().unwrap_or_default()
     }
 
     pub(crate) fn replacements(&self) -> usize {
-        self.former.len()
+        self.replaced.len()
     }
 
-    /// Up to where the present log is the same as the one that it has replaced.
-    pub(crate) fn kept(&self) -> Position {
-        self.former.last().map_or(Position::ZERO, |former| former.shared)
+    /// The position up to which the present log equals the one that it has replaced.
+    pub(crate) fn shared_end(&self) -> Position {
+        self.replaced.last().map_or(Position::ZERO, |former| former.shared)
     }
 
-    /// The log that a node other than a bus goes by.
-    pub(crate) fn of(&self, node: &NodeName) -> &Log {
-        self.former.get(self.known_to(node)).map_or(&self.present, |former| &former.log)
+    /// The log as a node other than a bus knows it.
+    pub(crate) fn known_by(&self, node: &NodeName) -> &Log {
+        self.replaced.get(self.seen_by(node)).map_or(&self.present, |former| &former.log)
     }
 
-    /// Up to where the log that a node goes by is the present one; none: to its end.
+    /// The position up to which a node's log equals the present one; `None` if the node knows the present log.
     pub(crate) fn shared_with(&self, node: &NodeName) -> Option<Position> {
-        self.former[self.known_to(node)..].iter().map(|former| former.shared).min()
+        self.replaced[self.seen_by(node)..].iter().map(|former| former.shared).min()
     }
 }

@@ -22,32 +22,32 @@ struct Member {
     credit: u32,
     /// It may own lanes, also after it has given up its credit.
     is_welcomed: bool,
-    /// A newer connection that says that it is this instance, and that the bus has not answered.
-    greeting: Option<u64>,
+    /// A newer connection whose `hello` names this instance, and which the bus has not answered yet.
+    pending_hello: Option<u64>,
 }
 
 impl Member {
     fn is_settled(&self) -> bool {
-        self.connection.is_some() && self.ready && self.greeting.is_none()
+        self.connection.is_some() && self.ready && self.pending_hello.is_none()
     }
 }
 
-/// All instances of one bus's life.
+/// All instances that one incarnation of the bus knows.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Members {
-    /// Its node: instances number their connections too.
+    /// The bus's node. It tells the bus's connection numbers apart from those of instances.
     bus: Option<NodeName>,
     connections: BTreeMap<u64, (ServiceName, InstanceName)>,
     services: BTreeMap<ServiceName, BTreeMap<InstanceName, Member>>,
 }
 
 impl Members {
-    /// A bus starts, and knows no instance.
-    pub(crate) fn of(bus: &NodeName) -> Self {
+    /// The state for a bus that has just started, and knows no instance.
+    pub(crate) fn new(bus: &NodeName) -> Self {
         Self { bus: Some(bus.clone()), ..Self::default() }
     }
 
-    /// Whether this is the bus that lives.
+    /// Whether this node is the running bus.
     pub(crate) fn is_bus(&self, node: &NodeName) -> bool {
         self.bus.as_ref() == Some(node)
     }
@@ -64,7 +64,7 @@ impl Members {
     }
 
     /// Whether an instance of the service is connected.
-    pub(crate) fn is_attended(&self, service: &ServiceName) -> bool {
+    pub(crate) fn has_connected(&self, service: &ServiceName) -> bool {
         self.services.get(service).is_some_and(|members| members.values().any(|member| member.connection.is_some()))
     }
 
@@ -73,18 +73,18 @@ impl Members {
         self.services.get(service).into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// Adds to a digest all that it remembers.
-    pub(crate) fn memory(&self, to: &mut StableHasher) {
+    /// Adds all of its state to a digest.
+    pub(crate) fn hash_state(&self, to: &mut StableHasher) {
         (&self.connections, &self.services).hash(to);
     }
 
-    /// Takes a record in; the service whose instances it changed, if any.
+    /// Applies a record. Returns the service whose instances it changed, if any.
     pub(crate) fn observe(&mut self, record: &Record) -> Option<ServiceName> {
         if !self.is_bus(&record.node) {
             return None;
         }
         match &record.what {
-            What::FrameReceived { connection, frame: Frame::ToBus(frame) } => self.received(*connection, frame),
+            What::FrameReceived { connection, frame: Frame::ToBus(frame) } => self.on_received(*connection, frame),
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
                 let FromBus::Welcome(welcome) = &**frame else { return None };
                 let credit = welcome.credit;
@@ -94,17 +94,17 @@ impl Members {
                         ready: false,
                         credit,
                         is_welcomed: true,
-                        greeting: None,
+                        pending_hello: None,
                     };
                 })
             }
-            What::Disconnected { connection } => self.disconnected(*connection),
+            What::Disconnected { connection } => self.on_disconnected(*connection),
             _ => None,
         }
     }
 
-    /// Takes an event of the log in: the bus says there who has left for good.
-    pub(crate) fn left(&mut self, service: &ServiceName, event: &Event) -> bool {
+    /// Removes an instance if the event is its `$OwnerLeft`. Returns whether one was removed.
+    pub(crate) fn remove_if_left(&mut self, service: &ServiceName, event: &Event) -> bool {
         if event.event_type.as_str() != "$OwnerLeft" || event.key != service_key(service) {
             return false;
         }
@@ -113,7 +113,7 @@ impl Members {
         self.services.get_mut(service).is_some_and(|members| members.remove(&InstanceName::of(name)).is_some())
     }
 
-    fn received(&mut self, connection: u64, frame: &ToBus) -> Option<ServiceName> {
+    fn on_received(&mut self, connection: u64, frame: &ToBus) -> Option<ServiceName> {
         match frame {
             ToBus::Hello(hello) => {
                 // A second hello on one connection is out of turn and changes nothing.
@@ -123,32 +123,32 @@ impl Members {
                 let who = (hello.service.clone(), hello.instance.clone());
                 self.connections.insert(connection, who.clone());
                 let member = self.services.entry(who.0.clone()).or_default().entry(who.1).or_default();
-                member.greeting = Some(connection);
+                member.pending_hello = Some(connection);
                 Some(who.0)
             }
-            ToBus::Ready(_) => self.change_own(connection, |member| member.ready = true),
+            ToBus::Ready(_) => self.change_if_current(connection, |member| member.ready = true),
             ToBus::Credit(credit) if credit.request.is_none() => {
-                self.change_own(connection, |member| member.credit = credit.credit)
+                self.change_if_current(connection, |member| member.credit = credit.credit)
             }
-            ToBus::Bye(_) => self.change_own(connection, |member| member.ready = false),
+            ToBus::Bye(_) => self.change_if_current(connection, |member| member.ready = false),
             _ => None,
         }
     }
 
-    fn disconnected(&mut self, connection: u64) -> Option<ServiceName> {
+    fn on_disconnected(&mut self, connection: u64) -> Option<ServiceName> {
         let (service, name) = self.connections.remove(&connection)?;
         let members = self.services.get_mut(&service)?;
         if let Some(member) = members.get_mut(&name) {
-            if member.greeting == Some(connection) {
-                member.greeting = None;
+            if member.pending_hello == Some(connection) {
+                member.pending_hello = None;
             }
             if member.connection == Some(connection) {
                 member.connection = None;
                 member.ready = false;
             }
         }
-        // A greeting that came to nothing leaves nobody behind.
-        members.retain(|_, member| member.is_welcomed || member.greeting.is_some());
+        // A `hello` that was never welcomed leaves no member behind.
+        members.retain(|_, member| member.is_welcomed || member.pending_hello.is_some());
         Some(service)
     }
 
@@ -158,8 +158,8 @@ impl Members {
         Some(service)
     }
 
-    /// Changes the member that speaks on this connection, unless a newer one has taken over.
-    fn change_own(&mut self, connection: u64, change: impl FnOnce(&mut Member)) -> Option<ServiceName> {
+    /// Changes the member on this connection, unless a newer connection has taken over.
+    fn change_if_current(&mut self, connection: u64, change: impl FnOnce(&mut Member)) -> Option<ServiceName> {
         let (service, name) = self.connections.get(&connection)?.clone();
         let member = self.services.get_mut(&service)?.get_mut(&name)?;
         if member.connection == Some(connection) {

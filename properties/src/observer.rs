@@ -1,7 +1,7 @@
 //! How the bus's promises are judged: each is an [`Observer`], and all of them share one [`Known`].
 //!
-//! A [`Property`] works alone; an observer uses what is gathered once for all. [`bus_properties`] wraps observers as
-//! properties; the [`Judge`](crate::Judge) runs them without that, and without a lock.
+//! A [`Property`] works alone, while an observer uses facts that are collected once for all. [`bus_properties`] wraps
+//! observers as properties. The [`Judge`](crate::Judge) runs them directly, and without a lock.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,7 +14,7 @@ use crate::{
     property::{Promise, Property, Verdict},
 };
 
-/// A copy of an observer, for engines that branch; every observer that is `Clone` has it.
+/// Clones a boxed observer, for searches that branch. Every observer that is `Clone` has it.
 pub trait BoxedClone {
     /// The copy.
     fn boxed_clone(&self) -> Box<dyn Observer>;
@@ -34,16 +34,16 @@ pub trait Observer: Send + BoxedClone {
     fn looks_at(&self) -> Kinds {
         Kinds::ALL
     }
-    /// Looks at one record, which `known` has already taken in.
+    /// Checks one record, which `known` has already applied.
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict;
-    /// Looks back at the end of a run.
+    /// Makes the final check at the end of a run.
     fn finish(&mut self, known: &Known) -> Verdict {
         let _ = known;
         Ok(())
     }
-    /// Adds to a digest all that it remembers and may yet judge by, besides what [`Known::memory`] adds; steps, counts
-    /// and absolute times stay out. Two observers with the same memory give the same verdicts on the same further
-    /// records: an engine that branches may then look at one of them only.
+    /// Adds to a digest all of its state that a later verdict may depend on, besides what [`Known::memory`] adds. Steps,
+    /// counts and absolute times are left out. Two observers with the same digest give the same verdicts on the same further
+    /// records, so a search that branches needs to explore only one of them.
     fn memory(&self, known: &Known, now: Timestamp, to: &mut StableHasher);
     /// How often it was in a position to fail.
     fn checks(&self) -> u64;
@@ -114,16 +114,16 @@ pub fn bus_properties(limits: &Limits) -> Vec<Box<dyn Property>> {
     let known = Arc::new(Mutex::new(Known::default()));
     bus_observers(limits)
         .into_iter()
-        .map(|observer| Box::new(Sharing { known: Arc::clone(&known), observer }) as Box<dyn Property>)
+        .map(|observer| Box::new(ObserverAsProperty { known: Arc::clone(&known), observer }) as Box<dyn Property>)
         .collect()
 }
 
-struct Sharing {
+struct ObserverAsProperty {
     known: Arc<Mutex<Known>>,
     observer: Box<dyn Observer>,
 }
 
-impl Property for Sharing {
+impl Property for ObserverAsProperty {
     fn name(&self) -> &'static str {
         self.observer.promise().name
     }

@@ -1,5 +1,5 @@
-//! What is judged where services are programs: the bus's log and its frames are seen, and of the inside of an instance
-//! only what it reports.
+//! The promises that are judged when services are unmodified programs. The bus's log and its frames are visible then, but
+//! of an instance's inside only what it reports.
 
 #[doc(hidden)]
 pub mod folds;
@@ -56,8 +56,9 @@ const HANDLERS_SUCCEED: Promise = Promise {
     source: "docs/guides/python-and-typescript.md",
 };
 
-/// A handler may fail for so long after the faults, since what it calls may have to recover; and so often after that.
-const RECOVERS_US: u64 = 20_000_000;
+/// Handlers may fail for this long after the faults have ended, since what they call may have to recover.
+const RECOVERY_TIME_US: u64 = 20_000_000;
+/// After that time, one event may fail at most this often.
 const FAILURES_MAX: usize = 2;
 
 pub(crate) fn observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
@@ -69,7 +70,7 @@ pub(crate) fn observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
 
 /// Since when the oldest work waits: an event that a service takes and has not ended, a parked lane, or a pause.
 pub fn oldest_work(log: &Log) -> Option<Timestamp> {
-    let of_service = log.services().flat_map(|(_, service)| {
+    let times = log.services().flat_map(|(_, service)| {
         let parked = service.lanes_behind().filter(|lane| lane.parked.is_some());
         let parked = parked.filter_map(|lane| Some(service.behind(&lane.key)?.durable.at));
         undone(log, service)
@@ -78,13 +79,13 @@ pub fn oldest_work(log: &Log) -> Option<Timestamp> {
             .chain(parked)
             .chain(service.pause.map(|it| it.durable.at))
     });
-    of_service.min()
+    times.min()
 }
 
 #[derive(Debug, Clone, Default)]
 struct HandlersSucceed {
     healed: Option<Timestamp>,
-    /// How often each event has failed that late, and the last reason.
+    /// How often each event has failed after the recovery time, and the last reason.
     failures: BTreeMap<(ServiceName, Position), (usize, String)>,
     checks: u64,
 }
@@ -108,7 +109,7 @@ impl Observer for HandlersSucceed {
         }
         let What::FrameReceived { connection, frame: Frame::ToBus(frame) } = &record.what else { return Ok(()) };
         self.checks += 1;
-        let is_late = self.healed.is_some_and(|healed| record.at.0 >= healed.0 + RECOVERS_US);
+        let is_late = self.healed.is_some_and(|healed| record.at.0 >= healed.0 + RECOVERY_TIME_US);
         let (ToBus::Nack(nack), Some(who), true) =
             (&**frame, known.connections().introduced(&record.node, *connection), is_late)
         else {
@@ -124,7 +125,7 @@ impl Observer for HandlersSucceed {
         HANDLERS_SUCCEED.broken(record, cannot_handle(&who.service, &entry.event, reason), &[entry.durable])
     }
 
-    /// The bus probes one parked lane at a time, so none of many may fail often enough.
+    /// Checks parked lanes too: the bus probes one at a time, so with many of them none may fail often enough.
     fn finish(&mut self, known: &Known) -> Verdict {
         let log = known.log();
         for ((name, position), (_, reason)) in &self.failures {

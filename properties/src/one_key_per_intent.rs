@@ -1,9 +1,9 @@
-//! Promise 28: an outside sees one idempotency key for each intent, and never one key for two, also across a restore.
+//! Promise 28: an external service sees one idempotency key for each intent, and never one key for two, even across a restore.
 //!
-//! An *intent* is a call as a person would name it: its outside, key, method and path, and what has led to it. Ids cannot name
-//! that, since a step that runs again may give its events other ones. So an event is named by its *lineage*: its source,
-//! type and key, and the lineage of its cause, back to a request, a tick or a published event. Events of one step that agree
-//! in all of that are counted.
+//! An *intent* is a call as a person would name it: its external service, key, method and path, and what has led to it. Ids
+//! cannot name that, since a step that runs again may give its events other ids. So an event is named by its *lineage*: its
+//! source, type and key, and the lineage of its cause, back to a request, a tick or a published event. Events of one step that
+//! agree in all of that are numbered in their order.
 //!
 //! Calls for different versions of a public event may share a default key. `own_keys` has the rules for keys that services set.
 
@@ -60,9 +60,9 @@ type Lineage = u64;
 pub enum Risk {
     /// It depends on the order of alike events in an earlier step.
     ByOrder,
-    /// Its cause is one of several public events of one type and step, which count by their places.
+    /// Its cause is one of several public events of one type and step, which are identified by their order.
     ByPlaceOfVersion,
-    /// Its cause has a version from another service, and one of the two counts by its key.
+    /// Its cause has a version from another service, and one of the two is identified by its key.
     Unpaired,
 }
 
@@ -94,9 +94,9 @@ struct EventFacts {
     version: Option<u64>,
     /// What may go wrong with the calls for such a version.
     risk: Option<Risk>,
-    /// The digest of its type, if it counts by its place only for services that also take another version.
+    /// The digest of its type, if it is identified by its order only for services that also take another version.
     lone_type: Option<u64>,
-    /// Whether only the order tells it, or an event before it in its chain, from another event of the same step.
+    /// Whether only the order tells it, or one of its ancestors, from another event of the same step.
     is_by_order: bool,
 }
 
@@ -106,7 +106,7 @@ impl EventFacts {
     }
 }
 
-/// A call as its outside sees it.
+/// A call as its external service sees it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct OutsideView {
     idempotency_key: String,
@@ -114,15 +114,15 @@ struct OutsideView {
     target: String,
 }
 
-/// Judges [`PROMISE`]. It remembers the events of former logs, too.
+/// Judges [`PROMISE`]. It also remembers the events of logs that were replaced.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct OneKeyPerIntent {
     events: BTreeMap<EventId, EventFacts>,
     /// The intent of each call, and the version of its cause.
-    asked: BTreeMap<OutsideView, (Lineage, Option<u64>)>,
-    /// What outsides have seen first of each intent.
-    seen: BTreeMap<Lineage, (OutsideView, Moment)>,
+    intents: BTreeMap<OutsideView, (Lineage, Option<u64>)>,
+    /// The first call that an external service has seen of each intent.
+    first_calls: BTreeMap<Lineage, (OutsideView, Moment)>,
     intents_by_key: BTreeMap<(String, Option<u64>), Lineage>,
     /// The first event of each fact.
     facts: BTreeMap<String, Arc<Event>>,
@@ -145,19 +145,19 @@ impl OneKeyPerIntent {
         match &record.what {
             What::CommitDurable { commit } => {
                 for service in &commit.services {
-                    self.note_versions(service);
+                    self.record_versions(service);
                 }
-                self.name(&commit.events);
+                self.assign_lineages(&commit.events);
             }
             What::Called { called } => {
-                self.judge(record, called)?;
+                self.check_call(record, called)?;
                 if let Some(own_keys) = &mut self.own_keys {
                     own_keys.judge(record, called)?;
                 }
             }
             What::LogReplaced { .. } => {
                 if let Some(own_keys) = &mut self.own_keys {
-                    own_keys.note_restore();
+                    own_keys.record_restore();
                 }
             }
             _ => {}
@@ -170,11 +170,12 @@ impl OneKeyPerIntent {
         std::mem::take(&mut self.risks)
     }
 
-    fn name(&mut self, events: &[Arc<Event>]) {
+    fn assign_lineages(&mut self, events: &[Arc<Event>]) {
         let mut counts = BTreeMap::<Lineage, u32>::new();
+        // Returns its argument, and how often that has occurred before in this commit.
         let mut counted = |kind: Lineage| (kind, *counts.entry(kind).and_modify(|count| *count += 1).or_default());
-        for (place, event) in events.iter().enumerate() {
-            let cause = self.origin(event, &events[place..]);
+        for (index, event) in events.iter().enumerate() {
+            let cause = self.cause_facts(event, &events[index..]);
             let kind = digest_of(cause.lineage, &(&event.source, &event.event_type, &event.key));
             let (alike, earlier) = counted(digest_of(kind, &(call_name(event), timer_name(event))));
             let is_version =
@@ -192,15 +193,15 @@ impl OneKeyPerIntent {
             self.events.insert(event.id.clone(), facts);
             if let Some(call) = default_call(event) {
                 let intent = digest_of(1, &counted(digest_of(kind, &call.target)));
-                self.note_risks(event, cause);
-                self.asked.insert(call, (intent, cause.version));
+                self.record_risks(event, cause);
+                self.intents.insert(call, (intent, cause.version));
             } else if let Some(own_keys) = &mut self.own_keys {
-                own_keys.note_event(event, kind);
+                own_keys.record_event(event, kind);
             }
         }
     }
 
-    fn note_versions(&mut self, service: &ServiceRecord) {
+    fn record_versions(&mut self, service: &ServiceRecord) {
         for taken in &service.types {
             let own = taken.event_type.as_str();
             let is_another = |other: &str| other != own && has_version(other);
@@ -222,20 +223,20 @@ impl OneKeyPerIntent {
         (is_not_first && keyed.is_none()).then_some(Risk::ByPlaceOfVersion)
     }
 
-    fn note_risks(&mut self, call: &Event, cause: EventFacts) {
-        let mut note = |risk| self.risks.push((call.event_type.clone(), risk));
+    fn record_risks(&mut self, call: &Event, cause: EventFacts) {
+        let mut add_risk = |risk| self.risks.push((call.event_type.clone(), risk));
         if cause.is_by_order {
-            note(Risk::ByOrder);
+            add_risk(Risk::ByOrder);
         }
         if let Some(risk) = cause.risk {
-            note(risk);
+            add_risk(risk);
         } else if cause.lone_type.is_some_and(|it| self.taken_with_others.contains(&(call.source.to_string(), it))) {
-            note(Risk::ByPlaceOfVersion);
+            add_risk(Risk::ByPlaceOfVersion);
         }
     }
 
-    /// What has led to an event. The answer to a request or tick is among the `following` events of its commit.
-    fn origin(&self, event: &Event, following: &[Arc<Event>]) -> EventFacts {
+    /// The facts of what has led to an event. The response to a request or tick is among the `following` events of its commit.
+    fn cause_facts(&self, event: &Event, following: &[Arc<Event>]) -> EventFacts {
         if let Some(cause) = &event.causation {
             return self.events.get(cause).copied().unwrap_or_else(|| EventFacts::root(digest_of(0, cause)));
         }
@@ -244,13 +245,13 @@ impl OneKeyPerIntent {
         EventFacts::root(answer.map_or_else(|| digest_of(0, &event.id), |answer| digest_of(1, &answer.key)))
     }
 
-    fn judge(&mut self, record: &Record, Called { outside, key, request, .. }: &Called) -> Verdict {
+    fn check_call(&mut self, record: &Record, Called { outside, key, request, .. }: &Called) -> Verdict {
         let view = OutsideView::of(key, request);
-        let Some(&(intent, version)) = self.asked.get(&view) else { return Ok(()) };
+        let Some(&(intent, version)) = self.intents.get(&view) else { return Ok(()) };
         self.checks += 1;
-        self.seen.entry(intent).or_insert_with(|| (view.clone(), record.into()));
+        self.first_calls.entry(intent).or_insert_with(|| (view.clone(), record.into()));
         let owner = *self.intents_by_key.entry((view.idempotency_key.clone(), version)).or_insert(intent);
-        let (first, when) = &self.seen[&owner];
+        let (first, when) = &self.first_calls[&owner];
         let flaw = if owner != intent {
             format!("which was that of another call, {} for {}", first.target, first.key)
         } else if *first != view {
@@ -278,7 +279,7 @@ impl Observer for OneKeyPerIntent {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        (&self.asked, &self.intents_by_key).hash(to);
+        (&self.intents, &self.intents_by_key).hash(to);
     }
 
     fn checks(&self) -> u64 {
@@ -307,8 +308,8 @@ fn default_call(event: &Event) -> Option<OutsideView> {
     let data: Value = event.data.to().ok()?;
     let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
     if request.idempotency_key.is_empty() {
-        let of_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
-        request.idempotency_key = event.attributes.get(FACT).map_or_else(of_id, str::to_owned);
+        let key_from_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+        request.idempotency_key = event.attributes.get(FACT).map_or_else(key_from_id, str::to_owned);
     } else {
         event.attributes.get(PLACE)?;
     }
@@ -342,7 +343,7 @@ mod tests {
             request.idempotency_key = idempotency_key.into();
             let (outside, key) = (ServiceName::of("bank"), Key::of(customer));
             let called = Box::new(Called { outside, key, request, served: Served::Not, mishap: None });
-            run.node("billing.bank-0", What::Called { called });
+            run.push("billing.bank-0", What::Called { called });
         }
         let mut promise = OneKeyPerIntent::default();
         let verdict = run.records().iter().try_for_each(|record| promise.follow(record));

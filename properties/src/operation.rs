@@ -1,4 +1,4 @@
-//! What a customer does.
+//! An `Operation`: one request that a simulated customer sends.
 
 use std::time::Duration;
 
@@ -27,19 +27,19 @@ pub struct Operation {
     pub after: Vec<u64>,
     /// The service that is asked.
     pub service: ServiceName,
-    /// The method. One that this enum lacks is among the details, and [`method_name`](Self::method_name) tells it; the
-    /// field is then `Get` if it changes nothing, else `Post`.
+    /// The method. One that this enum lacks is stored in the details, and [`method_name`](Self::method_name) returns it. This
+    /// field is then `Get` if that method changes nothing, else `Post`.
     pub method: Method,
-    /// The path, with its query. Behind it travel the [details](Self::details), if any were set;
-    /// [`target`](Self::target) is without them.
+    /// The path, with its query. The [details](Self::details), if any were set, are appended to it;
+    /// [`target`](Self::target) returns it without them.
     pub path: String,
     /// JSON, or empty; any text after [`text`](Self::text).
     pub body: String,
 }
 
 impl Operation {
-    /// A GET of this path, by customer 0 at the beginning. What it is not yet is said by the methods below; a workload
-    /// that leaves the id at 0 has its operations numbered in their order.
+    /// A GET of this path, by customer 0 at the beginning of the run. The methods below change these defaults. If a workload
+    /// leaves the ids at 0, its operations are numbered in their order.
     ///
     /// # Panics
     /// When the service's name is no name.
@@ -108,8 +108,8 @@ impl Operation {
         self.with_body(Data::of(fields).as_str().to_owned(), Encoding::Form)
     }
 
-    /// With this header, also in the place of one that customers send by default, such as `Host`. `${1.token}` in the
-    /// value stands for a field of an [earlier](Self::after) answer. Only programs see headers.
+    /// With this header, which also overrides one that customers send by default, such as `Host`. `${1.token}` in the
+    /// value stands for a field of an [earlier](Self::after) response. Only programs see headers.
     #[must_use]
     pub fn header(self, name: &str, value: impl Into<String>) -> Self {
         self.change_details(|details| drop(details.headers.insert(name.to_ascii_lowercase(), value.into())))
@@ -176,7 +176,7 @@ impl Operation {
 
     /// The method, as it is sent.
     pub fn method_name(&self) -> String {
-        // Code that has set the field since means the field.
+        // If code has set the field `method` since, the field takes precedence.
         let other = self.details().method.filter(|name| nearest_method(name) == self.method);
         other.unwrap_or_else(|| method_name(self.method).to_owned())
     }

@@ -1,7 +1,7 @@
 //! Promise 31: nothing is delivered to a service that an operator has paused.
 //!
-//! A delivery may have been decided while the bus gathered the commit with the pause. So this counts from the next commit on, and
-//! for every later bus.
+//! A delivery may have been decided while the bus was collecting the commit with the pause. So the promise applies from the
+//! next commit on, and to every later bus.
 
 use dacapo_core::{
     Event, ServiceName, Timestamp,

@@ -19,7 +19,7 @@ pub struct Violation {
     pub step: u64,
     /// Who did what, in sentences, with the values.
     pub message: String,
-    /// The other steps that belong to it, oldest first.
+    /// The other steps that are evidence for it, oldest first.
     pub steps: Vec<u64>,
 }
 
@@ -47,7 +47,7 @@ impl fmt::Display for Moment {
 /// What is promised: a name, a sentence and where the sentence is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Promise {
-    /// `no_overdraft`.
+    /// Its name, such as `no_overdraft`.
     pub name: &'static str,
     /// One sentence that a person can check.
     pub sentence: &'static str,
@@ -56,7 +56,7 @@ pub struct Promise {
 }
 
 impl Promise {
-    /// The promise is broken at this record; `earlier` are the other moments that belong to it.
+    /// Reports that the promise is broken at this record. `earlier` are the other moments that are evidence for it.
     pub fn broken(&self, record: &Record, message: impl Into<String>, earlier: &[Moment]) -> Verdict {
         self.violation(record.step, message.into(), earlier)
     }
@@ -74,12 +74,12 @@ impl Promise {
     }
 }
 
-/// What `observe` answers.
+/// The result of checking a record or a run.
 pub type Verdict = Result<(), Box<Violation>>;
 
 /// A promise, judged incrementally from the records of a run.
 pub trait Property: Send {
-    /// `no_overdraft`.
+    /// Its name, such as `no_overdraft`.
     fn name(&self) -> &'static str;
     /// One sentence that a person can check.
     fn sentence(&self) -> &'static str;
@@ -89,9 +89,9 @@ pub trait Property: Send {
     fn looks_at(&self) -> Kinds {
         Kinds::ALL
     }
-    /// Looks at one record.
+    /// Checks one record.
     fn observe(&mut self, record: &Record) -> Verdict;
-    /// Looks back at the end of a run. What must come eventually is judged here.
+    /// Makes the final check at the end of a run. What must happen eventually is judged here.
     fn finish(&mut self) -> Verdict {
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Promise 29: no handler is told of a certain failure for a call that took effect.
 //!
-//! A response is a *certain failure* if it has a status that is no success, and is not `in_doubt`. A call *takes effect*
-//! when a mock responds to it with success, heard or not, unless it only reads. That may happen after the handler was told.
+//! A response is a *certain failure* if its status is not a success, and it is not `in_doubt`. A call that is not read-only
+//! *takes effect* when a mock responds with success, even if that response is lost or comes after the handler got a failure.
 //!
 //! An external service cannot tell apart calls that share an idempotency key. So an effect counts for the call that is
 //! open at that time, or else for the last one.
@@ -33,7 +33,7 @@ pub const PROMISE: Promise = Promise {
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct RefusalIsCertain {
-    position: Position,
+    seen_through: Position,
     /// The calls without a response.
     open: BTreeMap<EventId, Intent>,
     intents: BTreeMap<Intent, Progress>,
@@ -59,8 +59,8 @@ struct Progress {
 }
 
 impl RefusalIsCertain {
-    fn committed(&mut self, record: &Record, event: &Event) -> Verdict {
-        if let Some(intent) = Intent::asked_by(event) {
+    fn on_committed(&mut self, record: &Record, event: &Event) -> Verdict {
+        if let Some(intent) = Intent::from_event(event) {
             let progress = self.intents.entry(intent.clone()).or_default();
             progress.open_calls += 1;
             progress.refusal = None;
@@ -81,7 +81,7 @@ impl RefusalIsCertain {
         effect.map_or(Ok(()), |effect| intent.broken(record, status, effect))
     }
 
-    fn called(&mut self, record: &Record, called: &Called) -> Verdict {
+    fn on_called(&mut self, record: &Record, called: &Called) -> Verdict {
         if !matches!(called.served, Served::Answered(200..300, _)) || is_safe(&called.request.method) {
             return Ok(());
         }
@@ -113,13 +113,13 @@ impl Property for RefusalIsCertain {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         match &record.what {
-            What::Called { called } => self.called(record, called)?,
+            What::Called { called } => self.on_called(record, called)?,
             What::CommitDurable { commit } => {
-                // What was proved durable later comes once more.
-                let known = self.position;
+                // A commit that is proved durable later is recorded again, so events that were seen are skipped.
+                let known = self.seen_through;
                 for event in commit.events.iter().filter(|event| event.position > known) {
-                    self.position = event.position;
-                    self.committed(record, event)?;
+                    self.seen_through = event.position;
+                    self.on_committed(record, event)?;
                 }
             }
             _ => {}
@@ -138,7 +138,7 @@ impl Intent {
         Self { outside, key: key.clone(), target, idempotency_key: idempotency_key.clone() }
     }
 
-    fn asked_by(event: &Event) -> Option<Self> {
+    fn from_event(event: &Event) -> Option<Self> {
         let (outside, request) = requested_by(event)?;
         Some(Self::of(&outside, &event.key, &request))
     }
@@ -187,7 +187,7 @@ mod tests {
                 Mock(status) => {
                     let (outside, served) = (ServiceName::of("bank"), Served::Answered(*status, String::new()));
                     let called = Called { outside, key: Key::of("k"), request: request.clone(), served, mishap: None };
-                    run.node("shop.bank-0", What::Called { called: Box::new(called) });
+                    run.push("shop.bank-0", What::Called { called: Box::new(called) });
                 }
                 Report(status) | Doubt(status) => {
                     let data = Data::of(&json!({ "status": status, "in_doubt": matches!(step, Doubt(_)) }));

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use dacapo_core::{EventType, InstanceName, ServiceName, streams::Instead, wire::Hello};
 
-/// A simulator draws incarnations below this.
-const FORMER_FROM: u64 = 1 << 53;
+/// Incarnations from here on belong to a previous release. A simulator draws incarnations below this.
+const OLD_RELEASE_BASE: u64 = 1 << 53;
 
 /// Marks an incarnation as one of a former release. Its states and views are compared only with those of that release.
 pub fn of_former_release(incarnation: u64) -> u64 {
-    FORMER_FROM + incarnation % FORMER_FROM
+    OLD_RELEASE_BASE + incarnation % OLD_RELEASE_BASE
 }
 
-pub(crate) fn is_former(incarnation: u64) -> bool {
-    incarnation / FORMER_FROM == 1
+pub(crate) fn is_old_release(incarnation: u64) -> bool {
+    incarnation / OLD_RELEASE_BASE == 1
 }
 
 /// The types in each incarnation's `hello`.
@@ -21,12 +21,17 @@ pub(crate) fn is_former(incarnation: u64) -> bool {
 pub(crate) struct DeclaredTypes(BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, Vec<EventType>>>>);
 
 impl DeclaredTypes {
-    pub(crate) fn hello(&mut self, hello: &Hello) {
+    pub(crate) fn record_hello(&mut self, hello: &Hello) {
         let incarnations = self.0.entry(hello.service.clone()).or_default().entry(hello.instance.clone()).or_default();
         incarnations.insert(hello.incarnation, hello.clone().without_options().types);
     }
 
-    pub(crate) fn by(&self, service: &ServiceName, instance: &InstanceName, incarnation: u64) -> Option<&[EventType]> {
+    pub(crate) fn declared_by(
+        &self,
+        service: &ServiceName,
+        instance: &InstanceName,
+        incarnation: u64,
+    ) -> Option<&[EventType]> {
         Some(self.0.get(service)?.get(instance)?.get(&incarnation)?)
     }
 
@@ -37,7 +42,7 @@ impl DeclaredTypes {
     }
 
     /// Whether a release of the service does not take this type.
-    pub(crate) fn one_lacks(&self, service: &ServiceName, event_type: &EventType) -> bool {
+    pub(crate) fn some_release_lacks(&self, service: &ServiceName, event_type: &EventType) -> bool {
         let mut all = self.0.get(service).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::iter);
         // A hostile client declares no types, as incarnation 1.
         all.any(|(incarnation, types)| !types.contains(event_type) && (*incarnation != 1 || !types.is_empty()))

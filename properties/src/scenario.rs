@@ -21,25 +21,24 @@ pub struct ServiceSpec {
     pub name: ServiceName,
     /// How many instances a standard run has.
     pub instances: usize,
-    /// Makes an instance.
+    /// Creates an instance.
     pub make: Arc<dyn Fn(InstanceConfig) -> Box<dyn Machine> + Send + Sync>,
 }
 
 impl ServiceSpec {
-    /// This service, with so many instances.
+    /// This service, with this number of instances.
     pub fn of<S: Service>(service: S, instances: usize) -> Self {
         let name = service.name();
         let make = move |config: InstanceConfig| Instance::boxed(service.clone(), config);
         Self { name, instances, make: Arc::new(make) }
     }
 
-    /// An instance that is never started, to be asked for its routes, timers and outsides.
+    /// An instance that is never started. It is only asked for its routes, timers and external services.
     pub fn sample(&self) -> Box<dyn Machine> {
         (self.make)(InstanceConfig::new(InstanceName::of("asked"), 1))
     }
 
-    /// Adds a fault of one's own: `fails` sees an event and the number of the attempt, and says why handling
-    /// it fails, if it does.
+    /// Adds a custom fault: `fails` gets an event and the number of the attempt, and returns why handling it fails, if it does.
     #[must_use]
     pub fn failing(self, fails: impl Fn(&Event, u32) -> Option<String> + Clone + Send + Sync + 'static) -> Self {
         let make = self.make;
@@ -54,14 +53,14 @@ impl ServiceSpec {
     }
 }
 
-/// What stands in for an outside in one run.
+/// The mock of an external service in one run.
 pub type StandIn = Box<dyn FnMut(&CallRequest) -> Served + Send>;
 
 /// A [`StandIn`] whose responses have headers.
 #[doc(hidden)]
 pub type Mock = Box<dyn FnMut(&CallRequest) -> MockResponse + Send>;
 
-/// A source of chance for workloads: a number below `n`, which is at least 1.
+/// A source of randomness for workloads.
 pub trait Draw {
     /// Draws uniformly from `0..n`.
     fn below(&mut self, n: u64) -> u64;
@@ -76,7 +75,7 @@ impl dyn Draw + '_ {
         &choices[self.below(choices.len() as u64) as usize]
     }
 
-    /// True so many times in a hundred.
+    /// True with a probability of `percent` in a hundred.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
@@ -107,16 +106,16 @@ pub trait Scenario: Send + Sync {
     fn describe(&self) -> &'static str;
     /// Its services.
     fn services(&self) -> Vec<ServiceSpec>;
-    /// What operations and faults of a plan may name: each service with the number of its standing instances. Whoever
-    /// has hosts that are no services on the bus names them here.
+    /// The hosts that operations and faults of a plan may name: each service with its number of instances. A scenario with
+    /// hosts that are not services on the bus names them here.
     fn cast(&self) -> Vec<(ServiceName, usize)> {
         self.services().into_iter().map(|spec| (spec.name, spec.instances)).collect()
     }
-    /// Which service calls which outside. Their couriers are among the [services](Self::services).
+    /// Pairs of a service and an external service that it calls. Their couriers are among the [services](Self::services).
     fn calls(&self) -> Vec<(ServiceName, ServiceName)> {
         Vec::new()
     }
-    /// An outside, as it is when a run begins.
+    /// The mock of an external service, in its state at the beginning of a run.
     fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
         let _ = outside;
         None
@@ -129,8 +128,8 @@ pub trait Scenario: Send + Sync {
     }
     /// Draws what customers do: about `operations` of them over `duration_us`, by `customers` customers.
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;
-    /// What is asked at the end, when all is healed and done, so that properties can compare read models with the log.
-    /// Their ids begin at `first_id`.
+    /// The requests that are sent at the end, when all faults are over and all work is done, so that properties can compare
+    /// read models with the log. Their ids begin at `first_id`.
     fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation>;
     /// [`workload`](Self::workload), with an error where that would panic because of a mistake in a script.
     #[doc(hidden)]
@@ -159,13 +158,13 @@ pub trait Scenario: Send + Sync {
     fn try_inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         Ok(self.inspections(operations, first_id))
     }
-    /// What an administrator may pass over: types that the handler of a service does nothing with, so that the service
-    /// promises as much without having handled them.
+    /// The types that an administrator may skip: the service's handler does nothing with them, so the service keeps its
+    /// promises without having handled them.
     fn may_be_skipped(&self) -> Vec<(ServiceName, dacapo_core::EventType)> {
         Vec::new()
     }
-    /// Whether a campaign that misses a mark which it could reach has proved nothing. Only where it is known that this
-    /// scenario leads everywhere.
+    /// Whether a campaign has proved nothing if it misses a mark that it could reach. Return true only if this scenario is
+    /// known to reach every mark.
     fn leads_everywhere(&self) -> bool {
         false
     }
@@ -193,7 +192,7 @@ pub trait Scenario: Send + Sync {
         None
     }
     /// Types of events and paths that the workload leaves out or misses on purpose, so that a campaign passes without
-    /// them. A `*` at the end stands for any rest.
+    /// them. A `*` at the end matches any suffix.
     fn untested(&self) -> Vec<String> {
         Vec::new()
     }
@@ -228,7 +227,7 @@ pub trait Scenario: Send + Sync {
         let _ = (event, together);
         None
     }
-    /// What these events make of their key, such as `ada had 17.00`. They are all events of it, oldest first.
+    /// Describes the state that these events give their key, such as `ada had 17.00`. They are all its events, oldest first.
     fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
         let _ = (key, events);
         None
@@ -237,7 +236,7 @@ pub trait Scenario: Send + Sync {
     fn declarations(&self) -> Declarations {
         Declarations::default()
     }
-    /// Makes each of its properties that sees responses, and may be asked about a run that never was.
+    /// A factory for each of its properties that sees responses, and that may be run on a hypothetical run.
     #[doc(hidden)]
     fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
         Vec::new()

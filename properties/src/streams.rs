@@ -1,5 +1,5 @@
-//! Rebuilds under way: each must deliver every event of its types once, in order, also where the past meets the live
-//! events.
+//! Checks the streams of rebuilds: each must deliver every event of its types once and in order, also where the replayed
+//! events meet the live ones.
 
 use std::{collections::BTreeMap, hash::Hash as _};
 
@@ -16,14 +16,14 @@ use crate::{kinds::Kinds, known::Known, log::Log, property::Moment};
 #[derive(Debug, Clone)]
 struct Stream {
     begun: Moment,
-    /// Everything up to here was sent or passed over.
+    /// Everything up to here was sent or filtered out.
     sent: Position,
     last: Moment,
     types: Vec<EventType>,
     follow: bool,
 }
 
-/// What is wrong with a page, and the moments that belong to it.
+/// What is wrong with a page, and the moments that are evidence for it.
 pub(crate) type Flaw = (String, Vec<Moment>);
 
 /// The streams of all connections of all buses.
@@ -34,7 +34,7 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    /// The records that tell of streams.
+    /// The kinds of records that concern streams.
     pub(crate) const KINDS: Kinds = Kinds::REBUILD
         .and(Kinds::CREDIT)
         .and(Kinds::EVENTS)
@@ -44,13 +44,13 @@ impl Streams {
         .and(Kinds::STARTED)
         .and(Kinds::RECOVERED);
 
-    /// How many pages were held against the log.
+    /// How many pages were compared with the log.
     pub(crate) fn pages(&self) -> u64 {
         self.pages
     }
 
     /// Adds the streams to a digest, without their times.
-    pub(crate) fn memory(&self, to: &mut StableHasher) {
+    pub(crate) fn hash_state(&self, to: &mut StableHasher) {
         for (node, streams) in &self.by_node {
             for (id, Stream { begun: _, sent, last: _, types, follow }) in streams {
                 (node, id, sent, types, follow).hash(to);
@@ -58,21 +58,21 @@ impl Streams {
         }
     }
 
-    /// Takes a record in; answers what is wrong with it, if it is a page of a stream.
+    /// Applies a record. If it is a page or the `rebuilt` of a stream, returns what is wrong with it.
     pub(crate) fn observe(&mut self, known: &Known, record: &Record) -> Option<Flaw> {
         match &record.what {
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
-                self.asked(record, *connection, frame);
+                self.on_received(record, *connection, frame);
                 None
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
-                FromBus::Events(page) => self.page(known.log(), record, *connection, page),
+                FromBus::Events(page) => self.check_page(known.log(), record, *connection, page),
                 FromBus::Rebuilt(rebuilt) => {
                     let id = (*connection, rebuilt.request);
                     let stream = self.by_node.get_mut(&record.node)?.get(&id)?;
                     let (sent, last, ends) = (stream.sent, stream.last, !stream.follow);
                     if ends {
-                        self.end(&record.node, id);
+                        self.remove_stream(&record.node, id);
                     }
                     let flaw = || {
                         format!(
@@ -83,15 +83,15 @@ impl Streams {
                     (rebuilt.position != sent).then(|| (flaw(), vec![last]))
                 }
                 FromBus::Error(error) => {
-                    // Such as: it is a stream too many.
-                    self.end(&record.node, (*connection, error.request?));
+                    // The bus has refused the stream, for example because there are too many.
+                    self.remove_stream(&record.node, (*connection, error.request?));
                     None
                 }
                 _ => None,
             },
             What::Disconnected { connection } => {
                 let streams = self.by_node.get_mut(&record.node)?;
-                streams.retain(|(of, _), _| of != connection);
+                streams.retain(|(it, _), _| it != connection);
                 None
             }
             What::Started { .. } | What::Recovered { .. } => {
@@ -102,13 +102,13 @@ impl Streams {
         }
     }
 
-    fn end(&mut self, bus: &NodeName, id: (u64, u64)) {
+    fn remove_stream(&mut self, bus: &NodeName, id: (u64, u64)) {
         if let Some(streams) = self.by_node.get_mut(bus) {
             streams.remove(&id);
         }
     }
 
-    fn asked(&mut self, record: &Record, connection: u64, frame: &ToBus) {
+    fn on_received(&mut self, record: &Record, connection: u64, frame: &ToBus) {
         match frame {
             ToBus::Rebuild(rebuild) => {
                 let now = Moment::from(record);
@@ -119,14 +119,14 @@ impl Streams {
             }
             ToBus::Credit(credit) if credit.credit == 0 => {
                 if let Some(request) = credit.request {
-                    self.end(&record.node, (connection, request));
+                    self.remove_stream(&record.node, (connection, request));
                 }
             }
             _ => {}
         }
     }
 
-    fn page(&mut self, log: &Log, record: &Record, connection: u64, page: &Events) -> Option<Flaw> {
+    fn check_page(&mut self, log: &Log, record: &Record, connection: u64, page: &Events) -> Option<Flaw> {
         let stream = self.by_node.get_mut(&record.node)?.get_mut(&(connection, page.request))?;
         self.pages += 1;
         let (sent, last) = (stream.sent, stream.last);
@@ -139,17 +139,17 @@ impl Streams {
             .iter()
             .filter(|entry| stream.types.is_empty() || stream.types.contains(&entry.event.event_type))
             .map(|entry| entry.event.position);
-        let brought: Vec<Position> = page.events.iter().map(|event| event.position).collect();
-        if expected.clone().eq(brought.iter().copied()) {
+        let actual: Vec<Position> = page.events.iter().map(|event| event.position).collect();
+        if expected.clone().eq(actual.iter().copied()) {
             return None;
         }
         let moments = vec![stream.begun, last];
-        let missing = expected.clone().find(|position| !brought.contains(position));
+        let missing = expected.clone().find(|position| !actual.contains(position));
         let flaw = if let Some(position) = missing {
             format!("left out position {position}")
         } else {
-            let surplus = brought.iter().enumerate().find(|(index, position)| {
-                **position <= sent || **position > page.position || brought[..*index].contains(position)
+            let surplus = actual.iter().enumerate().find(|(index, position)| {
+                **position <= sent || **position > page.position || actual[..*index].contains(position)
             });
             let position = surplus.map_or(page.position, |(_, position)| *position);
             format!("brought position {position} twice or out of turn")

@@ -1,4 +1,4 @@
-//! Hand-written runs for the tests of the observers: each call is a record, a millisecond after the one before.
+//! Builds hand-written runs for the tests of the observers. Each call adds a record, a millisecond after the one before.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,7 +12,7 @@ use dacapo_core::{
 
 use crate::{kinds::Kinds, known::Known, observer::Observer, property::Verdict};
 
-/// A run in the making.
+/// A builder of a run's records.
 #[derive(Debug, Clone)]
 pub(crate) struct Run {
     records: Vec<Record>,
@@ -62,13 +62,13 @@ pub(crate) fn inconsistent(key: &str, head: u64, id: Option<&str>) -> Receipt {
     Receipt::Inconsistent { key: Key::of(key), head: Version(head), id: id.map(EventId::of) }
 }
 
-/// A completion in the making.
+/// A builder of a completion.
 #[derive(Debug, Clone)]
-pub(crate) struct Completes(Completion);
+pub(crate) struct CompletionBuilder(Completion);
 
-/// By `accounts-1`, epoch 1, attempt 1.
-pub(crate) fn completion(service: &str, position: u64, key: &str, version: u64) -> Completes {
-    Completes(Completion {
+/// A completion by `accounts-1`, in epoch 1 and attempt 1.
+pub(crate) fn completion(service: &str, position: u64, key: &str, version: u64) -> CompletionBuilder {
+    CompletionBuilder(Completion {
         service: ServiceName::of(service),
         position: Position(position),
         key: Key::of(key),
@@ -82,12 +82,12 @@ pub(crate) fn completion(service: &str, position: u64, key: &str, version: u64) 
     })
 }
 
-pub(crate) fn skipped(service: &str, position: u64, key: &str, version: u64) -> Completes {
-    let Completes(completion) = completion(service, position, key, version);
-    Completes(Completion { ended: Ended::Skipped, instance: None, ..completion })
+pub(crate) fn skipped(service: &str, position: u64, key: &str, version: u64) -> CompletionBuilder {
+    let CompletionBuilder(completion) = completion(service, position, key, version);
+    CompletionBuilder(Completion { ended: Ended::Skipped, instance: None, ..completion })
 }
 
-impl Completes {
+impl CompletionBuilder {
     pub(crate) fn by(mut self, instance: &str, epoch: u64, attempt: u32) -> Self {
         self.0.instance = Some(InstanceName::of(instance));
         self.0.epoch = epoch;
@@ -115,7 +115,7 @@ pub(crate) fn parked(service: &str, key: &str, next: u64, reason: &str) -> LaneC
     lane(service, key, next, 8, Some(reason))
 }
 
-/// Into the state of `accounts-1`, by delivery; the digest is the version.
+/// The record of a delivered event that `accounts-1` has applied. The digest is the version.
 pub(crate) fn applied(key: &str, position: u64, version: u64, after: u64) -> What {
     What::Applied {
         service: ServiceName::of("accounts"),
@@ -157,12 +157,12 @@ pub(crate) fn viewed(instance: &str, position: u64, digest: u64) -> What {
 }
 
 impl Run {
-    /// With an empty store, in term 1.
+    /// A run with an empty store, in term 1.
     pub(crate) fn new() -> Self {
         Self { records: vec![], at: Timestamp::ZERO, term: Term(1), sequence: 0, events: vec![] }
     }
 
-    pub(crate) fn node(&mut self, node: &str, what: What) {
+    pub(crate) fn push(&mut self, node: &str, what: What) {
         self.at.0 += 1_000;
         let step = self.records.len() as u64 + 1;
         self.records.push(Record { step, at: self.at, node: NodeName::of(node), what });
@@ -176,26 +176,26 @@ impl Run {
         self.at.0 += ms * 1_000;
     }
 
-    fn said(&mut self, connection: u64, frame: impl Into<FromBus>) {
-        self.node("bus", What::FrameSent { connection, frame: Frame::from(frame.into()) });
+    fn send(&mut self, connection: u64, frame: impl Into<FromBus>) {
+        self.push("bus", What::FrameSent { connection, frame: Frame::from(frame.into()) });
     }
 
     fn receive(&mut self, connection: u64, frame: impl Into<ToBus>) {
-        self.node("bus", What::FrameReceived { connection, frame: Frame::from(frame.into()) });
+        self.push("bus", What::FrameReceived { connection, frame: Frame::from(frame.into()) });
     }
 
     fn commit(&mut self, commit: Commit) {
         self.sequence += 1;
         self.events.extend(commit.events.iter().cloned());
         let commit = Commit { sequence: self.sequence, term: self.term, ..commit };
-        self.node("bus", What::CommitDurable { commit: Arc::new(commit) });
+        self.push("bus", What::CommitDurable { commit: Arc::new(commit) });
     }
 
     pub(crate) fn commit_events(&mut self, events: impl IntoIterator<Item = Event>) {
         self.commit(Commit { events: events.into_iter().map(Arc::new).collect(), ..Commit::default() });
     }
 
-    pub(crate) fn commit_completion(&mut self, completes: Completes, events: impl IntoIterator<Item = Event>) {
+    pub(crate) fn commit_completion(&mut self, completes: CompletionBuilder, events: impl IntoIterator<Item = Event>) {
         let events = events.into_iter().map(Arc::new).collect();
         self.commit(Commit { events, completions: vec![completes.0], ..Commit::default() });
     }
@@ -227,7 +227,7 @@ impl Run {
         let (services, lanes) = self.durable_state();
         let recovered =
             Recovered { term: Term(term), position: Position(position), services, lanes, ..Recovered::default() };
-        self.node("bus", What::Recovered { recovered: Box::new(recovered) });
+        self.push("bus", What::Recovered { recovered: Box::new(recovered) });
     }
 
     /// Services and lanes behind, as the commits so far have left them.
@@ -256,7 +256,7 @@ impl Run {
         self.hello_with_credit(connection, service, instance, incarnation, 16);
     }
 
-    /// A hello that the bus has not responded to.
+    /// A `hello` that the bus has not responded to.
     pub(crate) fn greet(&mut self, connection: u64, service: &str, instance: &str, incarnation: u64, credit: u32) {
         self.receive(
             connection,
@@ -290,11 +290,11 @@ impl Run {
             delivery_deadline_ms: 30_000,
             credit,
         };
-        self.said(connection, welcome);
+        self.send(connection, welcome);
     }
 
     pub(crate) fn disconnected(&mut self, connection: u64) {
-        self.node("bus", What::Disconnected { connection });
+        self.push("bus", What::Disconnected { connection });
     }
 
     pub(crate) fn ready(&mut self, connection: u64) {
@@ -308,7 +308,7 @@ impl Run {
 
     /// The bus hands the next commit to its store.
     pub(crate) fn submit(&mut self) {
-        self.node("bus", What::CommitSubmitted { sequence: self.sequence + 1, events: 0, completions: 0 });
+        self.push("bus", What::CommitSubmitted { sequence: self.sequence + 1, events: 0, completions: 0 });
     }
 
     pub(crate) fn extend(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
@@ -331,24 +331,24 @@ impl Run {
     }
 
     pub(crate) fn receipts(&mut self, connection: u64, request: u64, receipts: impl Into<Vec<Receipt>>) {
-        self.said(connection, wire::Receipts { request, receipts: receipts.into() });
+        self.send(connection, wire::Receipts { request, receipts: receipts.into() });
     }
 
     fn token(&self, connection: u64, epoch: u64, attempt: u32) -> Token {
         Token { term: self.term, session: connection, epoch, attempt }
     }
 
-    /// The event that was committed at this position.
+    /// Delivers the event that was committed at this position.
     pub(crate) fn deliver(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let event = Arc::clone(&self.events[position as usize - 1]);
         let token = self.token(connection, epoch, attempt);
         let previous = Version(event.version.0 - 1);
-        self.said(connection, wire::Deliver { token, previous, event });
+        self.send(connection, wire::Deliver { token, previous, event });
     }
 
     pub(crate) fn deliver_event(&mut self, connection: u64, event: Event, epoch: u64, attempt: u32, previous: u64) {
         let token = self.token(connection, epoch, attempt);
-        self.said(connection, wire::Deliver { token, previous: Version(previous), event: Arc::new(event) });
+        self.send(connection, wire::Deliver { token, previous: Version(previous), event: Arc::new(event) });
     }
 
     pub(crate) fn complete(
@@ -365,22 +365,22 @@ impl Run {
     }
 
     pub(crate) fn completed(&mut self, connection: u64, position: u64, already: bool) {
-        self.said(connection, wire::Completed { position: Position(position), already, produced: vec![] });
+        self.send(connection, wire::Completed { position: Position(position), already, produced: vec![] });
     }
 
     pub(crate) fn conflict(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32, heads: &[(&str, u64)]) {
         let token = self.token(connection, epoch, attempt);
         let head = |(key, version): &(&str, u64)| wire::Head { key: Key::of(*key), version: Version(*version) };
         let heads = heads.iter().map(head).collect();
-        self.said(connection, wire::Conflict { position: Position(position), token, heads });
+        self.send(connection, wire::Conflict { position: Position(position), token, heads });
     }
 
     pub(crate) fn fenced(&mut self, connection: u64, position: u64, epoch: u64, attempt: u32) {
         let token = self.token(connection, epoch, attempt);
-        self.said(connection, wire::Fenced { position: Position(position), token, reason: "it is late".to_owned() });
+        self.send(connection, wire::Fenced { position: Position(position), token, reason: "it is late".to_owned() });
     }
 
-    /// From the beginning, all types, followed.
+    /// Requests a rebuild of all types after this position, which then follows the live events.
     pub(crate) fn rebuild(&mut self, connection: u64, request: u64, after: u64) {
         let after = Position(after);
         self.receive(connection, wire::Rebuild { request, after, types: vec![], follow: true, credit: 9 });
@@ -390,14 +390,14 @@ impl Run {
     pub(crate) fn page(&mut self, connection: u64, request: u64, positions: impl Into<Vec<u64>>, position: u64) {
         let event = |position: &u64| Arc::clone(&self.events[*position as usize - 1]);
         let events = positions.into().iter().map(event).collect();
-        self.said(
+        self.send(
             connection,
             wire::Events { request, events, heads: vec![], position: Position(position), more: false },
         );
     }
 
     pub(crate) fn rebuilt(&mut self, connection: u64, request: u64, position: u64) {
-        self.said(connection, wire::Rebuilt { request, position: Position(position) });
+        self.send(connection, wire::Rebuilt { request, position: Position(position) });
     }
 
     pub(crate) fn frontier(&mut self, service: &str, position: u64) {
@@ -410,21 +410,21 @@ impl Run {
         self.receive(connection, wire::Nack { position: Position(position), token, reason: "it failed".to_owned() });
     }
 
-    /// A backup takes the store's place, which was made after this step.
+    /// Replaces the store with a backup that was taken after this step.
     pub(crate) fn log_replaced(&mut self, as_of: u64) {
-        let made = self.records.iter().take_while(|record| record.step <= as_of);
-        let events = made.filter_map(|record| match &record.what {
+        let earlier = self.records.iter().take_while(|record| record.step <= as_of);
+        let events = earlier.filter_map(|record| match &record.what {
             What::CommitDurable { commit } => Some(commit.events.len()),
             _ => None,
         });
         let end = events.sum();
         self.events.truncate(end);
-        self.node("simulator", What::LogReplaced { as_of, position: Position(end as u64) });
+        self.push("simulator", What::LogReplaced { as_of, position: Position(end as u64) });
     }
 
     /// A bus welcomes an instance on a new connection, as the instance sees it.
     pub(crate) fn welcomed_again(&mut self, instance: &str) {
-        self.node(instance, What::Connected { connection: 2 });
+        self.push(instance, What::Connected { connection: 2 });
         let welcome = wire::Welcome {
             term: self.term,
             session: 1,
@@ -433,35 +433,35 @@ impl Run {
             delivery_deadline_ms: 30_000,
             credit: 1,
         };
-        self.node(instance, What::FrameReceived { connection: 2, frame: Frame::from(FromBus::from(welcome)) });
+        self.push(instance, What::FrameReceived { connection: 2, frame: Frame::from(FromBus::from(welcome)) });
     }
 
     pub(crate) fn forgotten(&mut self, service: &str, instance: &str, incarnation: u64) {
         let service = ServiceName::of(service);
         let what = What::Forgotten { service, instance: InstanceName::of(instance), incarnation, key: None };
-        self.node(instance, what);
+        self.push(instance, what);
     }
 
     pub(crate) fn sizes(&mut self, sizes: &[(&str, u64, u64)]) {
         let sizes = sizes.iter().map(|(name, size, limit)| ((*name).to_owned(), *size, *limit)).collect();
-        self.node("bus", What::Sizes { sizes });
+        self.push("bus", What::Sizes { sizes });
     }
 
     pub(crate) fn healed(&mut self) {
-        self.node("run", What::Healed { bound_us: 10_000_000 });
+        self.push("run", What::Healed { bound_us: 10_000_000 });
     }
 
     pub(crate) fn operation_sent(&mut self, operation: u64, attempt: u32) {
         let service = ServiceName::of("accounts");
         let (method, path, body) = ("POST".to_owned(), "/accounts".to_owned(), String::new());
-        self.node("customer-0", What::OperationSent { operation, attempt, service, method, path, body });
+        self.push("customer-0", What::OperationSent { operation, attempt, service, method, path, body });
     }
 
     pub(crate) fn operation_answered(&mut self, operation: u64, attempt: u32, status: u16) {
-        self.node("customer-0", What::OperationAnswered { operation, attempt, status, body: String::new() });
+        self.push("customer-0", What::OperationAnswered { operation, attempt, status, body: String::new() });
     }
 
-    fn judged(&self, observer: &mut impl Observer) -> Verdict {
+    fn judge(&self, observer: &mut impl Observer) -> Verdict {
         let mut known = Known::default();
         for record in &self.records {
             known.observe(record);
@@ -472,36 +472,36 @@ impl Run {
         observer.finish(&known)
     }
 
-    /// The promise holds. Answers what situations were met.
+    /// Asserts that the promise holds, and returns the situations that were met.
     #[track_caller]
     pub(crate) fn passes(&self, mut observer: impl Observer) -> Vec<(&'static str, u64)> {
-        if let Err(violation) = self.judged(&mut observer) {
+        if let Err(violation) = self.judge(&mut observer) {
             panic!("{} is broken at step {}: {}", violation.property, violation.step, violation.message);
         }
         observer.sometimes()
     }
 
-    /// How often a promise that holds was checked.
+    /// Asserts that the promise holds, and returns how often it was checked.
     #[track_caller]
     pub(crate) fn checks(&self, mut observer: impl Observer) -> u64 {
-        assert!(self.judged(&mut observer).is_ok(), "{} is broken", observer.promise().name);
+        assert!(self.judge(&mut observer).is_ok(), "{} is broken", observer.promise().name);
         observer.checks()
     }
 
-    /// The promise holds, and was in a position to fail.
+    /// Asserts that the promise holds, and that it was checked at least once.
     #[track_caller]
     pub(crate) fn holds(&self, mut observer: impl Observer) -> Vec<(&'static str, u64)> {
-        if let Err(violation) = self.judged(&mut observer) {
+        if let Err(violation) = self.judge(&mut observer) {
             panic!("{} is broken at step {}: {}", violation.property, violation.step, violation.message);
         }
         assert!(observer.checks() > 0, "{} was never checked", observer.promise().name);
         observer.sometimes()
     }
 
-    /// The promise is broken, and is told in words that contain these.
+    /// Asserts that the promise is broken, with a message that contains this text.
     #[track_caller]
     pub(crate) fn fails(&self, mut observer: impl Observer, contains: &str) {
-        let Err(violation) = self.judged(&mut observer) else {
+        let Err(violation) = self.judge(&mut observer) else {
             panic!("{} holds", observer.promise().name);
         };
         assert_eq!(violation.property, observer.promise().name);

@@ -1,7 +1,7 @@
-//! Promise 32: a bus calls a call untried only if it is, and that outlasts a pause or an orderly restart.
+//! Promise 32: a bus marks a call as untried only if it is, and the mark survives a pause or an orderly restart.
 //!
 //! * A call is untried if it was never delivered, or its last delivery was given back as untried.
-//! * A call that was asked for after a bus had stopped delivering, and had recorded that, is untried for the very next bus.
+//! * If a bus has recorded that it stopped delivering, a call that is requested after that is untried for the next bus.
 
 use std::collections::BTreeMap;
 
@@ -35,10 +35,10 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UntriedCallsAreKnown {
-    /// The last delivery of each call; none if it was given back as untried.
-    deliveries: BTreeMap<Position, Option<(Token, Moment)>>,
+    /// The token and the moment of each call's last delivery. `None` if that delivery was given back as untried.
+    last_deliveries: BTreeMap<Position, Option<(Token, Moment)>>,
     /// Where the log ended when the last bus started.
-    inherited: Position,
+    log_end_at_start: Position,
     checks: u64,
 }
 
@@ -53,11 +53,11 @@ impl Observer for UntriedCallsAreKnown {
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
-            What::Recovered { recovered } => self.inherited = recovered.position,
-            What::LogReplaced { position, .. } => drop(self.deliveries.split_off(&position.next())),
+            What::Recovered { recovered } => self.log_end_at_start = recovered.position,
+            What::LogReplaced { position, .. } => drop(self.last_deliveries.split_off(&position.next())),
             What::FrameReceived { frame: Frame::ToBus(frame), .. } => {
                 if let ToBus::Nack(nack) = &**frame
-                    && let Some(last) = self.deliveries.get_mut(&nack.position).filter(|_| nack.is_untried())
+                    && let Some(last) = self.last_deliveries.get_mut(&nack.position).filter(|_| nack.is_untried())
                 {
                     last.take_if(|(token, _)| *token == nack.token);
                 }
@@ -67,7 +67,7 @@ impl Observer for UntriedCallsAreKnown {
                 if let (FromBus::Deliver(deliver), Some(receiver)) = (&**frame, receiver)
                     && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
                 {
-                    return self.delivered(known.log(), record, &receiver.service, deliver);
+                    return self.check_delivery(known.log(), record, &receiver.service, deliver);
                 }
             }
             _ => {}
@@ -83,40 +83,42 @@ impl Observer for UntriedCallsAreKnown {
 }
 
 impl UntriedCallsAreKnown {
-    fn delivered(&mut self, log: &Log, record: &Record, courier: &ServiceName, deliver: &Deliver) -> Verdict {
+    fn check_delivery(&mut self, log: &Log, record: &Record, courier: &ServiceName, deliver: &Deliver) -> Verdict {
         let (call, token) = (deliver.event.position, deliver.token);
-        let is_called_untried = deliver.event.attributes.get(UNTRIED).is_some();
+        let is_marked_untried = deliver.event.attributes.get(UNTRIED).is_some();
         self.checks += 1;
-        match self.deliveries.insert(call, Some((token, record.into()))) {
-            Some(Some((_, before))) if is_called_untried => {
+        match self.last_deliveries.insert(call, Some((token, record.into()))) {
+            Some(Some((_, before))) if is_marked_untried => {
                 let message = format!(
                     "{} says that the call at position {call} is untried, but it was delivered ({before})",
                     record.node
                 );
                 PROMISE.broken(record, message, &[before])
             }
-            None if !is_called_untried && call <= self.inherited => match first_record(log, courier, token.term) {
-                Some((position, durable)) if position < call => {
-                    let message = format!(
-                        "{} leaves the call at position {call} in doubt, although nothing was delivered to {courier} since before it \
+            None if !is_marked_untried && call <= self.log_end_at_start => {
+                match find_delivery_stop(log, courier, token.term) {
+                    Some((position, durable)) if position < call => {
+                        let message = format!(
+                            "{} leaves the call at position {call} in doubt, although nothing was delivered to {courier} since before it \
                          ({durable})",
-                        record.node
-                    );
-                    PROMISE.broken(record, message, &[durable])
+                            record.node
+                        );
+                        PROMISE.broken(record, message, &[durable])
+                    }
+                    _ => Ok(()),
                 }
-                _ => Ok(()),
-            },
+            }
             _ => Ok(()),
         }
     }
 }
 
-/// The record from which on the bus before this term has delivered nothing to a courier.
-fn first_record(log: &Log, courier: &ServiceName, term: Term) -> Option<(Position, Moment)> {
-    let of_former_bus = format!("$bus/{}/", term.0.saturating_sub(1));
+/// Finds the event by which the bus of the previous term recorded that it had stopped delivering to `courier`.
+fn find_delivery_stop(log: &Log, courier: &ServiceName, term: Term) -> Option<(Position, Moment)> {
+    let previous_term_prefix = format!("$bus/{}/", term.0.saturating_sub(1));
     let entries = log.positions_of(&service_key(courier)).iter().filter_map(|position| log.at(*position));
     let mut first = None;
-    for entry in entries.filter(|entry| entry.event.id.as_str().starts_with(&of_former_bus)) {
+    for entry in entries.filter(|entry| entry.event.id.as_str().starts_with(&previous_term_prefix)) {
         match entry.event.event_type.as_str() {
             CALLS_UNTRIED => first = first.or(Some((entry.event.position, entry.durable))),
             "$Resumed" => first = None,

@@ -49,9 +49,9 @@ impl Observer for BackupsHoldTheLog {
         let What::Restored { recovered, events, completions } = &record.what else { return Ok(()) };
         self.restored += 1;
         self.behind += u64::from(recovered.position < known.log().end());
-        let commits: Vec<&Commit> = known.log().made_of().map(|commit| &**commit).collect();
-        let Some(how) = differs(&commits, recovered, events, completions) else { return Ok(()) };
-        PROMISE.broken(record, format!("a backup whose log ends at position {} {how}", recovered.position), &[])
+        let commits: Vec<&Commit> = known.log().all_commits().map(|commit| &**commit).collect();
+        let Some(mismatch) = describe_mismatch(&commits, recovered, events, completions) else { return Ok(()) };
+        PROMISE.broken(record, format!("a backup whose log ends at position {} {mismatch}", recovered.position), &[])
     }
 
     /// The commits are in the store.
@@ -66,15 +66,15 @@ impl Observer for BackupsHoldTheLog {
     }
 }
 
-/// What stands beside the log after some commits.
+/// The state that a bus stores besides its events, as it is after a sequence of commits.
 #[derive(Default)]
-pub(crate) struct Beside {
+pub(crate) struct BusTables {
     completions: BTreeMap<(Position, ServiceName), Completion>,
     services: BTreeMap<ServiceName, ServiceRecord>,
     lanes: BTreeMap<(ServiceName, Key), LaneRecord>,
 }
 
-impl Beside {
+impl BusTables {
     pub(crate) fn apply(&mut self, commit: &Commit) {
         for record in &commit.services {
             self.services.insert(record.name.clone(), record.clone());
@@ -99,8 +99,8 @@ impl Beside {
         }
     }
 
-    /// What is not as in the backup; none if all is.
-    pub(crate) fn differs(&self, recovered: &Recovered, completions: &[Completion]) -> Option<&'static str> {
+    /// Returns the name of the first table that differs from the backup's, or `None` if all are equal.
+    pub(crate) fn differing_table(&self, recovered: &Recovered, completions: &[Completion]) -> Option<&'static str> {
         let found = |found: &Completion| ((found.position, found.service.clone()), found.clone());
         if self.completions != completions.iter().map(found).collect() {
             Some("completions")
@@ -114,8 +114,8 @@ impl Beside {
     }
 }
 
-/// How the backup is no moment of the log that these commits made; none if it is one.
-pub(crate) fn differs(
+/// Describes why the backup matches no prefix of these commits. Returns `None` if it matches one.
+pub(crate) fn describe_mismatch(
     commits: &[&Commit],
     recovered: &Recovered,
     events: &[Arc<Event>],
@@ -130,19 +130,20 @@ pub(crate) fn differs(
     if let Some((found, durable)) = events.iter().zip(log).find(|(found, durable)| !is_shown_by(durable, found)) {
         return Some(format!("holds {} where {} is durable", found.id, durable.id));
     }
-    let (mut beside, mut reached, mut last) = (Beside::default(), 0, Some("log"));
-    // Before the first commit there is a moment, too.
-    let moments = std::iter::once(None).chain(commits.iter().map(Some));
-    for commit in moments {
+    let (mut tables, mut event_count, mut differing_table) = (BusTables::default(), 0, Some("log"));
+    // The empty state before the first commit can match too.
+    let prefixes = std::iter::once(None).chain(commits.iter().map(Some));
+    for commit in prefixes {
         if let Some(commit) = commit {
-            beside.apply(commit);
-            reached += commit.events.len();
+            tables.apply(commit);
+            event_count += commit.events.len();
         }
-        if reached == end {
-            last = Some(beside.differs(recovered, completions)?);
+        if event_count == end {
+            // `?` returns `None` as soon as all tables match.
+            differing_table = Some(tables.differing_table(recovered, completions)?);
         }
     }
-    last.map(|what| format!("is of no commit: its {what} are others than they ever were there"))
+    differing_table.map(|what| format!("is of no commit: its {what} are others than they ever were there"))
 }
 
 #[cfg(test)]
@@ -169,7 +170,7 @@ mod tests {
     fn the_log_up_to_a_commit_is_a_backup() {
         for (end, ids) in [(0, &[][..]), (1, &["a"])] {
             let mut run = run();
-            run.node("bus", restored(end, ids.iter().map(|id| event(id, "acc-1", 1, 1)).collect()));
+            run.push("bus", restored(end, ids.iter().map(|id| event(id, "acc-1", 1, 1)).collect()));
             run.holds(BackupsHoldTheLog::default());
         }
     }
@@ -177,17 +178,17 @@ mod tests {
     #[test]
     fn half_a_commit_is_none() {
         let mut run = run();
-        run.node("bus", restored(2, vec![event("a", "acc-1", 1, 1), event("b", "acc-1", 2, 2)]));
+        run.push("bus", restored(2, vec![event("a", "acc-1", 1, 1), event("b", "acc-1", 2, 2)]));
         run.fails(BackupsHoldTheLog::default(), "is of no commit");
     }
 
     #[test]
     fn another_event_is_seen_and_so_is_one_too_many() {
         let mut other = run();
-        other.node("bus", restored(1, vec![event("x", "acc-1", 1, 1)]));
+        other.push("bus", restored(1, vec![event("x", "acc-1", 1, 1)]));
         other.fails(BackupsHoldTheLog::default(), "holds x where a is durable");
         let mut ahead = run();
-        ahead.node("bus", restored(4, ["a", "b", "c", "d"].map(|id| event(id, "acc-1", 1, 1)).to_vec()));
+        ahead.push("bus", restored(4, ["a", "b", "c", "d"].map(|id| event(id, "acc-1", 1, 1)).to_vec()));
         ahead.fails(BackupsHoldTheLog::default(), "is ahead of the log");
     }
 }

@@ -35,9 +35,10 @@ pub const PROMISE: Promise = Promise {
 #[derive(Debug, Clone)]
 struct Deliveries {
     service: ServiceName,
-    /// The highest credit of this connection's life: a lower one may be on its way while deliveries leave.
+    /// The highest credit that the connection has had. A lower one may still be in transit while deliveries are sent.
     credit: u32,
     deadline: Duration,
+    /// The unanswered deliveries: the key of each, and when it was sent or last extended.
     open: BTreeMap<Position, (Key, Moment)>,
 }
 
@@ -46,8 +47,8 @@ struct Deliveries {
 pub struct Bounded {
     credit_max: u32,
     connections: BTreeMap<NodeName, BTreeMap<u64, Deliveries>>,
-    throttled: u64,
-    exhausted: u64,
+    throttled_receipts: u64,
+    credit_exhaustions: u64,
     checks: u64,
 }
 
@@ -86,10 +87,10 @@ impl Observer for Bounded {
                 )
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
-                self.sent(known, record, *connection, frame)
+                self.on_frame_sent(known, record, *connection, frame)
             }
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
-                self.received(record, *connection, frame);
+                self.on_frame_received(record, *connection, frame);
                 Ok(())
             }
             What::CommitDurable { commit } => {
@@ -97,7 +98,7 @@ impl Observer for Bounded {
                     if let LaneChange::Put(lane) = change
                         && (lane.failures > 0 || lane.parked.is_some())
                     {
-                        self.withdrawn(&lane.service, &lane.key);
+                        self.withdraw_lane_deliveries(&lane.service, &lane.key);
                     }
                 }
                 Ok(())
@@ -132,27 +133,27 @@ impl Observer for Bounded {
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
-        vec![(sometimes::THROTTLED, self.throttled), (sometimes::CREDIT_EXHAUSTED, self.exhausted)]
+        vec![(sometimes::THROTTLED, self.throttled_receipts), (sometimes::CREDIT_EXHAUSTED, self.credit_exhaustions)]
     }
 }
 
 impl Bounded {
-    /// For a bus with these limits.
+    /// Creates the observer for a bus with these limits.
     pub fn new(limits: &Limits) -> Self {
         let credit_max = limits.credit_max;
-        Self { credit_max, connections: BTreeMap::new(), throttled: 0, exhausted: 0, checks: 0 }
+        Self { credit_max, connections: BTreeMap::new(), throttled_receipts: 0, credit_exhaustions: 0, checks: 0 }
     }
 
     fn connection(&mut self, bus: &NodeName, connection: u64) -> Option<&mut Deliveries> {
         self.connections.get_mut(bus)?.get_mut(&connection)
     }
 
-    fn sent(&mut self, known: &Known, record: &Record, number: u64, frame: &FromBus) -> Verdict {
+    fn on_frame_sent(&mut self, known: &Known, record: &Record, number: u64, frame: &FromBus) -> Verdict {
         match frame {
-            FromBus::Welcome(welcome) => self.welcomed(known, record, number, welcome),
-            FromBus::Deliver(deliver) => self.delivered(record, number, deliver),
+            FromBus::Welcome(welcome) => self.check_welcome(known, record, number, welcome),
+            FromBus::Deliver(deliver) => self.check_delivery(record, number, deliver),
             FromBus::Conflict(conflict) => {
-                // The completion has closed it; the conflict opens it again.
+                // The completion has closed the delivery, and the conflict opens it again.
                 let key = known.log().at(conflict.position).map(|entry| entry.event.key.clone());
                 if let (Some(connection), Some(key)) = (self.connection(&record.node, number), key) {
                     connection.open.insert(conflict.position, (key, Moment::from(record)));
@@ -167,27 +168,27 @@ impl Bounded {
             }
             FromBus::Receipts(receipts) => {
                 let throttled = receipts.receipts.contains(&Receipt::Throttled);
-                self.throttled += u64::from(throttled);
+                self.throttled_receipts += u64::from(throttled);
                 Ok(())
             }
             _ => Ok(()),
         }
     }
 
-    fn welcomed(&mut self, known: &Known, record: &Record, number: u64, welcome: &Welcome) -> Verdict {
-        let Some(who) = known.connections().introduced(&record.node, number) else { return Ok(()) };
+    fn check_welcome(&mut self, known: &Known, record: &Record, number: u64, welcome: &Welcome) -> Verdict {
+        let Some(peer) = known.connections().introduced(&record.node, number) else { return Ok(()) };
         self.checks += 1;
-        // Who asks for none is granted one: an instance without credit could never work.
-        let most = who.credit.max(1).min(self.credit_max);
-        if welcome.credit > most {
+        // An instance that asks for no credit is granted 1, because it could never work without any.
+        let max_credit = peer.credit.max(1).min(self.credit_max);
+        if welcome.credit > max_credit {
             let message = format!(
                 "{} granted {} a credit of {}, which had asked for {} where the limit is {}",
-                record.node, who.instance, welcome.credit, who.credit, self.credit_max
+                record.node, peer.instance, welcome.credit, peer.credit, self.credit_max
             );
             return PROMISE.broken(record, message, &[]);
         }
         let deliveries = Deliveries {
-            service: who.service.clone(),
+            service: peer.service.clone(),
             credit: welcome.credit,
             deadline: Duration::from_millis(welcome.delivery_deadline_ms),
             open: BTreeMap::new(),
@@ -196,12 +197,12 @@ impl Bounded {
         Ok(())
     }
 
-    fn delivered(&mut self, record: &Record, number: u64, deliver: &Deliver) -> Verdict {
+    fn check_delivery(&mut self, record: &Record, number: u64, deliver: &Deliver) -> Verdict {
         let Some(connections) = self.connections.get_mut(&record.node) else { return Ok(()) };
         let Some(service) = connections.get(&number).map(|connection| connection.service.clone()) else {
             return Ok(());
         };
-        // A redelivery takes the event back from whoever had it.
+        // A redelivery takes the event back from the connection that had it.
         let others =
             connections.iter_mut().filter(|(other, deliveries)| **other != number && deliveries.service == service);
         others.for_each(|(_, deliveries)| drop(deliveries.open.remove(&deliver.event.position)));
@@ -214,7 +215,7 @@ impl Bounded {
             let deadline = connection.deadline;
             connection.open.retain(|_, (_, since)| now.at.since(since.at) * 2 < deadline);
         }
-        self.exhausted += u64::from(connection.open.len() == credit);
+        self.credit_exhaustions += u64::from(connection.open.len() == credit);
         if connection.open.len() <= credit {
             return Ok(());
         }
@@ -229,13 +230,13 @@ impl Bounded {
         PROMISE.broken(record, message, &oldest)
     }
 
-    fn received(&mut self, record: &Record, number: u64, frame: &ToBus) {
+    fn on_frame_received(&mut self, record: &Record, number: u64, frame: &ToBus) {
         let credit_max = self.credit_max;
         let Some(connection) = self.connection(&record.node, number) else { return };
         match frame {
             ToBus::Complete(complete) => drop(connection.open.remove(&complete.position)),
             ToBus::Nack(nack) => {
-                // It withdraws the later open deliveries of its lane too.
+                // A nack also withdraws the later open deliveries of its lane.
                 if let Some((key, _)) = connection.open.remove(&nack.position) {
                     connection.open.retain(|_, (other, _)| *other != key);
                 }
@@ -252,7 +253,7 @@ impl Bounded {
         }
     }
 
-    fn withdrawn(&mut self, service: &ServiceName, key: &Key) {
+    fn withdraw_lane_deliveries(&mut self, service: &ServiceName, key: &Key) {
         let connections = self.connections.values_mut().flat_map(BTreeMap::values_mut);
         for connection in connections.filter(|connection| connection.service == *service) {
             connection.open.retain(|_, (other, _)| other != key);

@@ -41,8 +41,8 @@ impl Observer for CausePrecedesEffect {
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         let What::CommitDurable { commit } = &record.what else { return Ok(()) };
-        commit.events.iter().try_for_each(|event| self.has_earlier_cause(known, record, event))?;
-        commit.completions.iter().try_for_each(|completion| self.is_cause(known, record, commit, completion))
+        commit.events.iter().try_for_each(|event| self.check_earlier_cause(known, record, event))?;
+        commit.completions.iter().try_for_each(|completion| self.check_effects(known, record, commit, completion))
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, _to: &mut StableHasher) {} // The log is all that it goes by.
@@ -53,7 +53,7 @@ impl Observer for CausePrecedesEffect {
 }
 
 impl CausePrecedesEffect {
-    fn has_earlier_cause(&mut self, known: &Known, record: &Record, event: &Event) -> Verdict {
+    fn check_earlier_cause(&mut self, known: &Known, record: &Record, event: &Event) -> Verdict {
         let Some(cause) = &event.causation else { return Ok(()) };
         self.checks += 1;
         let entry = known.log().position_of(cause).and_then(|position| known.log().at(position));
@@ -74,14 +74,14 @@ impl CausePrecedesEffect {
         PROMISE.broken(record, message, &[entry.durable])
     }
 
-    fn is_cause(&mut self, known: &Known, record: &Record, commit: &Commit, completion: &Completion) -> Verdict {
+    fn check_effects(&mut self, known: &Known, record: &Record, commit: &Commit, completion: &Completion) -> Verdict {
         let Some(handled) = known.log().at(completion.position) else { return Ok(()) };
         for position in &completion.produced {
-            let Some(effect) = position_in(commit, position.0) else { continue };
+            let Some(effect) = event_at_position(commit, position.0) else { continue };
             self.checks += 1;
-            let right =
+            let has_right_cause =
                 effect.causation.as_ref() == Some(&handled.event.id) && effect.correlation == handled.event.correlation;
-            if !right {
+            if !has_right_cause {
                 let message = format!(
                     "{} produced event {} by completing {} (position {}, correlation {}), but its cause is {} and its \
                      correlation {}",
@@ -101,7 +101,7 @@ impl CausePrecedesEffect {
 }
 
 /// The event of a commit that stands at this position of the log.
-fn position_in(commit: &Commit, position: u64) -> Option<&Arc<Event>> {
+fn event_at_position(commit: &Commit, position: u64) -> Option<&Arc<Event>> {
     let first = commit.events.first()?.position.0;
     commit.events.get(usize::try_from(position.checked_sub(first)?).ok()?)
 }

@@ -31,11 +31,12 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct CompletesOnce {
-    /// Ids that were sent with completions that are not in the log: by which service, of which event, when last.
-    sent: Unordered<EventId, (ServiceName, Position, Moment)>,
-    /// The ids of `sent`, by what they complete.
-    of: Unordered<(ServiceName, Position), BTreeSet<EventId>>,
-    already: u64,
+    /// Events that were sent with a completion and are not in the log yet: the service, the position that it
+    /// completes, and when the event was last received.
+    pending: Unordered<EventId, (ServiceName, Position, Moment)>,
+    /// The ids in `pending`, by the service and the position of their completion.
+    pending_ids: Unordered<(ServiceName, Position), BTreeSet<EventId>>,
+    already_completed: u64,
     checks: u64,
 }
 
@@ -52,21 +53,21 @@ impl Observer for CompletesOnce {
         match &record.what {
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 if let ToBus::Complete(complete) = &**frame {
-                    self.sent(known, record, *connection, complete);
+                    self.record_completion(known, record, *connection, complete);
                 }
                 Ok(())
             }
             What::FrameSent { frame: Frame::FromBus(frame), .. } => {
                 if let FromBus::Completed(completed) = &**frame {
-                    self.already += u64::from(completed.already);
+                    self.already_completed += u64::from(completed.already);
                 }
                 Ok(())
             }
-            What::CommitDurable { commit } => self.committed(known, record, commit),
-            // What a former bus was sent enters nothing any more.
+            What::CommitDurable { commit } => self.check_commit(known, record, commit),
+            // Events that were sent to the previous bus can no longer enter the log.
             What::LogReplaced { .. } => {
-                self.sent.clear();
-                self.of.clear();
+                self.pending.clear();
+                self.pending_ids.clear();
                 Ok(())
             }
             _ => Ok(()),
@@ -74,10 +75,10 @@ impl Observer for CompletesOnce {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        for (id, (service, position, _)) in self.sent.sorted() {
+        for (id, (service, position, _)) in self.pending.sorted() {
             (id, service, position).hash(to);
         }
-        self.of.hash(to);
+        self.pending_ids.hash(to);
     }
 
     fn checks(&self) -> u64 {
@@ -85,44 +86,44 @@ impl Observer for CompletesOnce {
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
-        vec![(sometimes::COMPLETED_ALREADY, self.already)]
+        vec![(sometimes::COMPLETED_ALREADY, self.already_completed)]
     }
 }
 
 impl CompletesOnce {
-    fn sent(&mut self, known: &Known, record: &Record, connection: u64, complete: &Complete) {
+    fn record_completion(&mut self, known: &Known, record: &Record, connection: u64, complete: &Complete) {
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return };
         let done = known.log().service(&owner.service).is_some_and(|service| service.done(complete.position).is_some());
         if done || complete.events.is_empty() {
             return;
         }
-        let ids = self.of.entry((owner.service.clone(), complete.position)).or_default();
+        let ids = self.pending_ids.entry((owner.service.clone(), complete.position)).or_default();
         for event in complete.events.iter().filter(|event| known.log().position_of(&event.id).is_none()) {
             ids.insert(event.id.clone());
-            self.sent.insert(event.id.clone(), (owner.service.clone(), complete.position, Moment::from(record)));
+            self.pending.insert(event.id.clone(), (owner.service.clone(), complete.position, Moment::from(record)));
         }
     }
 
-    fn committed(&mut self, known: &Known, record: &Record, commit: &Commit) -> Verdict {
-        if let Some((again, first)) = known.log().repeated().first() {
+    fn check_commit(&mut self, known: &Known, record: &Record, commit: &Commit) -> Verdict {
+        if let Some((repeat, first)) = known.log().repeated().first() {
             let message = format!(
                 "position {} ({} of {}) was ended for {} a second time, by {} with attempt {}; the first was {}",
-                again.position,
-                again.version,
-                again.key,
-                again.service,
-                again.instance.as_ref().map_or("an administrator", |instance| instance.as_str()),
-                again.attempt,
+                repeat.position,
+                repeat.version,
+                repeat.key,
+                repeat.service,
+                repeat.instance.as_ref().map_or("an administrator", |instance| instance.as_str()),
+                repeat.attempt,
                 first.durable
             );
             return PROMISE.broken(record, message, &[first.durable]);
         }
-        let entered = |position: &Position| commit.events.iter().find(|event| event.position == *position);
+        let event_at = |position: &Position| commit.events.iter().find(|event| event.position == *position);
         for completion in &commit.completions {
             self.checks += 1;
             for position in &completion.produced {
-                let Some(event) = entered(position) else {
-                    return apart(record, completion, *position);
+                let Some(event) = event_at(position) else {
+                    return report_split_commit(record, completion, *position);
                 };
                 if event.source != Source::from(completion.service.clone()) {
                     let message = format!(
@@ -133,26 +134,26 @@ impl CompletesOnce {
                 }
             }
         }
-        commit.events.iter().try_for_each(|event| self.entered(known, record, commit, event))?;
+        commit.events.iter().try_for_each(|event| self.check_appended_event(known, record, commit, event))?;
         for completion in &commit.completions {
-            let ids = self.of.remove(&(completion.service.clone(), completion.position)).unwrap_or_default();
+            let ids = self.pending_ids.remove(&(completion.service.clone(), completion.position)).unwrap_or_default();
             for id in &ids {
-                self.sent.remove(id);
+                self.pending.remove(id);
             }
         }
         Ok(())
     }
 
-    /// An event that was sent with a completion enters the log with that completion.
-    fn entered(&mut self, known: &Known, record: &Record, commit: &Commit, event: &Event) -> Verdict {
-        let Some((service, completes, received)) = self.sent.get(&event.id) else { return Ok(()) };
+    /// Checks that an event that was sent with a completion enters the log together with that completion.
+    fn check_appended_event(&mut self, known: &Known, record: &Record, commit: &Commit, event: &Event) -> Verdict {
+        let Some((service, completes, received)) = self.pending.get(&event.id) else { return Ok(()) };
         self.checks += 1;
-        let with = |completion: &Completion| {
+        let is_its_completion = |completion: &Completion| {
             completion.service == *service
                 && completion.position == *completes
                 && completion.produced.contains(&event.position)
         };
-        if commit.completions.iter().any(with) {
+        if commit.completions.iter().any(is_its_completion) {
             return Ok(());
         }
         let done = known.log().service(service).and_then(|service| service.done(*completes));
@@ -168,8 +169,8 @@ impl CompletesOnce {
     }
 }
 
-/// The completion is durable, what it produced is not.
-fn apart(record: &Record, completion: &Completion, position: Position) -> Verdict {
+/// Reports that a completion is durable, but an event that it produced is not in the same commit.
+fn report_split_commit(record: &Record, completion: &Completion, position: Position) -> Verdict {
     let message = format!(
         "the completion of position {} for {} became durable, but the event that it produced at position {position} \
          is not in the same commit",

@@ -4,8 +4,8 @@
 //! still open after twice its deadline (so that clock drift does not matter) and four more commits. The bus checks its
 //! deadlines before it takes other input, so by the fourth commit it must have taken the delivery back.
 //!
-//! Only the first delivery of a lane has a deadline. It stops while an answer waits to be judged, and starts again with
-//! `extend`, `conflict` and the end of an earlier delivery.
+//! Only the first delivery of a lane has a deadline. The deadline is suspended while the bus decides on a completion. It
+//! starts again with `extend`, with `conflict`, and when an earlier delivery of the lane ends.
 
 use std::{collections::BTreeMap, hash::Hash as _, time::Duration};
 
@@ -32,29 +32,29 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 15",
 };
 
-/// So many commits after the deadline the delivery must have been taken back.
+/// The bus must have taken a delivery back within this many commits after twice its deadline.
 const COMMITS_MAX: u32 = 4;
 
 /// A delivery without an answer.
 #[derive(Debug, Clone)]
-struct Open {
+struct OpenDelivery {
     token: Token,
     instance: InstanceName,
     connection: u64,
     sent: Moment,
-    /// Since when its deadline runs, at the latest.
+    /// The latest moment at which the deadline can have started to run.
     since: Moment,
     deadline: Duration,
-    /// Its completion waits to be judged.
-    judging: bool,
-    /// Commits that were handed on after twice the deadline.
-    late: u32,
+    /// The bus has received a completion, and has not decided on it yet.
+    deciding: bool,
+    /// The number of commits that were submitted after twice the deadline.
+    late_commits: u32,
 }
 
-impl Open {
-    fn begin_anew(&mut self, now: Moment) {
+impl OpenDelivery {
+    fn restart_deadline(&mut self, now: Moment) {
         self.since = now;
-        self.late = 0;
+        self.late_commits = 0;
     }
 }
 
@@ -63,11 +63,11 @@ type Lane = (ServiceName, Key);
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct DeadlinesAreKept {
-    lanes: BTreeMap<Lane, BTreeMap<Position, Open>>,
+    lanes: BTreeMap<Lane, BTreeMap<Position, OpenDelivery>>,
     /// The lane of each open position, by service.
     keys: Unordered<(ServiceName, Position), Key>,
-    /// Before this nothing is late.
-    look_at_us: u64,
+    /// No delivery can be late before this time.
+    next_check_us: u64,
     checks: u64,
 }
 
@@ -94,13 +94,13 @@ impl Observer for DeadlinesAreKept {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         let now = Moment::from(record);
         match &record.what {
-            What::CommitSubmitted { .. } if now.at.0 >= self.look_at_us => return self.look(record),
-            What::CommitDurable { commit } => self.committed(commit, now),
+            What::CommitSubmitted { .. } if now.at.0 >= self.next_check_us => return self.check_deadlines(record),
+            What::CommitDurable { commit } => self.on_commit(commit, now),
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
-                self.sent(known, record, *connection, frame);
+                self.on_frame_sent(known, record, *connection, frame);
             }
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
-                self.received(known, record, *connection, frame);
+                self.on_frame_received(known, record, *connection, frame);
             }
             // Instances number their connections too.
             What::Disconnected { connection } if known.connections().get(&record.node, *connection).is_some() => {
@@ -118,8 +118,8 @@ impl Observer for DeadlinesAreKept {
     fn memory(&self, _known: &Known, now: Timestamp, to: &mut StableHasher) {
         for (lane, opens) in &self.lanes {
             for (position, open) in opens {
-                let Open { token, connection, since, deadline, judging, late, .. } = open;
-                (lane, position, token, connection, now.since(since.at), deadline, judging, late).hash(to);
+                let OpenDelivery { token, connection, since, deadline, deciding, late_commits, .. } = open;
+                (lane, position, token, connection, now.since(since.at), deadline, deciding, late_commits).hash(to);
             }
         }
     }
@@ -130,7 +130,7 @@ impl Observer for DeadlinesAreKept {
 }
 
 impl DeadlinesAreKept {
-    fn retain(&mut self, keep: impl Fn(&Lane, &Open) -> bool) {
+    fn retain(&mut self, keep: impl Fn(&Lane, &OpenDelivery) -> bool) {
         let keys = &mut self.keys;
         self.lanes.retain(|lane, opens| {
             opens.retain(|position, open| {
@@ -144,99 +144,99 @@ impl DeadlinesAreKept {
         });
     }
 
-    /// The delivery of this position is over; the deadline of the next in its lane begins.
-    fn end(&mut self, service: &ServiceName, position: Position, now: Moment) {
+    /// Ends the delivery of this position, and starts the deadline of the next one in its lane.
+    fn end_delivery(&mut self, service: &ServiceName, position: Position, now: Moment) {
         let Some(key) = self.keys.remove(&(service.clone(), position)) else { return };
         let lane = (service.clone(), key);
         let Some(opens) = self.lanes.get_mut(&lane) else { return };
         opens.remove(&position);
         match opens.first_entry() {
-            Some(mut first) => first.get_mut().begin_anew(now),
+            Some(mut first) => first.get_mut().restart_deadline(now),
             None => drop(self.lanes.remove(&lane)),
         }
         self.checks += 1;
     }
 
-    fn open(&mut self, service: &ServiceName, position: Position, token: Token) -> Option<&mut Open> {
+    fn find_open(&mut self, service: &ServiceName, position: Position, token: Token) -> Option<&mut OpenDelivery> {
         let key = self.keys.get(&(service.clone(), position))?.clone();
         self.lanes.get_mut(&(service.clone(), key))?.get_mut(&position).filter(|open| open.token == token)
     }
 
-    fn delivered(&mut self, known: &Known, record: &Record, connection: u64, deliver: &Deliver) {
+    fn on_deliver(&mut self, known: &Known, record: &Record, connection: u64, deliver: &Deliver) {
         let connections = known.connections();
         let Some(to) = connections.get(&record.node, connection) else { return };
-        let (Some(who), Some(welcome)) = (&to.introduced, &to.welcome) else { return };
+        let (Some(peer), Some(welcome)) = (&to.introduced, &to.welcome) else { return };
         let deadline = Duration::from_millis(welcome.delivery_deadline_ms);
         let now = Moment::from(record);
-        let open = Open {
+        let open = OpenDelivery {
             token: deliver.token,
-            instance: who.instance.clone(),
+            instance: peer.instance.clone(),
             connection,
             sent: now,
             since: now,
             deadline,
-            judging: false,
-            late: 0,
+            deciding: false,
+            late_commits: 0,
         };
         let (position, key) = (deliver.event.position, deliver.event.key.clone());
-        self.keys.insert((who.service.clone(), position), key.clone());
-        self.lanes.entry((who.service.clone(), key)).or_default().insert(position, open);
-        self.look_at_us = self.look_at_us.min(now.at.0 + 2 * deadline.as_micros() as u64);
+        self.keys.insert((peer.service.clone(), position), key.clone());
+        self.lanes.entry((peer.service.clone(), key)).or_default().insert(position, open);
+        self.next_check_us = self.next_check_us.min(now.at.0 + 2 * deadline.as_micros() as u64);
     }
 
-    fn sent(&mut self, known: &Known, record: &Record, connection: u64, frame: &FromBus) {
+    fn on_frame_sent(&mut self, known: &Known, record: &Record, connection: u64, frame: &FromBus) {
         let now = Moment::from(record);
         let (position, token) = match frame {
-            FromBus::Deliver(deliver) => return self.delivered(known, record, connection, deliver),
+            FromBus::Deliver(deliver) => return self.on_deliver(known, record, connection, deliver),
             FromBus::Completed(completed) => (completed.position, None),
             FromBus::Fenced(fenced) => (fenced.position, Some(fenced.token)),
             FromBus::Conflict(conflict) => (conflict.position, Some(conflict.token)),
             FromBus::Rejected(rejected) => (rejected.position, Some(rejected.token)),
             _ => return,
         };
-        let Some(who) = known.connections().introduced(&record.node, connection) else { return };
+        let Some(peer) = known.connections().introduced(&record.node, connection) else { return };
         match (frame, token) {
             (FromBus::Conflict(_) | FromBus::Rejected(_), Some(token)) => {
-                if let Some(open) = self.open(&who.service, position, token) {
-                    open.judging = false;
-                    open.begin_anew(now);
+                if let Some(open) = self.find_open(&peer.service, position, token) {
+                    open.deciding = false;
+                    open.restart_deadline(now);
                 }
             }
-            (_, Some(token)) if self.open(&who.service, position, token).is_none() => {}
-            _ => self.end(&who.service, position, now),
+            (_, Some(token)) if self.find_open(&peer.service, position, token).is_none() => {}
+            _ => self.end_delivery(&peer.service, position, now),
         }
     }
 
-    fn received(&mut self, known: &Known, record: &Record, connection: u64, frame: &ToBus) {
+    fn on_frame_received(&mut self, known: &Known, record: &Record, connection: u64, frame: &ToBus) {
         let now = Moment::from(record);
-        let Some(who) = known.connections().introduced(&record.node, connection) else { return };
+        let Some(peer) = known.connections().introduced(&record.node, connection) else { return };
         match frame {
             ToBus::Complete(complete) => {
-                if let Some(open) = self.open(&who.service, complete.position, complete.token) {
-                    open.judging = true;
+                if let Some(open) = self.find_open(&peer.service, complete.position, complete.token) {
+                    open.deciding = true;
                 }
             }
             ToBus::Extend(extend) => {
-                if let Some(open) = self.open(&who.service, extend.position, extend.token) {
-                    open.begin_anew(now);
+                if let Some(open) = self.find_open(&peer.service, extend.position, extend.token) {
+                    open.restart_deadline(now);
                 }
             }
-            ToBus::Nack(nack) if self.open(&who.service, nack.position, nack.token).is_some() => {
-                self.end(&who.service, nack.position, now);
+            ToBus::Nack(nack) if self.find_open(&peer.service, nack.position, nack.token).is_some() => {
+                self.end_delivery(&peer.service, nack.position, now);
             }
             _ => {}
         }
     }
 
-    fn committed(&mut self, commit: &Commit, now: Moment) {
+    fn on_commit(&mut self, commit: &Commit, now: Moment) {
         for completion in &commit.completions {
-            self.end(&completion.service, completion.position, now);
+            self.end_delivery(&completion.service, completion.position, now);
         }
         for change in &commit.lanes {
             if let LaneChange::Put(put) = change
                 && (put.failures > 0 || put.parked.is_some())
             {
-                // It failed: whatever was open was taken back.
+                // The lane has failed, so the bus has taken back all of its open deliveries.
                 self.retain(|(service, key), _| (service, key) != (&put.service, &put.key));
             }
         }
@@ -245,19 +245,19 @@ impl DeadlinesAreKept {
         }
     }
 
-    fn look(&mut self, record: &Record) -> Verdict {
+    fn check_deadlines(&mut self, record: &Record) -> Verdict {
         let now = Moment::from(record);
-        let mut look_at_us = u64::MAX;
+        let mut next_check_us = u64::MAX;
         for ((service, key), opens) in &mut self.lanes {
             let Some((position, first)) = opens.iter_mut().next() else { continue };
             let late_us = first.since.at.0 + 2 * first.deadline.as_micros() as u64;
-            if first.judging || now.at.0 < late_us {
-                look_at_us = look_at_us.min(late_us);
+            if first.deciding || now.at.0 < late_us {
+                next_check_us = next_check_us.min(late_us);
                 continue;
             }
-            look_at_us = now.at.0;
-            first.late += 1;
-            if first.late < COMMITS_MAX {
+            next_check_us = now.at.0;
+            first.late_commits += 1;
+            if first.late_commits < COMMITS_MAX {
                 continue;
             }
             let message = format!(
@@ -269,11 +269,11 @@ impl DeadlinesAreKept {
                 first.sent,
                 first.deadline.as_millis(),
                 first.since,
-                first.late,
+                first.late_commits,
             );
             return PROMISE.broken(record, message, &[first.sent, first.since]);
         }
-        self.look_at_us = look_at_us;
+        self.next_check_us = next_check_us;
         Ok(())
     }
 }

@@ -3,10 +3,10 @@
 //! An event is *ready* when it is durable, and the events before it in its lane are done. From then until it is delivered,
 //! its instance gets at most two turns of later events of any one other key. A turn is `lane_open_max` events.
 //!
-//! It is judged when the event is delivered; one that never is breaks liveness. What the records explain is left out:
+//! An event is judged when it is delivered; one that is never delivered breaks liveness. These cases are not counted:
 //!
-//! * the first and the last commits of the wait, as for [promise 14](super::lanes_are_independent): the bus hears of a
-//!   commit later than the store, and holds a delivery back behind one;
+//! * the first and the last commits of the wait, as for [promise 14](super::lanes_are_independent): the bus learns of a
+//!   commit later than the store, and can hold a delivery back until a commit is durable;
 //! * events from before the service's instances last changed, which may have been read ahead; and redeliveries;
 //! * the wait of a lane that is read from the log, or whose type not every release takes, or is matched after a move.
 
@@ -38,13 +38,13 @@ pub const PROMISE: Promise = Promise {
 
 const TURNS_MAX: usize = 2;
 
-/// Commits that are left out at each end of a wait.
-const COMMITS_OF_DOUBT: u64 = 3;
+/// The number of commits that are not counted at each end of a wait.
+const MARGIN_COMMITS: u64 = 3;
 
 /// The first deliveries of a service since its instances last changed.
 #[derive(Debug, Clone)]
 struct Steady {
-    /// Where the log ended when that time began.
+    /// Where the log ended when the period began.
     after: Position,
     sent: Vec<FirstDelivery>,
 }
@@ -52,7 +52,7 @@ struct Steady {
 #[derive(Debug, Clone)]
 struct FirstDelivery {
     step: u64,
-    /// The last commit that was handed on by then.
+    /// The last commit that had been submitted by then.
     commit: u64,
     connection: u64,
     position: Position,
@@ -88,15 +88,15 @@ impl Observer for DeliveryIsFair {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::Recovered { .. } => {
-                (self.members, self.submitted) = (Members::of(&record.node), 0);
+                (self.members, self.submitted) = (Members::new(&record.node), 0);
                 self.services.clear();
             }
-            What::CommitDurable { commit } => self.committed(known.log(), commit),
+            What::CommitDurable { commit } => self.on_commit(known.log(), commit),
             _ if !self.members.is_bus(&record.node) => {}
             What::CommitSubmitted { sequence, .. } => self.submitted = *sequence,
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
                 FromBus::Deliver(deliver) if deliver.token.attempt == 1 => {
-                    return self.delivered(known, record, *connection, &deliver.event);
+                    return self.check_delivery(known, record, *connection, &deliver.event);
                 }
                 _ => self.follow_members(record),
             },
@@ -105,9 +105,9 @@ impl Observer for DeliveryIsFair {
         Ok(())
     }
 
-    /// A few deliveries are left out. A search has too few events to exceed the bound, and they would only part its states.
+    /// Short lists of deliveries are left out: a search has too few events to exceed the bound, so they would only add states.
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        let least = self.overtakers_max + 2 * COMMITS_OF_DOUBT as usize;
+        let least = self.overtakers_max + 2 * MARGIN_COMMITS as usize;
         for sent in self.services.values().filter(|steady| steady.sent.len() > least).flat_map(|steady| &steady.sent) {
             (self.submitted - sent.commit, sent.connection, sent.position).hash(to);
         }
@@ -130,17 +130,17 @@ impl DeliveryIsFair {
         }
     }
 
-    /// After an event of the bus's own, lanes may stand in other lines: an owner has left, or a person is forgotten.
-    fn committed(&mut self, log: &Log, commit: &Commit) {
+    /// Starts over after a system event, which may move lanes to other queues: an owner has left, or a person is forgotten.
+    fn on_commit(&mut self, log: &Log, commit: &Commit) {
         for event in commit.events.iter().filter(|event| event.key.is_reserved()) {
             self.services.clear();
             for (name, _) in log.services() {
-                self.members.left(name, event);
+                self.members.remove_if_left(name, event);
             }
         }
     }
 
-    fn delivered(&mut self, known: &Known, record: &Record, connection: u64, event: &Event) -> Verdict {
+    fn check_delivery(&mut self, known: &Known, record: &Record, connection: u64, event: &Event) -> Verdict {
         let log = known.log();
         let Some(name) = self.members.service_of(connection) else { return Ok(()) };
         let (Some(service), Some(_)) = (log.service(name), self.members.settled_credit(name)) else { return Ok(()) };
@@ -152,10 +152,10 @@ impl DeliveryIsFair {
             position: event.position,
         });
 
-        let is_explained = service.behind(&event.key).is_some()
-            || known.declared.one_lacks(name, &event.event_type)
+        let is_exempt = service.behind(&event.key).is_some()
+            || known.declared.some_release_lacks(name, &event.event_type)
             || known.declared.moves_to(name, &event.event_type);
-        let Some(ready) = ready_since(log, service, event).filter(|_| !is_explained) else { return Ok(()) };
+        let Some(ready) = ready_since(log, service, event).filter(|_| !is_exempt) else { return Ok(()) };
         self.checks += 1;
         let overtakers = steady.overtakers(log, ready);
         let Some((key, count)) = overtakers.into_iter().find(|(_, count)| *count > self.overtakers_max) else {
@@ -171,12 +171,12 @@ impl DeliveryIsFair {
 }
 
 impl Steady {
-    /// How many events of each key have overtaken the one that was sent last.
+    /// Counts, for each key, the events that have overtaken the one that was sent last.
     fn overtakers<'a>(&self, log: &'a Log, ready: Moment) -> BTreeMap<&'a Key, usize> {
         let mut counts = BTreeMap::new();
         let wait = &self.sent[self.sent.partition_point(|sent| sent.step < ready.step)..];
         let [first, .., last] = wait else { return counts };
-        let certain = first.commit + COMMITS_OF_DOUBT..=last.commit.saturating_sub(COMMITS_OF_DOUBT);
+        let certain = first.commit + MARGIN_COMMITS..=last.commit.saturating_sub(MARGIN_COMMITS);
         for sent in wait.iter().filter(|sent| sent.connection == last.connection && certain.contains(&sent.commit)) {
             if let Some(entry) = log.at(sent.position).filter(|_| sent.position > last.position.max(self.after)) {
                 *counts.entry(&entry.event.key).or_default() += 1;
@@ -186,7 +186,7 @@ impl Steady {
     }
 }
 
-/// None if the event before it in its lane is not done.
+/// Returns the moment at which `event` became ready, or `None` if the event before it in its lane is not done.
 fn ready_since(log: &Log, service: &ServiceLog, event: &Event) -> Option<Moment> {
     let durable = log.at(event.position)?.durable;
     let earlier = log.positions_of(&event.key).get(..(event.version.0 as usize).checked_sub(1)?)?;

@@ -28,10 +28,10 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct EndingIsOrderly {
-    /// Nodes that are about to end, with what was delivered and not completed when they were asked to.
+    /// The nodes that are shutting down, each with the deliveries that were open when its shutdown began.
     ending: BTreeMap<NodeName, BTreeSet<(ServiceName, Position)>>,
     answered_before_end: u64,
-    /// Deliveries are always judged, but count as checks only once a bus was asked to end.
+    /// Deliveries are always judged, but count as checks only after a bus has been asked to shut down.
     has_drained: bool,
     checks: u64,
 }
@@ -49,10 +49,10 @@ impl Observer for EndingIsOrderly {
         match &record.what {
             What::Draining {} => {
                 self.has_drained = true;
-                let of = |(name, position): (&ServiceName, Position)| (name.clone(), position);
+                let to_owned = |(name, position): (&ServiceName, Position)| (name.clone(), position);
                 let services = known.log().services();
                 let open = services.flat_map(|(name, service)| service.delivered.keys().map(move |at| (name, *at)));
-                let open = open.map(of).collect();
+                let open = open.map(to_owned).collect();
                 self.ending.insert(record.node.clone(), open);
                 Ok(())
             }
@@ -66,7 +66,7 @@ impl Observer for EndingIsOrderly {
                 Ok(())
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
-                FromBus::Deliver(deliver) => self.delivered(known, record, *connection, deliver.event.position),
+                FromBus::Deliver(deliver) => self.check_delivery(known, record, *connection, deliver.event.position),
                 _ => Ok(()),
             },
             _ => Ok(()),
@@ -85,7 +85,7 @@ impl Observer for EndingIsOrderly {
 }
 
 impl EndingIsOrderly {
-    fn delivered(&mut self, known: &Known, record: &Record, connection: u64, position: Position) -> Verdict {
+    fn check_delivery(&mut self, known: &Known, record: &Record, connection: u64, position: Position) -> Verdict {
         self.checks += u64::from(self.has_drained);
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return Ok(()) };
         let done = known.log().service(&owner.service).and_then(|service| service.done(position));
@@ -111,7 +111,7 @@ mod tests {
         if completes {
             run.commit_completion(completion("bank", 1, "acc-1", 1), []);
         }
-        run.node("bus", What::Draining {});
+        run.push("bus", What::Draining {});
         run.deliver(1, 1, 1, 1);
         run
     }

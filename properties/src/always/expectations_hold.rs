@@ -1,11 +1,11 @@
 //! Promise 3: the expectations of a batch were true at its place in the log, and the whole batch is there.
 //!
-//! A batch is what one `publish` or `complete` carried when it reached the bus. Each event in the log must be explained
-//! by such a batch: all of its events side by side in one commit, as they were sent, on the heads that it expected. A
-//! batch that was refused explains nothing afterwards. System events have no batch. The guards of a completion that
-//! produced nothing are not judged, since it has no place in the log.
+//! A batch is the events and guards that one `publish` or `complete` carried to the bus. Each event in the log must match
+//! such a batch: all of its events are adjacent in one commit, as they were sent, and follow the heads that it expected.
+//! A batch that was refused matches nothing afterwards. System events have no batch. The guards of a completion that
+//! produced no events are not judged, since it has no position in the log.
 //!
-//! Where a batch limits its demands on a key to types, the key may have later events than it demands, but of other types.
+//! If a batch limits its demands on a key to certain event types, the key may have later events of other types.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -40,7 +40,7 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 3",
 };
 
-/// What a batch was sent with: the answer bears the same number.
+/// Identifies the request that carried a batch. The response carries the same number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum BatchId {
     Publish(u64),
@@ -49,24 +49,25 @@ enum BatchId {
 
 #[derive(Debug, Clone)]
 struct Batch {
+    /// The connection on which the batch arrived.
     from: u64,
     id: BatchId,
-    /// What was sent, as it came.
+    /// The frame that carried the batch.
     frame: Hashed<ToBus>,
     received: Moment,
 }
 
-/// A question that waits for its answer.
+/// A request that waits for its response.
 #[derive(Debug, Clone)]
 struct Open {
-    /// The first id of its batch; none: no events.
+    /// The id of the first event of its batch, or `None` if the batch has no events.
     first: Option<EventId>,
     /// The delivery that it answers, if it is a completion.
     token: Option<Token>,
     step: u64,
 }
 
-/// Questions of one bus that wait for their answers, oldest first.
+/// The unanswered requests to one bus, by connection and batch, oldest first.
 type Waiting = BTreeMap<(u64, BatchId), VecDeque<Open>>;
 
 /// Judges [`PROMISE`].
@@ -75,7 +76,7 @@ pub struct ExpectationsHold {
     /// Batches that may yet enter the log, by their first event's id.
     batches: Unordered<EventId, Vec<Batch>>,
     waiting: BTreeMap<NodeName, Waiting>,
-    /// When a bus last recovered: what came before the one before can no longer enter.
+    /// The step at which a bus last recovered. A batch that is older than the last two recoveries cannot enter the log.
     recovered: u64,
     inconsistent: u64,
     conflicts: u64,
@@ -108,21 +109,21 @@ impl Observer for ExpectationsHold {
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 match &**frame {
                     ToBus::Publish(publish) => {
-                        self.asked(record, *connection, BatchId::Publish(publish.request), None, frame);
+                        self.track(record, *connection, BatchId::Publish(publish.request), None, frame);
                     }
                     ToBus::Complete(complete) => {
                         let id = BatchId::Complete(complete.position);
-                        self.asked(record, *connection, id, Some(complete.token), frame);
+                        self.track(record, *connection, id, Some(complete.token), frame);
                     }
                     _ => {}
                 }
                 Ok(())
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
-                self.answered(record, *connection, frame);
+                self.on_response(record, *connection, frame);
                 Ok(())
             }
-            What::CommitDurable { commit } => self.committed(known.log(), record, &commit.events),
+            What::CommitDurable { commit } => self.check_commit(known.log(), record, &commit.events),
             What::Recovered { .. } => {
                 let before = std::mem::replace(&mut self.recovered, record.step);
                 self.waiting.remove(&record.node);
@@ -132,7 +133,7 @@ impl Observer for ExpectationsHold {
                 });
                 Ok(())
             }
-            // Nobody knows any more what a former bus was sent.
+            // What the previous bus had received is lost.
             What::LogReplaced { .. } => {
                 self.batches.clear();
                 self.waiting.clear();
@@ -157,18 +158,18 @@ impl Observer for ExpectationsHold {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        for (first, batches) in self.batches.sorted() {
+        for (first_id, batches) in self.batches.sorted() {
             for batch in batches {
                 let (events, guards) = (batch.events(), batch.guards());
-                (first, batch.from, batch.id, events, guards, batch.received.step >= self.recovered).hash(to);
+                (first_id, batch.from, batch.id, events, guards, batch.received.step >= self.recovered).hash(to);
             }
         }
         for ((node, waiting), (id, queue)) in self.waiting.iter().flat_map(|of| of.1.iter().map(move |id| (of, id))) {
             (node, waiting.len(), id, queue.len()).hash(to);
-            for Open { first, token, step } in queue {
-                let batches = first.as_ref().and_then(|first| self.batches.get(first));
+            for Open { first: first_id, token, step } in queue {
+                let batches = first_id.as_ref().and_then(|first_id| self.batches.get(first_id));
                 let index = batches.and_then(|them| them.iter().position(|batch| batch.received.step == *step));
-                (first, token, index).hash(to);
+                (first_id, token, index).hash(to);
             }
         }
     }
@@ -188,7 +189,7 @@ impl Observer for ExpectationsHold {
 }
 
 impl ExpectationsHold {
-    fn asked(&mut self, record: &Record, from: u64, id: BatchId, token: Option<Token>, frame: &Hashed<ToBus>) {
+    fn track(&mut self, record: &Record, from: u64, id: BatchId, token: Option<Token>, frame: &Hashed<ToBus>) {
         let batch = Batch { from, id, frame: frame.clone(), received: Moment::from(record) };
         let first = batch.events().first().map(|event| event.id.clone());
         if !self.waiting.contains_key(&record.node) {
@@ -202,34 +203,34 @@ impl ExpectationsHold {
         }
     }
 
-    fn answered(&mut self, record: &Record, connection: u64, frame: &FromBus) {
-        let (id, token, entered) = match frame {
+    fn on_response(&mut self, record: &Record, connection: u64, frame: &FromBus) {
+        let (id, token, is_accepted) = match frame {
             FromBus::Receipts(receipts) => {
-                let mut entered = true;
+                let mut is_accepted = true;
                 for receipt in &receipts.receipts {
                     self.inconsistent += u64::from(matches!(receipt, Receipt::Inconsistent { .. }));
-                    entered &= matches!(receipt, Receipt::Accepted { .. });
+                    is_accepted &= matches!(receipt, Receipt::Accepted { .. });
                 }
-                (BatchId::Publish(receipts.request), None, entered)
+                (BatchId::Publish(receipts.request), None, is_accepted)
             }
             FromBus::Completed(completed) => (BatchId::Complete(completed.position), None, !completed.already),
             FromBus::Conflict(conflict) => {
                 self.conflicts += 1;
                 (BatchId::Complete(conflict.position), Some(conflict.token), false)
             }
-            // It may also answer a nack, or nothing at all: of a completion it speaks only with that one's token.
+            // `Fenced` may also respond to a nack, or to nothing. It refers to a completion only if it has that completion's token.
             FromBus::Fenced(fenced) => (BatchId::Complete(fenced.position), Some(fenced.token), false),
             FromBus::Rejected(rejected) => (BatchId::Complete(rejected.position), Some(rejected.token), false),
             _ => return,
         };
         let Some(waiting) = self.waiting.get_mut(&record.node) else { return };
         let Some(queue) = waiting.get_mut(&(connection, id)) else { return };
-        let which = queue.iter().position(|open| token.is_none() || open.token == token);
-        let answered = which.and_then(|which| queue.remove(which));
+        let index = queue.iter().position(|open| token.is_none() || open.token == token);
+        let answered = index.and_then(|index| queue.remove(index));
         if queue.is_empty() {
             waiting.remove(&(connection, id));
         }
-        let Some(Open { first: Some(first), step, .. }) = answered.filter(|_| !entered) else { return };
+        let Some(Open { first: Some(first), step, .. }) = answered.filter(|_| !is_accepted) else { return };
         if let Some(batches) = self.batches.get_mut(&first) {
             batches.retain(|batch| batch.received.step != step);
             if batches.is_empty() {
@@ -238,31 +239,36 @@ impl ExpectationsHold {
         }
     }
 
-    fn committed(&mut self, log: &Log, record: &Record, events: &[Arc<Event>]) -> Verdict {
+    fn check_commit(&mut self, log: &Log, record: &Record, events: &[Arc<Event>]) -> Verdict {
         let mut rest = events;
         while let Some(event) = rest.first() {
             // A request about a timer has a reserved type, and is part of a batch like any other event.
-            let is_unasked = event.event_type.is_reserved() && !self.batches.contains_key(&event.id);
-            let taken = if event.source.is_reserved() || event.id.is_reserved() || is_unasked {
+            let has_no_batch = event.event_type.is_reserved() && !self.batches.contains_key(&event.id);
+            let taken = if event.source.is_reserved() || event.id.is_reserved() || has_no_batch {
                 1
             } else {
-                self.explained(log, record, rest)?
+                self.match_batch(log, record, rest)?
             };
             rest = &rest[taken..];
         }
         Ok(())
     }
 
-    /// How many of these events the batch of the first one explains.
-    fn explained(&mut self, log: &Log, record: &Record, events: &[Arc<Event>]) -> Result<usize, Box<crate::Violation>> {
+    /// Finds a batch that matches the start of `events`, and returns how many events it has.
+    fn match_batch(
+        &mut self,
+        log: &Log,
+        record: &Record,
+        events: &[Arc<Event>],
+    ) -> Result<usize, Box<crate::Violation>> {
         self.checks += 1;
         let first = &events[0];
         let Some(batches) = self.batches.remove(&first.id) else {
-            return self.unexplained(record, first).map(|()| 1);
+            return self.report_unmatched(record, first).map(|()| 1);
         };
-        let mut why = String::new();
+        let mut reasons = String::new();
         for batch in &batches {
-            match batch.stands(log, events) {
+            match batch.check_match(log, events) {
                 Ok(()) => {
                     let explicit = batch.events().iter().any(|event| event.expectation != Expectation::Any);
                     self.explicit += u64::from(explicit);
@@ -270,19 +276,19 @@ impl ExpectationsHold {
                     return Ok(batch.events().len());
                 }
                 Err(reason) => {
-                    let _ = write!(why, "; {} says: {reason}", batch.describe());
+                    let _ = write!(reasons, "; {} says: {reason}", batch.describe());
                 }
             }
         }
         let received: Vec<Moment> = batches.iter().map(|batch| batch.received).collect();
         let message = format!(
-            "event {} ({} of {}) became durable at position {} as no batch that was sent allows{why}",
+            "event {} ({} of {}) became durable at position {} as no batch that was sent allows{reasons}",
             first.id, first.event_type, first.key, first.position
         );
         PROMISE.broken(record, message, &received).map(|()| 1)
     }
 
-    fn unexplained(&self, record: &Record, event: &Event) -> Verdict {
+    fn report_unmatched(&self, record: &Record, event: &Event) -> Verdict {
         let mut batches = self.batches.sorted().into_values().flatten();
         let inside = batches.find(|batch| batch.events().iter().any(|new| new.id == event.id));
         let (reason, earlier) = match inside {
@@ -324,9 +330,9 @@ impl Batch {
         format!("{id} on connection {} ({})", self.from, self.received)
     }
 
-    /// Whether the batch may do without the last events that a key had at `before`: so many as it has not seen. The error
-    /// names one of a type that counts.
-    fn may_pass_over(&self, log: &Log, key: &Key, before: Position, unseen: Option<u64>) -> Result<bool, String> {
+    /// Returns whether the batch may ignore the last `unseen` events that `key` had at position `before`. The error names one
+    /// of them whose type the batch's demands do cover.
+    fn may_ignore(&self, log: &Log, key: &Key, before: Position, unseen: Option<u64>) -> Result<bool, String> {
         let Some(only) = Only::of(self.guards()).filter(|only| only.keys.contains(key)) else { return Ok(false) };
         let head = log.head_at(key, before).0;
         let Some(read) = unseen.and_then(|unseen| head.checked_sub(unseen)) else { return Ok(false) };
@@ -340,8 +346,8 @@ impl Batch {
         }
     }
 
-    /// Whether the batch stands at the front of these events, by its own terms; or why not.
-    fn stands(&self, log: &Log, events: &[Arc<Event>]) -> Result<(), String> {
+    /// Checks that `events` begin with this batch, and that its expectations and guards held there. The error says why not.
+    fn check_match(&self, log: &Log, events: &[Arc<Event>]) -> Result<(), String> {
         if events.len() < self.events().len() {
             return Err(format!("of its {} events only {} are in the commit", self.events().len(), events.len()));
         }
@@ -359,7 +365,7 @@ impl Batch {
             let head = event.version.0.saturating_sub(1);
             if let Expectation::Version(version) = new.expectation
                 && version.0 != head
-                && !self.may_pass_over(log, &new.key, before, head.checked_sub(version.0))?
+                && !self.may_ignore(log, &new.key, before, head.checked_sub(version.0))?
             {
                 return Err(format!(
                     "event {} expects the head of {} to be version {version}, but it was version {head}",
@@ -370,7 +376,7 @@ impl Batch {
         for guard in Only::guards(self.guards()) {
             let head = log.head_at(&guard.key, before);
             if head != guard.version
-                && !self.may_pass_over(log, &guard.key, before, head.0.checked_sub(guard.version.0))?
+                && !self.may_ignore(log, &guard.key, before, head.0.checked_sub(guard.version.0))?
             {
                 return Err(format!(
                     "a guard demands that the head of {} is version {}, but it was version {head}",

@@ -29,9 +29,9 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct FullDiskIsAnswered {
-    /// The nodes whose disk is full, since when.
+    /// The nodes whose disk is full, and since when.
     full: BTreeMap<NodeName, Moment>,
-    /// Publishes that such a node has heard and not answered, by connection and request.
+    /// The publishes that such a node has received and not answered, by node, connection and request.
     waiting: BTreeMap<(NodeName, u64, u64), Moment>,
     throttled: u64,
     recovered: u64,
@@ -65,14 +65,14 @@ impl Observer for FullDiskIsAnswered {
             What::Recovered { .. } => {
                 self.checks += u64::from(self.full.contains_key(node));
                 self.recovered += u64::from(self.full.contains_key(node));
-                self.begins_anew(node);
+                self.reset_node(node);
                 Ok(())
             }
             What::Started { .. } | What::Stopped { .. } => {
-                self.begins_anew(node);
+                self.reset_node(node);
                 Ok(())
             }
-            What::Disconnected { connection } => self.parted(record, *connection),
+            What::Disconnected { connection } => self.check_disconnect(record, *connection),
             _ if !self.full.contains_key(node) => Ok(()),
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 if let ToBus::Publish(publish) = &**frame {
@@ -80,7 +80,7 @@ impl Observer for FullDiskIsAnswered {
                 }
                 Ok(())
             }
-            What::FrameSent { connection, frame: Frame::FromBus(frame) } => self.said(record, *connection, frame),
+            What::FrameSent { connection, frame: Frame::FromBus(frame) } => self.check_sent(record, *connection, frame),
             What::CommitSubmitted { .. } => {
                 let since = self.full[node];
                 let message =
@@ -113,31 +113,31 @@ impl Observer for FullDiskIsAnswered {
 }
 
 impl FullDiskIsAnswered {
-    fn begins_anew(&mut self, node: &NodeName) {
+    fn reset_node(&mut self, node: &NodeName) {
         self.full.remove(node);
         self.waiting.retain(|(of, ..), _| of != node);
     }
 
-    /// Every request was answered before its connection was closed.
-    fn parted(&mut self, record: &Record, connection: u64) -> Verdict {
-        let of = |key: &&(NodeName, u64, u64)| key.0 == record.node && key.1 == connection;
-        let Some(waits) = self.waiting.keys().find(of).cloned() else { return Ok(()) };
-        let since = self.waiting.remove(&waits).unwrap_or_default();
+    /// Checks that every request was answered before its connection was closed.
+    fn check_disconnect(&mut self, record: &Record, connection: u64) -> Verdict {
+        let is_of_connection = |key: &&(NodeName, u64, u64)| key.0 == record.node && key.1 == connection;
+        let Some(request) = self.waiting.keys().find(is_of_connection).cloned() else { return Ok(()) };
+        let since = self.waiting.remove(&request).unwrap_or_default();
         let message =
-            format!("the publish {} ({since}) got no answer from {}, whose disk is full", waits.2, record.node);
+            format!("the publish {} ({since}) got no answer from {}, whose disk is full", request.2, record.node);
         PROMISE.broken(record, message, &[since])
     }
 
-    fn said(&mut self, record: &Record, connection: u64, frame: &FromBus) -> Verdict {
+    fn check_sent(&mut self, record: &Record, connection: u64, frame: &FromBus) -> Verdict {
         match frame {
             FromBus::Receipts(receipts) => {
                 self.checks += 1;
                 self.waiting.remove(&(record.node.clone(), connection, receipts.request));
-                // What no token allows is refused at the door, whether the disk is full or not.
-                let is_answer = |receipt: &Receipt| {
+                // A publish that no token allows is refused at once, whether the disk is full or not.
+                let is_allowed = |receipt: &Receipt| {
                     matches!(receipt, Receipt::Throttled | Receipt::Refused { reason: Refusal::Forbidden, .. })
                 };
-                if receipts.receipts.iter().all(is_answer) {
+                if receipts.receipts.iter().all(is_allowed) {
                     self.throttled += u64::from(receipts.receipts.contains(&Receipt::Throttled));
                     return Ok(());
                 }
@@ -174,9 +174,9 @@ mod tests {
 
     fn run(records: impl IntoIterator<Item = What>) -> Run {
         let mut run = Run::new();
-        run.node("bus", What::Full {});
+        run.push("bus", What::Full {});
         for what in records {
-            run.node("bus", what);
+            run.push("bus", what);
         }
         run
     }
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_start_with_room_on_the_disk_is_no_check() {
         let mut run = Run::new();
-        run.node("bus", What::Recovered { recovered: Box::default() });
+        run.push("bus", What::Recovered { recovered: Box::default() });
         assert_eq!(run.checks(FullDiskIsAnswered::default()), 0);
     }
 

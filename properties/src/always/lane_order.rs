@@ -1,11 +1,12 @@
 //! Promise 5: a lane's events are handled one after the other.
 //!
-//! Completions are compared with the log: whatever the service takes of the key before the completed version must have
-//! ended. Deliveries are compared with earlier deliveries: an earlier event that has not ended must be open with the
-//! same owner, and only where the limits allow several open deliveries. Nothing of a lane is delivered after it was
-//! parked or failed; a delivery may have been decided while the bus gathered that very commit, so this counts from the
-//! next commit on. Only a service that has asked for probes gets the first event of a parked lane again. The cursors for a
-//! restart (`cursors`) may pass over nothing either.
+//! * Completions are compared with the log: every earlier event of the key that the service takes must have ended.
+//! * Deliveries are compared with earlier deliveries: an earlier event that has not ended must be open with the same
+//!   owner, and only where the limits allow several open deliveries.
+//! * Nothing of a lane is delivered after it was parked or failed. This counts from the next commit on, since a delivery
+//!   may have been decided while the bus gathered that commit. Only a service that has asked for probes gets the first
+//!   event of a parked lane again.
+//! * The cursors from which a restarted bus reads the log (`cursors`) may not skip an event either.
 
 use std::collections::BTreeMap;
 
@@ -41,10 +42,9 @@ pub const PROMISE: Promise = Promise {
 struct Lane {
     /// Every event that the service takes up to this version has ended.
     through: Version,
-    /// Valid for the types as of this change.
+    /// The last change of the service's event types. `through` is valid only for the types since then.
     types_changed: Option<Moment>,
-    /// The last durable failure, and which commit it was: what was delivered before has to be delivered again, in
-    /// order.
+    /// The last durable failure and the number of its commit. What was delivered before must be delivered again, in order.
     failed: Option<(Moment, u64)>,
     parked: bool,
 }
@@ -53,7 +53,7 @@ struct Lane {
 #[derive(Debug, Clone)]
 pub struct LaneOrder {
     /// Whether a lane may have several deliveries open.
-    windowed: bool,
+    allows_window: bool,
     cursors: Cursors,
     lanes: BTreeMap<ServiceName, Unordered<Key, Lane>>,
     redeliveries: u64,
@@ -74,13 +74,13 @@ impl Observer for LaneOrder {
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
-            What::CommitDurable { commit } => self.committed(known.log(), record, commit),
+            What::CommitDurable { commit } => self.check_commit(known.log(), record, commit),
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
-                FromBus::Deliver(deliver) => self.delivered(known, record, *connection, deliver),
+                FromBus::Deliver(deliver) => self.check_delivery(known, record, *connection, deliver),
                 _ => Ok(()),
             },
             What::LogReplaced { .. } => {
-                self.begin_anew(known.log());
+                self.reset(known.log());
                 Ok(())
             }
             _ => Ok(()),
@@ -105,7 +105,7 @@ impl Observer for LaneOrder {
     }
 
     fn checks(&self) -> u64 {
-        self.checks + self.cursors.moved()
+        self.checks + self.cursors.checks()
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
@@ -122,7 +122,7 @@ impl LaneOrder {
     /// For a bus with these limits.
     pub fn new(limits: &Limits) -> Self {
         Self {
-            windowed: limits.lane_open_max > 1,
+            allows_window: limits.lane_open_max > 1,
             cursors: Cursors::default(),
             lanes: BTreeMap::new(),
             redeliveries: 0,
@@ -133,9 +133,9 @@ impl LaneOrder {
         }
     }
 
-    /// The log is another one.
-    fn begin_anew(&mut self, log: &Log) {
-        self.cursors.begin_anew(log);
+    /// Starts over, because the log was replaced.
+    fn reset(&mut self, log: &Log) {
+        self.cursors.reset(log);
         self.lanes.clear();
         for lane in log.services().flat_map(|(_, service)| service.lanes_behind()) {
             let lanes = self.lanes.entry(lane.service.clone()).or_default();
@@ -143,33 +143,33 @@ impl LaneOrder {
         }
     }
 
-    fn committed(&mut self, log: &Log, record: &Record, commit: &Commit) -> Verdict {
+    fn check_commit(&mut self, log: &Log, record: &Record, commit: &Commit) -> Verdict {
         for completion in &commit.completions {
-            self.completed(log, record, completion)?;
+            self.check_completion(log, record, completion)?;
         }
         for change in &commit.lanes {
-            self.changed(change, (Moment::from(record), log.commits()));
+            self.on_lane_change(change, (Moment::from(record), log.commits()));
         }
-        if let Some((passed, moments)) = self.cursors.commit(log, commit) {
+        if let Some((passed, moments)) = self.cursors.check_commit(log, commit) {
             return PROMISE.broken(record, format!("{}: {passed}", record.node), &moments);
         }
         Ok(())
     }
 
-    fn completed(&mut self, log: &Log, record: &Record, completion: &Completion) -> Verdict {
+    fn check_completion(&mut self, log: &Log, record: &Record, completion: &Completion) -> Verdict {
         self.checks += 1;
         self.skipped += u64::from(completion.ended == Ended::Skipped);
         let Some(service) = log.service(&completion.service) else { return Ok(()) };
         let lane = lane_of(&mut self.lanes, service, &completion.service, &completion.key);
-        let Some(passed) = first_undone(lane, log, service, &completion.key, completion.version) else {
+        let Some(skipped) = first_undone(lane, log, service, &completion.key, completion.version) else {
             return Ok(());
         };
-        // What was delivered before the types changed could not wait for what was added by it.
+        // A delivery from before the types changed could not wait for events of the types that were added.
         let delivered = service.done(completion.position).and_then(|done| done.delivery.as_ref());
         if delivered.is_some_and(|delivery| service.types_changed().is_some_and(|changed| delivery.sent < changed)) {
             return Ok(());
         }
-        let open = service.delivery(passed.event.position);
+        let open = service.delivery(skipped.event.position);
         let who = completion.instance.as_ref().map_or("an administrator", |instance| instance.as_str());
         let message = format!(
             "{who} ended version {} of {} for {} (position {}), but version {} (position {}) before it has not \
@@ -178,16 +178,16 @@ impl LaneOrder {
             completion.key,
             completion.service,
             completion.position,
-            passed.event.version,
-            passed.event.position,
+            skipped.event.version,
+            skipped.event.position,
             open.map_or_else(|| ", nor was it ever delivered".to_owned(), |open| format!("; it was {open}"))
         );
-        let mut earlier = vec![passed.durable];
+        let mut earlier = vec![skipped.durable];
         earlier.extend(open.map(|open| open.sent));
         PROMISE.broken(record, message, &earlier)
     }
 
-    fn changed(&mut self, change: &LaneChange, now: (Moment, u64)) {
+    fn on_lane_change(&mut self, change: &LaneChange, now: (Moment, u64)) {
         match change {
             LaneChange::Put(put) => {
                 let lane = self.lanes.entry(put.service.clone()).or_default().entry(put.key.clone()).or_default();
@@ -207,7 +207,7 @@ impl LaneOrder {
         }
     }
 
-    fn delivered(&mut self, known: &Known, record: &Record, connection: u64, deliver: &Deliver) -> Verdict {
+    fn check_delivery(&mut self, known: &Known, record: &Record, connection: u64, deliver: &Deliver) -> Verdict {
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return Ok(()) };
         let Some(service) = known.log().service(&owner.service) else { return Ok(()) };
         self.checks += 1;
@@ -227,19 +227,19 @@ impl LaneOrder {
             return PROMISE.broken(record, message, &[behind.durable]);
         }
         let failed = lane.failed.filter(|(_, commit)| known.log().commits() > *commit).map(|(failed, _)| failed);
-        let windowed = self.windowed;
+        let windowed = self.allows_window;
         for entry in taken_between(known.log(), service, &event.key, lane.through, event.version) {
             if service.done(entry.event.position).is_some() {
                 continue;
             }
             let open = service.delivery(entry.event.position);
-            let same = |token: dacapo_core::wire::Token| {
+            let same_owner = |token: dacapo_core::wire::Token| {
                 (token.term, token.session, token.epoch)
                     == (deliver.token.term, deliver.token.session, deliver.token.epoch)
             };
             let (state, earlier) = match open {
                 None => ("was never delivered".to_owned(), None),
-                Some(open) if !same(open.token) => (format!("was {open}"), Some(open.sent)),
+                Some(open) if !same_owner(open.token) => (format!("was {open}"), Some(open.sent)),
                 Some(open) if failed.is_some_and(|failed| failed > open.sent) => {
                     (format!("failed after it was {open}"), failed)
                 }
@@ -294,8 +294,8 @@ fn taken_between<'a>(
     positions[start..end].iter().filter_map(|position| log.at(*position)).filter(|entry| service.takes(&entry.event))
 }
 
-/// The first event before this version that the service takes and has not ended. Moves the lane up to it, so that no
-/// version is looked at again once it has ended.
+/// Returns the first event before version `before` that the service takes and has not ended. Advances the lane's
+/// `done_up_to` accordingly, so that no version is examined again once it has ended.
 fn first_undone<'a>(
     lane: &mut Lane,
     log: &'a Log,

@@ -1,17 +1,16 @@
 //! Promise 14: a lane never waits for another one.
 //!
-//! A bus that merely delays an event breaks no order and loses nothing, so no other promise notices. No clock can tell
-//! how long is too long: the bus may be paused, its store slow, its links long. So the bus's own commits are counted.
-//! An event reaches its lane when the bus learns that its commit is durable, and is sent at once, or held back behind
-//! the commit that gathered meanwhile. By the third commit after that, the delivery must have left: two commits until
-//! every decision is out, and one more for what the bus knew before the records could show it (such as a connection
-//! that it has just closed).
+//! A bus that merely delays an event breaks no order and loses nothing, so no other promise notices. A time limit would not
+//! do: the bus may be paused, or its store or network slow. So the bus's own commits are counted. An event reaches its
+//! lane when the bus learns that its commit is durable. It is sent at once, or held back until the commit that has gathered
+//! meanwhile is durable. By the third commit after that, the delivery must have been sent: two commits until every decision
+//! is out, and one more for what the bus knew before the records could show it (such as a connection that it just closed).
 //!
-//! Delays that the records explain are left out:
+//! Delays for these reasons are allowed:
 //!
 //! * the lane is not free: an earlier event of it is not done, or it is on the list of lanes behind;
 //! * not every release takes its type, and the bus has put its lane on that list in time;
-//! * the service has moved to its type, and the bus may have to ask the store about its former version;
+//! * the service has moved to the event's type, and the bus may have to ask the store about the previous version;
 //! * an operator has paused the service;
 //! * no credit: more events of the service are not done than the smallest credit of its instances;
 //! * the lane's owner may be away: not all of the service's instances are connected and ready, or one is being
@@ -53,30 +52,30 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 14",
 };
 
-/// So many commits later a delivery must have left.
+/// A delivery must have been sent within this many commits.
 const COMMITS_MAX: u64 = 3;
 
-/// An event that was never delivered, the only one of its lane.
+/// An event that was never delivered, and is the only open one of its lane.
 #[derive(Debug, Clone)]
 struct Waiting {
     durable: Moment,
-    /// The last commit that was handed on by then.
+    /// The last commit that had been submitted by then.
     since: u64,
 }
 
-/// A service, by log and frames.
+/// What the log and the frames show of one service.
 #[derive(Debug, Clone, Default)]
 struct Service {
-    /// What it has not done.
+    /// The events that the service has not done.
     open: BTreeMap<Position, Key>,
-    /// How many of these each lane has.
+    /// The number of `open` events in each lane.
     lanes: Unordered<Key, usize>,
     /// Lanes that wait after failures, or are parked.
     failed: BTreeSet<Key>,
-    /// It has caught up with the log, and its window was never full since.
-    live: bool,
-    /// The last commit that was handed on when nothing began to keep it from getting what is its.
-    settled: Option<u64>,
+    /// The service has caught up with the log, and its window was never full since.
+    caught_up: bool,
+    /// The commit since which nothing has held back deliveries to the service. `None` while something does.
+    ready_since: Option<u64>,
     waiting: BTreeMap<Position, Waiting>,
 }
 
@@ -86,10 +85,10 @@ pub struct LanesAreIndependent {
     pending_max: usize,
     members: Members,
     services: BTreeMap<ServiceName, Service>,
-    /// The last commit that the bus handed on.
+    /// The last commit that the bus submitted to its store.
     submitted: u64,
-    /// The bus has said that it ends.
-    ends: bool,
+    /// The bus has announced that it is shutting down.
+    draining: bool,
     beside_failed: u64,
     checks: u64,
 }
@@ -118,28 +117,29 @@ impl Observer for LanesAreIndependent {
         match &record.what {
             What::CommitSubmitted { sequence, .. } => {
                 self.submitted = *sequence;
-                return self.look_for_overdue(known, record);
+                return self.check_overdue(known, record);
             }
-            What::CommitDurable { commit } => self.committed(known, commit, Moment::from(record)),
+            What::CommitDurable { commit } => self.on_commit(known, commit, Moment::from(record)),
             What::LogReplaced { .. } => {
                 let registered = known.log().services().filter(|(_, service)| !service.types().is_empty());
-                self.services = registered.map(|(name, _)| (name.clone(), Service::of(known.log(), name))).collect();
+                self.services =
+                    registered.map(|(name, _)| (name.clone(), Service::from_log(known.log(), name))).collect();
             }
             What::Recovered { .. } => self.begin_incarnation(&record.node),
-            // It ends, and says so; what it owes is owed by the next life.
+            // The bus is shutting down. Its remaining deliveries are left to the next incarnation.
             What::Draining {} => {
-                self.ends = true;
+                self.draining = true;
                 self.end_incarnation();
             }
             What::FrameSent { connection, frame: Frame::FromBus(frame) } if matches!(**frame, FromBus::Deliver(_)) => {
                 if let FromBus::Deliver(deliver) = &**frame {
-                    self.delivered(known.log(), *connection, deliver);
+                    self.on_deliver(known.log(), *connection, deliver);
                 }
             }
             _ => {
                 if let Some(service) = self.members.observe(record) {
-                    self.unsettle(&service);
-                    self.settle(&service);
+                    self.mark_unready(&service);
+                    self.update_ready(&service);
                 }
             }
         }
@@ -147,11 +147,11 @@ impl Observer for LanesAreIndependent {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        self.members.memory(to);
-        self.ends.hash(to);
+        self.members.hash_state(to);
+        self.draining.hash(to);
         for (name, service) in &self.services {
-            let settled = service.settled.map(|settled| self.submitted - settled);
-            (name, &service.open, &service.failed, service.live, settled).hash(to);
+            let settled = service.ready_since.map(|settled| self.submitted - settled);
+            (name, &service.open, &service.failed, service.caught_up, settled).hash(to);
             for (position, waiting) in &service.waiting {
                 (position, self.submitted - waiting.since).hash(to);
             }
@@ -175,7 +175,7 @@ impl LanesAreIndependent {
             members: Members::default(),
             services: BTreeMap::new(),
             submitted: 0,
-            ends: false,
+            draining: false,
             beside_failed: 0,
             checks: 0,
         }
@@ -183,43 +183,43 @@ impl LanesAreIndependent {
 
     /// A bus starts: it knows no instance, and reads the log from each service's frontier.
     fn begin_incarnation(&mut self, bus: &NodeName) {
-        self.members = Members::of(bus);
+        self.members = Members::new(bus);
         self.submitted = 0;
-        self.ends = false;
+        self.draining = false;
         self.end_incarnation();
     }
 
     /// A bus delivers nothing more until another one begins.
     fn end_incarnation(&mut self) {
         for service in self.services.values_mut() {
-            service.live = false;
-            service.settled = None;
+            service.caught_up = false;
+            service.ready_since = None;
             service.waiting.clear();
         }
     }
 
-    fn unsettle(&mut self, name: &ServiceName) {
+    fn mark_unready(&mut self, name: &ServiceName) {
         if let Some(service) = self.services.get_mut(name) {
-            service.settled = None;
+            service.ready_since = None;
         }
     }
 
-    /// Looks again whether anything keeps a service from getting what is its.
-    fn settle(&mut self, name: &ServiceName) {
+    /// Checks again whether anything holds back deliveries to a service.
+    fn update_ready(&mut self, name: &ServiceName) {
         if let Some(service) = self.services.get_mut(name) {
-            service.live &= service.open.len() < window(self.pending_max, &self.members, name);
-            service.settle(self.members.settled_credit(name), self.submitted);
+            service.caught_up &= service.open.len() < window(self.pending_max, &self.members, name);
+            service.update_ready(self.members.settled_credit(name), self.submitted);
         }
     }
 
-    fn committed(&mut self, known: &Known, commit: &Commit, now: Moment) {
-        let log = known.log();
+    fn on_commit(&mut self, logged: &Known, commit: &Commit, now: Moment) {
+        let log = logged.log();
         for record in &commit.services {
-            self.services.insert(record.name.clone(), Service::of(log, &record.name));
+            self.services.insert(record.name.clone(), Service::from_log(log, &record.name));
         }
         for completion in &commit.completions {
             if let Some(service) = self.services.get_mut(&completion.service) {
-                service.end(completion.position);
+                service.remove_open(completion.position);
             }
         }
         for change in &commit.lanes {
@@ -231,55 +231,57 @@ impl LanesAreIndependent {
                 let _ = if failed { service.failed.insert(key.clone()) } else { service.failed.remove(key) };
                 service.waiting.retain(|position, _| {
                     let event = log.at(*position).map(|entry| &entry.event);
-                    !event.is_some_and(|event| event.key == *key && known.declared.one_lacks(name, &event.event_type))
+                    !event.is_some_and(|event| {
+                        event.key == *key && logged.declared.some_release_lacks(name, &event.event_type)
+                    })
                 });
             }
         }
         let (pending_max, submitted) = (self.pending_max, self.submitted);
         for (name, service) in &mut self.services {
-            let Some(known) = log.service(name) else { continue };
+            let Some(logged) = log.service(name) else { continue };
             for event in &commit.events {
-                if self.members.left(name, event) {
-                    service.settled = None;
+                if self.members.remove_if_left(name, event) {
+                    service.ready_since = None;
                 }
             }
-            // One that was just registered has been counted whole.
+            // If this commit registered the service, `Service::from_log` has counted its events already.
             if !commit.services.iter().any(|record| record.name == *name) {
-                service.arrive(known, commit, now, submitted);
+                service.add_events(logged, commit, now, submitted);
             }
-            service.live &= service.open.len() < window(pending_max, &self.members, name) && !known.is_paused();
-            service.settle(self.members.settled_credit(name), submitted);
+            service.caught_up &= service.open.len() < window(pending_max, &self.members, name) && !logged.is_paused();
+            service.update_ready(self.members.settled_credit(name), submitted);
         }
     }
 
-    fn delivered(&mut self, log: &Log, connection: u64, deliver: &Deliver) {
+    fn on_deliver(&mut self, log: &Log, connection: u64, deliver: &Deliver) {
         let Some(name) = self.members.service_of(connection).cloned() else { return };
         let Some(service) = self.services.get_mut(&name) else { return };
         let event = &deliver.event;
-        if service.waiting.remove(&event.position).is_some() && service.settled.is_some() {
+        if service.waiting.remove(&event.position).is_some() && service.ready_since.is_some() {
             self.checks += 1;
             self.beside_failed += u64::from(!service.failed.is_empty());
         }
         // A lane that is read from the log may run ahead of its service.
-        let is_in_line = |it: &ServiceLog| it.behind(&event.key).is_none() && !it.is_paused();
-        let by_its_service = deliver.token.attempt == 1 && log.service(&name).is_some_and(is_in_line);
-        // What was decided before a bus began to end may still be handed over.
-        if by_its_service && !self.ends && event.position == log.end() && service.open.len() < self.pending_max {
-            service.live = true;
+        let is_in_step = |it: &ServiceLog| it.behind(&event.key).is_none() && !it.is_paused();
+        let is_live_delivery = deliver.token.attempt == 1 && log.service(&name).is_some_and(is_in_step);
+        // A delivery that was decided before the shutdown began may still be sent.
+        if is_live_delivery && !self.draining && event.position == log.end() && service.open.len() < self.pending_max {
+            service.caught_up = true;
         }
-        self.settle(&name);
+        self.update_ready(&name);
     }
 
-    fn look_for_overdue(&mut self, known: &Known, record: &Record) -> Verdict {
+    fn check_overdue(&mut self, known: &Known, record: &Record) -> Verdict {
         let log = known.log();
         for (name, service) in &self.services {
-            let Some(settled) = service.settled else { continue };
+            let Some(settled) = service.ready_since else { continue };
             // The first has waited the longest.
             let mut overdue =
                 service.waiting.iter().take_while(|(_, it)| self.submitted >= it.since.max(settled) + COMMITS_MAX);
-            let is_matched =
+            let is_moved_type =
                 |at: Position| log.at(at).is_some_and(|it| known.declared.moves_to(name, &it.event.event_type));
-            let Some((position, waiting)) = overdue.find(|(at, _)| !is_matched(**at)) else { continue };
+            let Some((position, waiting)) = overdue.find(|(at, _)| !is_moved_type(**at)) else { continue };
             let instances: Vec<&str> = self.members.names(name).map(dacapo_core::InstanceName::as_str).collect();
             let failed: Vec<&str> = service.failed.iter().map(Key::as_str).collect();
             let others = match failed.len() {
@@ -307,20 +309,20 @@ impl LanesAreIndependent {
     }
 }
 
-/// With so many events that are not done, a service falls behind.
+/// Returns the number of open events at which a service falls behind.
 fn window(pending_max: usize, members: &Members, name: &ServiceName) -> usize {
-    if members.is_attended(name) { pending_max } else { pending_max.min(UNATTENDED_PENDING_MAX) }
+    if members.has_connected(name) { pending_max } else { pending_max.min(UNATTENDED_PENDING_MAX) }
 }
 
 impl Service {
-    /// A service that was registered, or whose types changed.
-    fn of(log: &Log, name: &ServiceName) -> Self {
+    /// Reads the state of a service that was just registered, or whose types changed.
+    fn from_log(log: &Log, name: &ServiceName) -> Self {
         let mut service = Self::default();
         let Some(known) = log.service(name) else { return service };
         for entry in log.entries() {
             let event = &entry.event;
             if known.takes(event) && known.done(event.position).is_none() {
-                service.begin(event.position, event.key.clone());
+                service.add_open(event.position, event.key.clone());
             }
         }
         let failed = known.lanes_behind().filter(|lane| lane.failures > 0 || lane.parked.is_some());
@@ -328,30 +330,30 @@ impl Service {
         service
     }
 
-    /// With the least credit of its instances, if they are settled.
-    fn settle(&mut self, credit: Option<u32>, submitted: u64) {
-        let settled = self.live && self.open.len() <= credit.unwrap_or_default() as usize;
-        self.settled = if settled { self.settled.or(Some(submitted)) } else { None };
+    /// Updates `ready_since`. `credit` is the smallest credit of the service's instances, if all of them are ready.
+    fn update_ready(&mut self, credit: Option<u32>, submitted: u64) {
+        let is_ready = self.caught_up && self.open.len() <= credit.unwrap_or_default() as usize;
+        self.ready_since = if is_ready { self.ready_since.or(Some(submitted)) } else { None };
     }
 
-    /// The events of a commit.
-    fn arrive(&mut self, known: &ServiceLog, commit: &Commit, now: Moment, submitted: u64) {
+    /// Adds the events of a commit that the service takes.
+    fn add_events(&mut self, known: &ServiceLog, commit: &Commit, now: Moment, submitted: u64) {
         for event in commit.events.iter().filter(|event| known.takes(event) && known.done(event.position).is_none()) {
             let free = !self.lanes.contains_key(&event.key) && known.behind(&event.key).is_none();
-            self.begin(event.position, event.key.clone());
-            if free && self.live && !event.key.is_reserved() {
+            self.add_open(event.position, event.key.clone());
+            if free && self.caught_up && !event.key.is_reserved() {
                 self.waiting.insert(event.position, Waiting { durable: now, since: submitted });
             }
         }
     }
 
-    fn begin(&mut self, position: Position, key: Key) {
+    fn add_open(&mut self, position: Position, key: Key) {
         if self.open.insert(position, key.clone()).is_none() {
             *self.lanes.entry(key).or_default() += 1;
         }
     }
 
-    fn end(&mut self, position: Position) {
+    fn remove_open(&mut self, position: Position) {
         self.waiting.remove(&position);
         let Some(key) = self.open.remove(&position) else { return };
         if let Some(left) = self.lanes.get_mut(&key) {
@@ -500,7 +502,7 @@ mod tests {
             run.commit_events([event("b", "acc-2", 2, 1)]);
             run.deliver(7, 2, 2, 1);
             if drains {
-                run.node("bus", What::Draining {});
+                run.push("bus", What::Draining {});
             }
             run.submit();
             run.commit_events([event("c", "acc-3", 3, 1)]);

@@ -26,13 +26,13 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 8",
 };
 
-/// The states of one incarnation: the last version that went into each, and when.
+/// The states of one incarnation: the last version that was applied to each, and when.
 type States = Unordered<Key, (Version, Moment)>;
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct NoDuplicateProcessing {
-    /// By incarnation, for a former one may still be alive and not know that it has been replaced.
+    /// States are tracked by incarnation, because a previous one may still be alive and not know that it was replaced.
     incarnations: BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, States>>>,
     hydrated: u64,
     rebuilt: u64,
@@ -55,8 +55,8 @@ impl Observer for NoDuplicateProcessing {
                 self.hydrated += u64::from(*how == How::Hydrated);
                 self.rebuilt += u64::from(*how == How::Rebuilt);
                 // Each release folds its own types.
-                let declared = known.declared.by(service, instance, *incarnation);
-                self.applied(known, record, declared)
+                let declared = known.declared.declared_by(service, instance, *incarnation);
+                self.check_applied(known, record, declared)
             }
             What::Forgotten { service, instance, incarnation, key } => {
                 self.forgotten += 1;
@@ -103,8 +103,8 @@ impl NoDuplicateProcessing {
         incarnations.entry(incarnation).or_default()
     }
 
-    /// Without `declared`, the state is folded from all types that its service takes.
-    pub(crate) fn applied(&mut self, known: &Known, record: &Record, declared: Option<&[EventType]>) -> Verdict {
+    /// Checks an `Applied` record. `declared` holds the types that the release folds; `None` means all that its service takes.
+    pub(crate) fn check_applied(&mut self, known: &Known, record: &Record, declared: Option<&[EventType]>) -> Verdict {
         let log = known.log_of(&record.node);
         let What::Applied { service, instance, incarnation, key, position, version, after, how, .. } = &record.what
         else {
@@ -114,8 +114,8 @@ impl NoDuplicateProcessing {
         let now = Moment::from(record);
         let describe =
             || format!("{instance} of {service} applied version {version} of {key} (position {position}, {how:?})");
-        let stands = log.at(*position).filter(|entry| entry.event.key == *key && entry.event.version == *version);
-        if stands.is_none() {
+        let entry_in_log = log.at(*position).filter(|entry| entry.event.key == *key && entry.event.version == *version);
+        if entry_in_log.is_none() {
             let message = format!("{}, which is not in the log", describe());
             return PROMISE.broken(record, message, &[]);
         }
@@ -126,7 +126,7 @@ impl NoDuplicateProcessing {
             let message = format!("{}, but its state had version {before} already ({when})", describe());
             return PROMISE.broken(record, message, &earlier);
         }
-        // A state may have passed over versions of other types, which `after` then counts.
+        // A state may have skipped versions of other types, and `after` includes those.
         if *after < before || *after >= *version {
             let message = format!(
                 "{} to a state of version {after}, but the version that went into that state last is {before}{}",
@@ -171,25 +171,25 @@ mod tests {
     #[test]
     fn consecutive_versions_hold_and_other_types_are_passed_over() {
         let mut run = three_events();
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
-        run.node("accounts-1", applied("acc-1", 3, 3, 1));
-        run.node("accounts-1", applied("acc-1", 4, 4, 3));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 3, 3, 1));
+        run.push("accounts-1", applied("acc-1", 4, 4, 3));
         run.holds(NoDuplicateProcessing::default());
     }
 
     #[test]
     fn a_version_applied_twice_is_seen() {
         let mut run = three_events();
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
         run.fails(NoDuplicateProcessing::default(), "its state had version 1 already (step 3, 0.003s)");
     }
 
     #[test]
     fn a_missed_version_is_seen() {
         let mut run = three_events();
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
-        run.node("accounts-1", applied("acc-1", 4, 4, 1));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 4, 4, 1));
         run.fails(
             NoDuplicateProcessing::default(),
             "after version 1, but version 3 (position 3, Debit) between them, which accounts takes",
@@ -199,20 +199,20 @@ mod tests {
     #[test]
     fn a_forgotten_state_begins_afresh() {
         let mut run = three_events();
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
         run.forgotten("accounts", "accounts-1", 1);
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
-        run.node("accounts-1", applied("acc-1", 3, 3, 1));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 3, 3, 1));
         assert!(run.clone().holds(NoDuplicateProcessing::default()).contains(&("state forgotten", 1)));
         run.forgotten("accounts", "accounts-1", 1);
-        run.node("accounts-1", applied("acc-1", 3, 3, 1));
+        run.push("accounts-1", applied("acc-1", 3, 3, 1));
         run.fails(NoDuplicateProcessing::default(), "after version 0, but version 1");
     }
 
     #[test]
     fn an_event_that_is_not_in_the_log_is_seen() {
         let mut run = three_events();
-        run.node("accounts-1", applied("acc-1", 9, 9, 0));
+        run.push("accounts-1", applied("acc-1", 9, 9, 0));
         run.fails(NoDuplicateProcessing::default(), "applied version 9 of acc-1 (position 9, Delivered), which is not");
     }
 }

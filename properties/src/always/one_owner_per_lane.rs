@@ -40,7 +40,7 @@ struct LastDelivery {
     delivery: Delivery,
     /// When the deadline was last renewed.
     renewed: Moment,
-    /// It was given back, or taken back.
+    /// The delivery was given back by its owner, or taken back by the bus.
     closed: bool,
 }
 
@@ -74,23 +74,23 @@ impl Observer for OneOwnerPerLane {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => match &**frame {
-                FromBus::Deliver(deliver) => self.delivered(known, record, *connection, deliver),
+                FromBus::Deliver(deliver) => self.check_delivery(known, record, *connection, deliver),
                 FromBus::Fenced(fenced) => {
                     self.fenced += 1;
-                    self.touch(known, record, *connection, (fenced.position, fenced.token), true);
+                    self.renew(known, record, *connection, (fenced.position, fenced.token), true);
                     Ok(())
                 }
                 FromBus::Conflict(conflict) => {
-                    self.touch(known, record, *connection, (conflict.position, conflict.token), false);
+                    self.renew(known, record, *connection, (conflict.position, conflict.token), false);
                     Ok(())
                 }
                 _ => Ok(()),
             },
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
                 match &**frame {
-                    ToBus::Nack(nack) => self.touch(known, record, *connection, (nack.position, nack.token), true),
+                    ToBus::Nack(nack) => self.renew(known, record, *connection, (nack.position, nack.token), true),
                     ToBus::Extend(extend) => {
-                        self.touch(known, record, *connection, (extend.position, extend.token), false);
+                        self.renew(known, record, *connection, (extend.position, extend.token), false);
                     }
                     _ => {}
                 }
@@ -102,13 +102,13 @@ impl Observer for OneOwnerPerLane {
                 }
                 Ok(())
             }
-            // Terms come again, and no bus of a former one is left.
+            // Term numbers will be used again, and no bus of an earlier term is left.
             What::LogReplaced { .. } => {
                 self.lanes.clear();
                 self.term = (Term::default(), Moment::default());
                 Ok(())
             }
-            What::CommitDurable { commit } => self.committed(known, record, commit),
+            What::CommitDurable { commit } => self.check_commit(known, record, commit),
             _ => Ok(()),
         }
     }
@@ -118,7 +118,7 @@ impl Observer for OneOwnerPerLane {
         for (service, lanes) in &self.lanes {
             for (key, LastDelivery { bus, position, delivery, renewed, closed }) in lanes.sorted() {
                 (service, key, bus, position, closed).hash(to);
-                delivery.memory(to);
+                delivery.hash_state(to);
                 // What is over cannot become late.
                 let done = known.log().service(service).is_some_and(|service| service.done(*position).is_some());
                 (!closed && !done).then(|| now.since(renewed.at)).hash(to);
@@ -136,19 +136,19 @@ impl Observer for OneOwnerPerLane {
 }
 
 impl OneOwnerPerLane {
-    fn delivered(&mut self, known: &Known, record: &Record, connection: u64, deliver: &Deliver) -> Verdict {
+    fn check_delivery(&mut self, known: &Known, record: &Record, connection: u64, deliver: &Deliver) -> Verdict {
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return Ok(()) };
         self.checks += 1;
         let now = Moment::from(record);
         let key = &deliver.event.key;
         let lane = self.lanes.get(&owner.service).and_then(|lanes| lanes.get(key));
         if let Some(lane) = lane {
-            // What an older bus still says can no longer commit.
+            // A delivery of a bus with an older term can no longer be committed.
             if deliver.token.term < lane.delivery.token.term {
                 return Ok(());
             }
             if deliver.token.term == lane.delivery.token.term {
-                follows(known, record, owner, deliver, lane)?;
+                check_order(known, record, owner, deliver, lane)?;
             }
             self.moved += u64::from(lane.delivery.instance != owner.instance);
         }
@@ -170,8 +170,8 @@ impl OneOwnerPerLane {
         Ok(())
     }
 
-    /// The owner or the bus said something about an open delivery; what is said of an earlier one means nothing.
-    fn touch(
+    /// Renews the deadline of a lane's last delivery, and closes it if `closes`. Frames about earlier deliveries are ignored.
+    fn renew(
         &mut self,
         known: &Known,
         record: &Record,
@@ -182,13 +182,13 @@ impl OneOwnerPerLane {
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return };
         let Some(entry) = known.log().at(position) else { return };
         let lane = self.lanes.get_mut(&owner.service).and_then(|lanes| lanes.get_mut(&entry.event.key));
-        let last = |lane: &&mut LastDelivery| lane.delivery.connection == connection && lane.delivery.token == token;
-        let Some(lane) = lane.filter(last) else { return };
+        let is_last = |lane: &&mut LastDelivery| lane.delivery.connection == connection && lane.delivery.token == token;
+        let Some(lane) = lane.filter(is_last) else { return };
         lane.closed |= closes;
         lane.renewed = Moment::from(record);
     }
 
-    fn committed(&mut self, known: &Known, record: &Record, commit: &Commit) -> Verdict {
+    fn check_commit(&mut self, known: &Known, record: &Record, commit: &Commit) -> Verdict {
         let (term, since) = self.term;
         if commit.term < term {
             let message = format!(
@@ -199,12 +199,12 @@ impl OneOwnerPerLane {
         }
         let handled = commit.completions.iter().filter(|completion| completion.ended == Ended::Completed);
         for completion in handled {
-            self.completed(known, record, commit.term, completion)?;
+            self.check_completion(known, record, commit.term, completion)?;
         }
         Ok(())
     }
 
-    fn completed(&mut self, known: &Known, record: &Record, term: Term, completion: &Completion) -> Verdict {
+    fn check_completion(&mut self, known: &Known, record: &Record, term: Term, completion: &Completion) -> Verdict {
         self.checks += 1;
         let done = known.log().service(&completion.service).and_then(|service| service.done(completion.position));
         // A completion that repeats one breaks `completes_once`.
@@ -221,19 +221,19 @@ impl OneOwnerPerLane {
             let message = format!("{}, but {} was never delivered it", describe(), completion.service);
             return PROMISE.broken(record, message, &[]);
         };
-        let right = last.token.term == term
+        let is_last_delivery = last.token.term == term
             && last.token.epoch == completion.epoch
             && last.token.attempt == completion.attempt
             && completion.instance.as_ref() == Some(&last.instance);
-        if right {
+        if is_last_delivery {
             return Ok(());
         }
         PROMISE.broken(record, format!("{}, but it was last {last}", describe()), &[last.sent])
     }
 }
 
-/// Whether this delivery may follow the lane's last one of the same term.
-fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver, last: &LastDelivery) -> Verdict {
+/// Checks that this delivery may follow the lane's last one of the same term.
+fn check_order(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver, last: &LastDelivery) -> Verdict {
     let describe = || {
         format!(
             "{} delivered version {} of {} (position {}) to {} (incarnation {}) of {} with epoch {}",
@@ -252,8 +252,8 @@ fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver
         let message = format!("{}, but position {} of the lane was {before} already", describe(), last.position);
         return PROMISE.broken(record, message, &[before.sent]);
     }
-    let same = (&owner.instance, owner.incarnation) == (&before.instance, before.incarnation);
-    if !same && deliver.token.epoch == before.token.epoch {
+    let is_same_owner = (&owner.instance, owner.incarnation) == (&before.instance, before.incarnation);
+    if !is_same_owner && deliver.token.epoch == before.token.epoch {
         let message = format!(
             "{}, but with that epoch position {} of the lane was {before}: two owners of one epoch",
             describe(),
@@ -272,7 +272,7 @@ fn follows(known: &Known, record: &Record, owner: &Introduced, deliver: &Deliver
     Ok(())
 }
 
-/// Whether the lane's last delivery is surely still its owner's.
+/// Returns whether the lane's last delivery certainly still belongs to its owner.
 fn is_open(known: &Known, record: &Record, owner: &Introduced, last: &LastDelivery) -> bool {
     let ended =
         known.log().service(&owner.service).is_some_and(|service| service.done(last.position).is_some()) || last.closed;

@@ -30,7 +30,7 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct PublishingIsIdempotent {
-    /// When each position was answered with `accepted`; every later answer must be `duplicate`.
+    /// When each position got the receipt `accepted`. Every later receipt must be `duplicate`.
     accepted: BTreeMap<Position, Moment>,
     duplicates: u64,
     checks: u64,
@@ -48,19 +48,19 @@ impl Observer for PublishingIsIdempotent {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::CommitDurable { commit } => {
-                commit.events.iter().try_for_each(|event| self.enters_once(known, record, &event.id, event.position))
+                commit.events.iter().try_for_each(|event| self.check_unique(known, record, &event.id, event.position))
             }
             What::FrameSent { frame: Frame::FromBus(frame), .. } => match &**frame {
                 FromBus::Receipts(receipts) => {
-                    let Some(asked) = known.connections().answered() else { return Ok(()) };
-                    let answers = asked.ids.iter().zip(&receipts.receipts);
-                    answers.clone().try_for_each(|(id, receipt)| self.answer(known, record, id, receipt))?;
-                    self.known_before(known, record, asked, &receipts.receipts)
+                    let Some(request) = known.connections().answered() else { return Ok(()) };
+                    let answers = request.ids.iter().zip(&receipts.receipts);
+                    answers.clone().try_for_each(|(id, receipt)| self.check_receipt(known, record, id, receipt))?;
+                    self.check_resent(known, record, request, &receipts.receipts)
                 }
                 FromBus::Completed(completed) => completed
                     .produced
                     .iter()
-                    .try_for_each(|one| self.same_place(known, record, &one.id, one.position, one.version)),
+                    .try_for_each(|one| self.check_position(known, record, &one.id, one.position, one.version)),
                 _ => Ok(()),
             },
             What::LogReplaced { .. } => {
@@ -85,7 +85,7 @@ impl Observer for PublishingIsIdempotent {
 }
 
 impl PublishingIsIdempotent {
-    fn enters_once(&mut self, known: &Known, record: &Record, id: &EventId, position: Position) -> Verdict {
+    fn check_unique(&mut self, known: &Known, record: &Record, id: &EventId, position: Position) -> Verdict {
         self.checks += 1;
         match known.log().position_of(id) {
             Some(first) if first != position => {
@@ -99,7 +99,7 @@ impl PublishingIsIdempotent {
         }
     }
 
-    fn answer(&mut self, known: &Known, record: &Record, id: &EventId, receipt: &Receipt) -> Verdict {
+    fn check_receipt(&mut self, known: &Known, record: &Record, id: &EventId, receipt: &Receipt) -> Verdict {
         match receipt {
             Receipt::Accepted { position, version, .. } => {
                 if let Some(before) = self.accepted.insert(*position, Moment::from(record)) {
@@ -110,32 +110,31 @@ impl PublishingIsIdempotent {
                     );
                     return PROMISE.broken(record, message, &[before]);
                 }
-                self.same_place(known, record, id, *position, *version)
+                self.check_position(known, record, id, *position, *version)
             }
             Receipt::Duplicate { position, version, .. } => {
                 self.duplicates += 1;
-                self.same_place(known, record, id, *position, *version)
+                self.check_position(known, record, id, *position, *version)
             }
             Receipt::Inconsistent { .. } | Receipt::Refused { .. } | Receipt::Throttled => Ok(()),
         }
     }
 
-    /// A batch that was in the log, durably, before it was sent again is a duplicate, whatever its expectations say
-    /// by now.
-    fn known_before(&mut self, known: &Known, record: &Record, asked: &Asked, receipts: &[Receipt]) -> Verdict {
+    /// Checks that a batch that was durable before it was sent again counts as a duplicate, whatever its expectations are.
+    fn check_resent(&mut self, known: &Known, record: &Record, request: &Asked, receipts: &[Receipt]) -> Verdict {
         if !receipts.iter().any(|receipt| matches!(receipt, Receipt::Inconsistent { .. })) {
             return Ok(());
         }
         self.checks += 1;
         let log = known.log();
         let entered = |id| log.position_of(id).and_then(|position| log.at(position)).map(|entry| entry.durable);
-        let entered: Option<Vec<Moment>> = asked.ids.iter().map(entered).collect();
+        let entered: Option<Vec<Moment>> = request.ids.iter().map(entered).collect();
         match entered {
-            Some(entered) if entered.iter().all(|durable| durable.step < asked.at.step) => {
+            Some(entered) if entered.iter().all(|durable| durable.step < request.at.step) => {
                 let message = format!(
                     "{} answered the publish of {} with `inconsistent`, which was in the log before it was sent again \
                      ({}): it is a duplicate",
-                    record.node, asked.ids[0], asked.at
+                    record.node, request.ids[0], request.at
                 );
                 PROMISE.broken(record, message, &entered)
             }
@@ -143,7 +142,7 @@ impl PublishingIsIdempotent {
         }
     }
 
-    fn same_place(
+    fn check_position(
         &mut self,
         known: &Known,
         record: &Record,

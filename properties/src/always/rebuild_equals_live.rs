@@ -1,6 +1,6 @@
 //! Promise 9: a state depends only on its events, not on how they arrived.
 //!
-//! A forgetting changes events. So instances are compared only if the same one is the latest that they have obeyed.
+//! Forgetting a person changes events. So two instances are compared only if the last forgetting that they obeyed is the same.
 //!
 //! A rebuild must deliver the same events as the live stream, so its pages are compared with the log, too.
 
@@ -24,7 +24,7 @@ use crate::{
     log::Log,
     observer::Observer,
     property::{Moment, Promise, Verdict},
-    releases::is_former,
+    releases::is_old_release,
     sometimes,
     streams::Streams,
 };
@@ -37,10 +37,10 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 9",
 };
 
-/// Of a state in a message.
+/// A message shows at most this many characters of a state.
 const VALUE_CHARS_MAX: usize = 150;
 
-/// A service, whether it is its former release, and the latest forgetting that it has obeyed.
+/// A service, whether this is its previous release, and the position of the last forgetting that it has obeyed.
 type Release = (ServiceName, bool, Position);
 
 /// A digest, and where it was seen.
@@ -49,16 +49,17 @@ struct Sample {
     digest: u64,
     instance: InstanceName,
     incarnation: u64,
-    /// The way into a state; a view has none.
+    /// How the state was reached. `None` for a view.
     how: Option<How>,
     when: Moment,
 }
 
-/// Judges [`PROMISE`]. The first digest that is seen is what the others are held against.
+/// Judges [`PROMISE`]. Later digests are compared with the first one that was seen.
 #[derive(Debug, Clone, Default)]
 pub struct RebuildEqualsLive {
     states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Sample>>>,
     views: BTreeMap<Release, BTreeMap<Position, Sample>>,
+    /// The position of the last forgetting that each instance and incarnation has obeyed.
     obeyed: BTreeMap<(InstanceName, u64), Position>,
     streams: Streams,
     rebuilds: u64,
@@ -87,10 +88,10 @@ impl Observer for RebuildEqualsLive {
         let when = Moment::from(record);
         let is_gone = |position: &Position| known.shared_with(&record.node).is_some_and(|shared| *position > shared);
         match &record.what {
-            // Whoever goes by a former log has states that nobody else will ever have.
+            // A node that still follows a replaced log has states that no other node will ever have.
             What::Applied { position, .. } | What::Viewed { position, .. } if is_gone(position) => Ok(()),
             What::LogReplaced { .. } => {
-                self.begin_anew(known.log());
+                self.truncate_to(known.log());
                 Ok(())
             }
             What::Applied { service, instance, incarnation, code, key, version, digest, how, .. } => {
@@ -102,8 +103,8 @@ impl Observer for RebuildEqualsLive {
                         self.checks += 1;
                         same(record, || format!("the state of {key} at version {version}"), service, first.get(), &now)
                     }
-                    Entry::Vacant(place) => {
-                        place.insert(now);
+                    Entry::Vacant(slot) => {
+                        slot.insert(now);
                         Ok(())
                     }
                 }
@@ -116,8 +117,8 @@ impl Observer for RebuildEqualsLive {
                         self.checks += 1;
                         same(record, || format!("the view at position {position}"), service, first.get(), &now)
                     }
-                    Entry::Vacant(place) => {
-                        place.insert(now);
+                    Entry::Vacant(slot) => {
+                        slot.insert(now);
                         Ok(())
                     }
                 }
@@ -156,7 +157,7 @@ impl Observer for RebuildEqualsLive {
                 (position, sample.digest).hash(to);
             }
         }
-        self.streams.memory(to);
+        self.streams.hash_state(to);
     }
 
     fn checks(&self) -> u64 {
@@ -171,11 +172,11 @@ impl Observer for RebuildEqualsLive {
 impl RebuildEqualsLive {
     fn release(&self, service: &ServiceName, sample: &Sample) -> Release {
         let obeyed = self.obeyed.get(&(sample.instance.clone(), sample.incarnation));
-        (service.clone(), is_former(sample.incarnation), obeyed.copied().unwrap_or_default())
+        (service.clone(), is_old_release(sample.incarnation), obeyed.copied().unwrap_or_default())
     }
 
-    /// The log is another one: behind its end, versions and positions will be of other events.
-    fn begin_anew(&mut self, log: &Log) {
+    /// Drops the samples beyond the end of a replaced log, since those versions and positions will belong to other events.
+    fn truncate_to(&mut self, log: &Log) {
         for states in self.states.values_mut() {
             states.change_each(|key, versions| drop(versions.split_off(&log.head(key).next())));
         }
@@ -195,6 +196,7 @@ impl fmt::Display for Sample {
     }
 }
 
+/// Checks that two samples have the same digest.
 fn same(
     record: &Record,
     what: impl FnOnce() -> String,
@@ -207,7 +209,7 @@ fn same(
     }
     let message = match (underway::value_of(now.digest), underway::value_of(first.digest)) {
         (Some(is), Some(was)) if is != was => {
-            let [is, was] = where_they_differ([&is, &was]);
+            let [is, was] = excerpts([&is, &was]);
             format!("{} of {service} is {is} {now}, but was {was} {first}", what())
         }
         _ => format!(
@@ -220,8 +222,8 @@ fn same(
     PROMISE.broken(record, message, &[first.when])
 }
 
-/// Two values as they are; long ones as texts that hold what is around their first difference.
-pub(crate) fn where_they_differ(values: [&str; 2]) -> [String; 2] {
+/// Returns two values for a message. Long ones are cut to a quoted excerpt around their first difference.
+pub(crate) fn excerpts(values: [&str; 2]) -> [String; 2] {
     let equal = values[0].chars().zip(values[1].chars()).take_while(|(one, other)| one == other).count();
     let from = equal.saturating_sub(VALUE_CHARS_MAX / 3);
     values.map(|value| {
@@ -242,19 +244,19 @@ mod tests {
     #[test]
     fn equal_digests_hold() {
         let mut run = Run::new();
-        run.node("accounts-1", applied_with("accounts-1", "acc-1", 1, 77));
-        run.node("accounts-2", applied_with("accounts-2", "acc-1", 1, 77));
-        run.node("accounts-2", applied_with("accounts-2", "acc-1", 2, 78));
-        run.node("accounts-1", viewed("accounts-1", 2, 5));
-        run.node("accounts-2", viewed("accounts-2", 2, 5));
+        run.push("accounts-1", applied_with("accounts-1", "acc-1", 1, 77));
+        run.push("accounts-2", applied_with("accounts-2", "acc-1", 1, 77));
+        run.push("accounts-2", applied_with("accounts-2", "acc-1", 2, 78));
+        run.push("accounts-1", viewed("accounts-1", 2, 5));
+        run.push("accounts-2", viewed("accounts-2", 2, 5));
         assert_eq!(run.holds(RebuildEqualsLive::default()), [("rebuild ended", 0), ("digest compared", 2)]);
     }
 
     #[test]
     fn a_state_that_differs_is_seen() {
         let mut run = Run::new();
-        run.node("accounts-1", applied_with("accounts-1", "acc-1", 1, 77));
-        run.node("accounts-2", applied_with("accounts-2", "acc-1", 1, 78));
+        run.push("accounts-1", applied_with("accounts-1", "acc-1", 1, 77));
+        run.push("accounts-2", applied_with("accounts-2", "acc-1", 1, 78));
         run.fails(
             RebuildEqualsLive::default(),
             "the state of acc-1 at version 1 of accounts has the digest 000000000000004e at accounts-2",
@@ -266,20 +268,20 @@ mod tests {
         underway::keeping_values(|| {
             let mut run = Run::new();
             for (instance, digest, seats) in [("accounts-1", 77, [1, 2]), ("accounts-2", 78, [2, 1])] {
-                run.node(instance, applied_with(instance, "acc-1", 1, underway::digest_with_value(digest, &seats)));
+                run.push(instance, applied_with(instance, "acc-1", 1, underway::digest_with_value(digest, &seats)));
             }
             run.fails(RebuildEqualsLive::default(), "of accounts is [2,1] at accounts-2");
         });
         let long = |last: u32| format!("{:?}", [vec![7; 200], vec![last]].concat());
-        let [one, other] = where_they_differ([&long(1), &long(2)]);
+        let [one, other] = excerpts([&long(1), &long(2)]);
         assert!(one.ends_with("7, 1]…\"") && other.ends_with("7, 2]…\"") && one.len() < 100, "{one} {other}");
     }
 
     #[test]
     fn a_view_that_differs_is_seen() {
         let mut run = Run::new();
-        run.node("accounts-1", viewed("accounts-1", 2, 5));
-        run.node("accounts-2", viewed("accounts-2", 2, 6));
+        run.push("accounts-1", viewed("accounts-1", 2, 5));
+        run.push("accounts-2", viewed("accounts-2", 2, 6));
         run.fails(RebuildEqualsLive::default(), "the view at position 2 of accounts has the digest 0000000000000006");
     }
 

@@ -3,7 +3,7 @@
 //! Other promises say that what a service takes is completed once and in order. This one says that it takes the types
 //! of all its releases, and that each event goes to a release that knows what to do with it.
 //!
-//! Every service is judged. It counts as a check only where an instance's types differ from those of its service, or those change.
+//! Every service is judged. A check is counted only if an instance's types differ from its service's, or if those change.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct ReleasesWorkSideBySide {
-    /// Before the commit that is judged.
+    /// The types that each service took before the commit that is being judged.
     types: BTreeMap<ServiceName, Vec<Taken>>,
     checks: u64,
 }
@@ -55,7 +55,7 @@ impl Observer for ReleasesWorkSideBySide {
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
                 known.connections().introduced(&record.node, *connection).and_then(|who| self.sent(known, who, frame))
             }
-            What::CommitDurable { commit } => self.committed(commit),
+            What::CommitDurable { commit } => self.commit_flaw(commit),
             What::LogReplaced { .. } => {
                 self.types = known.log().services().map(|(name, it)| (name.clone(), it.types().to_vec())).collect();
                 None
@@ -73,34 +73,35 @@ impl Observer for ReleasesWorkSideBySide {
 }
 
 impl ReleasesWorkSideBySide {
+    /// Describes what is wrong with a frame that the bus has sent to the instance `who`, if anything.
     fn sent(&mut self, known: &Known, who: &Introduced, frame: &FromBus) -> Option<String> {
         let (Introduced { service, instance, .. }, log) = (who, known.log());
-        let declared = known.declared.by(service, instance, who.incarnation)?;
+        let declared = known.declared.declared_by(service, instance, who.incarnation)?;
         self.checks += u64::from(lacks_a_type(log, service, declared));
         match frame {
-            FromBus::Deliver(deliver) => delivered(log, who, declared, deliver),
+            FromBus::Deliver(deliver) => delivery_flaw(log, who, declared, deliver),
             FromBus::Welcome(_) => {
                 let taken = log.service(service)?;
                 let mut types = declared.iter().filter(|it| Instead::from_entry(it).is_none());
-                let left = types.find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
-                Some(format!("welcomed {instance}, but {service} does not take its type {left}"))
+                let missing = types.find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
+                Some(format!("welcomed {instance}, but {service} does not take its type {missing}"))
             }
             FromBus::Error(error) if error.code == ErrorCode::TypesDiffer => {
-                let is_right = declared.iter().any(|it| was_given_up(log, service, it));
-                (!is_right)
+                let is_justified = declared.iter().any(|it| was_given_up(log, service, it));
+                (!is_justified)
                     .then(|| format!("refused {instance}, though none of its types was given up: {}", error.message))
             }
             _ => None,
         }
     }
 
-    fn committed(&mut self, commit: &Commit) -> Option<String> {
+    fn commit_flaw(&mut self, commit: &Commit) -> Option<String> {
         commit.services.iter().find_map(|record| {
             let before = self.types.insert(record.name.clone(), record.types.clone())?;
             self.checks += u64::from(!before.is_empty() && before != record.types);
             let lost = before.iter().find(|taken| !record.types.contains(taken))?;
             let key = service_key(&record.name);
-            let asked = commit.events.iter().any(|event| event.key == key && administered(event).is_some());
+            let asked = commit.events.iter().any(|event| event.key == key && admin_change(event).is_some());
             (!asked)
                 .then(|| format!("changed which {} {} takes, and no administrator asked", lost.event_type, record.name))
         })
@@ -113,7 +114,7 @@ fn lacks_a_type(log: &Log, service: &ServiceName, declared: &[EventType]) -> boo
     !declared.is_empty() && service.types().iter().any(|taken| !declared.contains(&taken.event_type))
 }
 
-fn delivered(log: &Log, who: &Introduced, declared: &[EventType], deliver: &Deliver) -> Option<String> {
+fn delivery_flaw(log: &Log, who: &Introduced, declared: &[EventType], deliver: &Deliver) -> Option<String> {
     let event = &deliver.event;
     let describe =
         || format!("delivered {} (version {} of {}) to {}", event.event_type, event.version, event.key, who.instance);
@@ -132,14 +133,14 @@ fn delivered(log: &Log, who: &Introduced, declared: &[EventType], deliver: &Deli
     ))
 }
 
-/// The data of an event that tells of an administrator's change of types.
-fn administered(event: &dacapo_core::Event) -> Option<serde_json::Value> {
+/// Returns the data of `event` if it records an administrator's change of types.
+fn admin_change(event: &dacapo_core::Event) -> Option<serde_json::Value> {
     let data: serde_json::Value = event.data.to().ok()?;
     (event.event_type.as_str() == "$TypesChanged" && data["instance"].is_null()).then_some(data)
 }
 
 fn was_given_up(log: &Log, service: &ServiceName, event_type: &EventType) -> bool {
-    let mut changes = log.positions_of(&service_key(service)).iter().filter_map(|at| administered(&log.at(*at)?.event));
+    let mut changes = log.positions_of(&service_key(service)).iter().filter_map(|at| admin_change(&log.at(*at)?.event));
     changes
         .any(|data| data["given_up"].as_array().is_some_and(|types| types.iter().any(|it| it == event_type.as_str())))
 }

@@ -36,7 +36,7 @@ pub const PROMISE: Promise = Promise {
 pub struct ShownIsDurable {
     /// The last position that anyone was shown, and when.
     shown: (Position, Moment),
-    /// The last term of a store that was read whole.
+    /// The term from the last time that the whole store was read.
     term: Term,
     recoveries: u64,
     with_lanes_behind: u64,
@@ -64,17 +64,17 @@ impl Observer for ShownIsDurable {
         match &record.what {
             What::FrameSent { connection, frame: Frame::FromBus(frame) } => {
                 let mut check = FrameCheck { known, record, connection: *connection, last: Position::ZERO };
-                check.frame(frame)?;
+                check.check_frame(frame)?;
                 self.checks += 1;
                 if check.last > self.shown.0 {
                     self.shown = (check.last, Moment::from(record));
                 }
                 Ok(())
             }
-            What::Recovered { recovered } => self.recovered(known.log(), record, recovered),
-            // A log that is too short is told when the bus has recovered it.
+            What::Recovered { recovered } => self.check_recovery(known.log(), record, recovered),
+            // A log that is too short is reported when the bus has recovered it.
             What::Stored { term, position, completions } if *position >= known.log().end() => {
-                self.stored(known.log(), record, *term, *completions)
+                self.check_store(known.log(), record, *term, *completions)
             }
             What::LogReplaced { .. } => {
                 self.term = Term::default();
@@ -102,7 +102,7 @@ impl Observer for ShownIsDurable {
 }
 
 impl ShownIsDurable {
-    fn recovered(&mut self, log: &Log, record: &Record, recovered: &Recovered) -> Verdict {
+    fn check_recovery(&mut self, log: &Log, record: &Record, recovered: &Recovered) -> Verdict {
         self.checks += 1;
         self.recoveries += u64::from(log.end() > Position::ZERO);
         self.with_lanes_behind += u64::from(!recovered.lanes.is_empty());
@@ -124,12 +124,12 @@ impl ShownIsDurable {
             );
             return PROMISE.broken(record, message, &[when]);
         }
-        Self::recovered_state(log, record, recovered)
+        Self::check_tables(log, record, recovered)
     }
 
-    /// What a recovery does not show: commits that held nothing but completions, or a term.
-    fn stored(&mut self, log: &Log, record: &Record, term: Term, completions: u64) -> Verdict {
-        let durable: u64 = log.services().map(|(_, service)| service.ended()).sum();
+    /// Checks what a recovery does not show: commits that held only completions, or only a term.
+    fn check_store(&mut self, log: &Log, record: &Record, term: Term, completions: u64) -> Verdict {
+        let durable: u64 = log.services().map(|(_, service)| service.ended_count()).sum();
         let message = match std::mem::replace(&mut self.term, term) {
             _ if completions < durable => {
                 format!("the store holds {completions} completions, but had made {durable} durable")
@@ -140,8 +140,8 @@ impl ShownIsDurable {
         PROMISE.broken(record, message, &[log.last_commit().unwrap_or_default()])
     }
 
-    /// What the bus keeps besides the log: services with their frontiers, and the lanes behind.
-    fn recovered_state(log: &Log, record: &Record, recovered: &Recovered) -> Verdict {
+    /// Checks what the bus stores besides the log: the services with their frontiers, and the lanes that are behind.
+    fn check_tables(log: &Log, record: &Record, recovered: &Recovered) -> Verdict {
         let when = log.last_commit().unwrap_or_default();
         for (name, service) in log.services().filter(|(_, service)| !service.types().is_empty()) {
             let found = recovered.services.iter().find(|found| found.name == *name);
@@ -170,12 +170,12 @@ impl ShownIsDurable {
     }
 }
 
-/// A frame of the bus, held against the log.
+/// Compares one frame of the bus with the log.
 struct FrameCheck<'a> {
     known: &'a Known,
     record: &'a Record,
     connection: u64,
-    /// The last position that it names.
+    /// The highest position that the frame names.
     last: Position,
 }
 
@@ -188,14 +188,14 @@ impl FrameCheck<'_> {
         &self.record.node
     }
 
-    fn frame(&mut self, frame: &FromBus) -> Verdict {
+    fn check_frame(&mut self, frame: &FromBus) -> Verdict {
         match frame {
-            FromBus::Receipts(receipts) => self.receipts(receipts),
-            FromBus::Completed(completed) => self.completed(completed),
-            FromBus::Deliver(deliver) => self.deliver(deliver),
-            FromBus::Events(events) => self.events(events),
-            FromBus::Welcome(welcome) => self.end("a welcome", welcome.position),
-            FromBus::Rebuilt(rebuilt) => self.end("a rebuilt", rebuilt.position),
+            FromBus::Receipts(receipts) => self.check_receipts(receipts),
+            FromBus::Completed(completed) => self.check_completed(completed),
+            FromBus::Deliver(deliver) => self.check_delivery(deliver),
+            FromBus::Events(events) => self.check_events(events),
+            FromBus::Welcome(welcome) => self.check_durable("a welcome", welcome.position),
+            FromBus::Rebuilt(rebuilt) => self.check_durable("a rebuilt", rebuilt.position),
             FromBus::Conflict(conflict) => {
                 conflict.heads.iter().try_for_each(|head| self.head("a conflict", &head.key, head.version).map(drop))
             }
@@ -208,23 +208,23 @@ impl FrameCheck<'_> {
         }
     }
 
-    fn receipts(&mut self, receipts: &Receipts) -> Verdict {
+    fn check_receipts(&mut self, receipts: &Receipts) -> Verdict {
         let known = self.known;
-        let asked = known.connections().answered();
+        let request = known.connections().answered();
         for (index, receipt) in receipts.receipts.iter().enumerate() {
-            let id = asked.and_then(|asked| asked.ids.get(index));
+            let id = request.and_then(|request| request.ids.get(index));
             match receipt {
                 Receipt::Accepted { position, version, time } | Receipt::Duplicate { position, version, time } => {
-                    self.place("a receipt", id, *position, *version, *time)?;
+                    self.check_position("a receipt", id, *position, *version, *time)?;
                 }
-                Receipt::Inconsistent { key, head, id } => self.inconsistent(key, *head, id.as_ref())?,
+                Receipt::Inconsistent { key, head, id } => self.check_inconsistent(key, *head, id.as_ref())?,
                 Receipt::Refused { .. } | Receipt::Throttled => {}
             }
         }
         Ok(())
     }
 
-    fn place(
+    fn check_position(
         &mut self,
         what: &str,
         id: Option<&EventId>,
@@ -234,7 +234,7 @@ impl FrameCheck<'_> {
     ) -> Verdict {
         let name = id.map_or("an event", EventId::as_str);
         let Some(entry) = self.log().at(position) else {
-            return self.too_early(&format!("{what} for {name}"), position);
+            return self.report_not_durable(&format!("{what} for {name}"), position);
         };
         let event = &entry.event;
         if id.is_some_and(|id| *id != event.id) || event.version != version || event.time != time {
@@ -252,22 +252,22 @@ impl FrameCheck<'_> {
         Ok(())
     }
 
-    fn inconsistent(&mut self, key: &Key, head: Version, id: Option<&EventId>) -> Verdict {
+    fn check_inconsistent(&mut self, key: &Key, head: Version, id: Option<&EventId>) -> Verdict {
         self.head("an inconsistent receipt", key, head)?;
-        let there = self.log().version_of(key, head);
-        if there.map(|entry| &entry.event.id) == id {
+        let at_head = self.log().version_of(key, head);
+        if at_head.map(|entry| &entry.event.id) == id {
             return Ok(());
         }
         let message = format!(
             "{} sent an inconsistent receipt that names {} at version {head} of {key}, where {} stands",
             self.node(),
             id.map_or("no event", EventId::as_str),
-            there.map_or("no event", |entry| entry.event.id.as_str())
+            at_head.map_or("no event", |entry| entry.event.id.as_str())
         );
-        PROMISE.broken(self.record, message, &there.map(|entry| entry.durable).into_iter().collect::<Vec<_>>())
+        PROMISE.broken(self.record, message, &at_head.map(|entry| entry.durable).into_iter().collect::<Vec<_>>())
     }
 
-    /// A head that was told must have been reached.
+    /// Checks that a head that the frame reports is durable.
     fn head(&mut self, what: &str, key: &Key, head: Version) -> Result<(), Box<crate::Violation>> {
         let durable = self.log().head(key);
         if head <= durable {
@@ -284,9 +284,9 @@ impl FrameCheck<'_> {
         PROMISE.broken(self.record, message, &[])
     }
 
-    fn completed(&mut self, completed: &Completed) -> Verdict {
+    fn check_completed(&mut self, completed: &Completed) -> Verdict {
         for one in &completed.produced {
-            self.place("a completed", Some(&one.id), one.position, one.version, one.time)?;
+            self.check_position("a completed", Some(&one.id), one.position, one.version, one.time)?;
         }
         let known = self.known;
         let Some(who) = known.connections().introduced(self.node(), self.connection) else { return Ok(()) };
@@ -311,20 +311,20 @@ impl FrameCheck<'_> {
             self.node(),
             who.instance,
             completed.position,
-            listed(&reported),
-            listed(&done.produced),
+            format_positions(&reported),
+            format_positions(&done.produced),
             done.durable
         );
         PROMISE.broken(self.record, message, &[done.durable])
     }
 
-    fn deliver(&mut self, deliver: &Deliver) -> Verdict {
-        self.event("a delivery", &as_stored(&deliver.event, self.known.log()))?;
+    fn check_delivery(&mut self, deliver: &Deliver) -> Verdict {
+        self.check_event("a delivery", &as_stored(&deliver.event, self.known.log()))?;
         let known = self.known;
         let Some(who) = known.connections().introduced(self.node(), self.connection) else { return Ok(()) };
         let Some(service) = self.log().service(&who.service) else { return Ok(()) };
         if service.types_changed().is_some() {
-            // Computed from the types of then.
+            // `previous` may have been computed from the types before the change.
             return Ok(());
         }
         let earlier = &self.log().positions_of(&deliver.event.key)[..(deliver.event.version.0 - 1) as usize];
@@ -350,9 +350,9 @@ impl FrameCheck<'_> {
         PROMISE.broken(self.record, message, &previous.map(|entry| entry.durable).into_iter().collect::<Vec<_>>())
     }
 
-    fn events(&mut self, events: &Events) -> Verdict {
-        self.end("events", events.position)?;
-        events.events.iter().try_for_each(|event| self.event("events", event))?;
+    fn check_events(&mut self, events: &Events) -> Verdict {
+        self.check_durable("events", events.position)?;
+        events.events.iter().try_for_each(|event| self.check_event("events", event))?;
         for head in &events.heads {
             let then = self.log().head_at(&head.key, events.position);
             if head.version != then {
@@ -369,9 +369,9 @@ impl FrameCheck<'_> {
         Ok(())
     }
 
-    fn event(&mut self, what: &str, event: &Arc<Event>) -> Verdict {
+    fn check_event(&mut self, what: &str, event: &Arc<Event>) -> Verdict {
         let Some(entry) = self.log().at(event.position) else {
-            return self.too_early(&format!("{what} with event {}", event.id), event.position);
+            return self.report_not_durable(&format!("{what} with event {}", event.id), event.position);
         };
         if !Arc::ptr_eq(&entry.event, event) && !dacapo_core::personal::is_shown_by(&entry.event, event) {
             let message = format!(
@@ -388,15 +388,15 @@ impl FrameCheck<'_> {
         Ok(())
     }
 
-    fn end(&mut self, what: &str, position: Position) -> Verdict {
+    fn check_durable(&mut self, what: &str, position: Position) -> Verdict {
         if position > self.log().end() {
-            return self.too_early(what, position);
+            return self.report_not_durable(what, position);
         }
         self.last = self.last.max(position);
         Ok(())
     }
 
-    fn too_early(&self, what: &str, position: Position) -> Verdict {
+    fn report_not_durable(&self, what: &str, position: Position) -> Verdict {
         let last = self.log().last_commit();
         let message = format!(
             "{} sent {what} on connection {} that names position {position}, but the log is durable only up to \
@@ -412,12 +412,12 @@ impl FrameCheck<'_> {
 
 /// Whether a delivered call is the stored one with a later deadline.
 fn has_only_later_deadline(delivered: &Event, stored: &Event) -> bool {
-    let apart = |call: &Event| {
+    let split = |call: &Event| {
         let mut data: serde_json::Value = call.data.to().ok()?;
         Some((data.pointer_mut("/call/deadline_ms")?.take().as_u64()?, data))
     };
     delivered.data.as_str() != stored.data.as_str()
-        && apart(delivered).zip(apart(stored)).is_some_and(|(new, old)| new.0 > old.0 && new.1 == old.1)
+        && split(delivered).zip(split(stored)).is_some_and(|(new, old)| new.0 > old.0 && new.1 == old.1)
 }
 
 /// A delivered event without what the bus adds to a call for its courier.
@@ -438,7 +438,7 @@ fn as_stored(event: &Arc<Event>, log: &Log) -> Arc<Event> {
     event
 }
 
-fn listed(positions: &[Position]) -> String {
+fn format_positions(positions: &[Position]) -> String {
     if positions.is_empty() {
         return "none".to_owned();
     }

@@ -29,23 +29,23 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 20",
 };
 
-/// What was folded: a key's state, or a view.
+/// How far a key's state, or a view, has been folded.
 #[derive(Debug, Clone, Copy)]
 struct FoldProgress {
-    /// The last event that went in.
+    /// The last event that was applied.
     last: Position,
     when: Moment,
-    /// The last event that went in and is not in the present log.
-    gone: Option<(Position, Moment)>,
+    /// The last applied event that is not in the present log.
+    lost: Option<(Position, Moment)>,
 }
 
-/// Whose: an instance's life.
+/// One incarnation of an instance of a service.
 type Incarnation = (ServiceName, InstanceName, u64);
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct StatesAreOfTheLog {
-    /// By key; the view has none.
+    /// The progress of each state, by key. The view has the key `None`.
     incarnations: BTreeMap<Incarnation, Unordered<Option<Key>, FoldProgress>>,
     replaced: u64,
     forgotten: u64,
@@ -68,19 +68,19 @@ impl Observer for StatesAreOfTheLog {
                 if after.0 == 0 {
                     self.incarnations.entry(owner.clone()).or_default().remove(&Some(key.clone()));
                 }
-                self.folds(known, record, owner, Some(key), *position)
+                self.check_fold(known, record, owner, Some(key), *position)
             }
             What::Viewed { service, instance, incarnation, position, .. } => {
-                self.folds(known, record, (service.clone(), instance.clone(), *incarnation), None, *position)
+                self.check_fold(known, record, (service.clone(), instance.clone(), *incarnation), None, *position)
             }
             What::Forgotten { service, instance, incarnation, key } => {
                 let owner = (service.clone(), instance.clone(), *incarnation);
                 let Some(folded) = self.incarnations.get_mut(&owner) else { return Ok(()) };
-                let gone = |folded: &FoldProgress| folded.gone.is_some();
+                let is_lost = |folded: &FoldProgress| folded.lost.is_some();
                 if key.is_some() {
                     folded.remove(key);
                 } else {
-                    self.forgotten += u64::from(folded.sorted().into_values().any(gone));
+                    self.forgotten += u64::from(folded.sorted().into_values().any(is_lost));
                     folded.clear();
                 }
                 Ok(())
@@ -91,18 +91,18 @@ impl Observer for StatesAreOfTheLog {
                 for folds in self.incarnations.values_mut() {
                     folds.change_each(|_, folded| {
                         if folded.last > end {
-                            folded.gone = Some((folded.last, folded.when));
+                            folded.lost = Some((folded.last, folded.when));
                         }
                     });
                 }
                 Ok(())
             }
-            // Lost events that were brought back unchanged are of the present log.
+            // Lost events that were brought back unchanged belong to the present log.
             What::Found { commit } => {
                 let Some(first) = commit.events.first() else { return Ok(()) };
-                let back = first.position..=known.logs.kept();
+                let found = first.position..=known.logs.shared_end();
                 for folds in self.incarnations.values_mut() {
-                    folds.change_each(|_, folded| folded.gone = folded.gone.filter(|(last, _)| !back.contains(last)));
+                    folds.change_each(|_, folded| folded.lost = folded.lost.filter(|(last, _)| !found.contains(last)));
                 }
                 Ok(())
             }
@@ -125,8 +125,8 @@ impl Observer for StatesAreOfTheLog {
 }
 
 impl StatesAreOfTheLog {
-    /// An event goes into a key's state, or into the view.
-    fn folds(
+    /// Checks and records that an event is applied to a key's state, or to the view.
+    fn check_fold(
         &mut self,
         known: &Known,
         record: &Record,
@@ -138,19 +138,19 @@ impl StatesAreOfTheLog {
         let now = Moment::from(record);
         let shared = known.shared_with(&record.node);
         let folded = self.incarnations.entry(owner.clone()).or_default();
-        let before = folded.get(&key.cloned()).and_then(|folded| folded.gone);
-        if let (Some((gone, when)), None) = (before, shared) {
+        let before = folded.get(&key.cloned()).and_then(|folded| folded.lost);
+        if let (Some((lost, when)), None) = (before, shared) {
             let (service, instance, incarnation) = owner;
             let what = key.map_or_else(|| "its view".to_owned(), |key| format!("its state of {key}"));
             let message = format!(
                 "{instance} of {service} (incarnation {incarnation}) goes on with position {position} in {what}, which \
-                 rests on position {gone} of a log that was replaced ({when})"
+                 rests on position {lost} of a log that was replaced ({when})"
             );
             return PROMISE.broken(record, message, &[when]);
         }
         let is_gone = shared.is_some_and(|shared| position > shared);
-        let gone = if is_gone { Some((position, now)) } else { before };
-        folded.insert(key.cloned(), FoldProgress { last: position, when: now, gone });
+        let lost = if is_gone { Some((position, now)) } else { before };
+        folded.insert(key.cloned(), FoldProgress { last: position, when: now, lost });
         Ok(())
     }
 }
@@ -166,8 +166,8 @@ mod tests {
         run.register("accounts", &["Debit"]);
         run.commit_events([event("a", "acc-1", 1, 1)]);
         run.commit_events([event("b", "acc-1", 2, 2)]);
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
-        run.node("accounts-1", applied("acc-1", 2, 2, 1));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 2, 2, 1));
         run.log_replaced(2);
         run
     }
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn who_has_not_heard_of_it_may_go_on() {
         let mut run = replaced();
-        run.node("accounts-1", applied("acc-1", 3, 3, 2));
+        run.push("accounts-1", applied("acc-1", 3, 3, 2));
         run.holds(StatesAreOfTheLog::default());
     }
 
@@ -185,14 +185,14 @@ mod tests {
         run.commit_events([event("c", "acc-1", 2, 2), event("d", "acc-1", 3, 3)]);
         run.welcomed_again("accounts-1");
         let mut forgets = run.clone();
-        run.node("accounts-1", applied("acc-1", 3, 3, 2));
+        run.push("accounts-1", applied("acc-1", 3, 3, 2));
         run.fails(
             StatesAreOfTheLog::default(),
             "goes on with position 3 in its state of acc-1, which rests on position 2 of a log that was replaced",
         );
         forgets.forgotten("accounts", "accounts-1", 1);
         for (position, after) in [(1, 0), (2, 1), (3, 2)] {
-            forgets.node("accounts-1", applied("acc-1", position, position, after));
+            forgets.push("accounts-1", applied("acc-1", position, position, after));
         }
         let met = forgets.holds(StatesAreOfTheLog::default());
         assert_eq!(met, [("log replaced", 1), ("former log forgotten", 1)]);
@@ -202,12 +202,12 @@ mod tests {
     fn what_both_logs_hold_may_be_kept() {
         let mut run = Run::new();
         run.commit_events([event("a", "acc-1", 1, 1)]);
-        run.node("accounts-1", applied("acc-1", 1, 1, 0));
+        run.push("accounts-1", applied("acc-1", 1, 1, 0));
         run.commit_events([event("b", "acc-1", 2, 2)]);
         run.log_replaced(2);
         run.welcomed_again("accounts-1");
         run.commit_events([event("c", "acc-1", 2, 2)]);
-        run.node("accounts-1", applied("acc-1", 2, 2, 1));
+        run.push("accounts-1", applied("acc-1", 2, 2, 1));
         run.holds(StatesAreOfTheLog::default());
     }
 }

@@ -1,7 +1,7 @@
 //! Promise 27: a timer's event enters the log once, when it is due, unless the timer was replaced or cancelled before.
 //!
-//! The log alone shows most of it, since each event has the time of the bus's wall clock. A lost timer shows in two ways:
-//! one that was set after it, and is due no sooner, fires first; or the bus goes on committing long after it was due.
+//! The log alone shows most of this, since each event has the time of the bus's wall clock. A lost timer shows in two ways:
+//! a timer that was set later, and is due no sooner, fires first; or the bus is still committing long after it was due.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,19 +32,19 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 27",
 };
 
-/// Without faults, a bus that commits does not leave all due timers waiting for longer.
+/// Without faults, a bus that commits must fire the earliest due timer within this time.
 const OVERDUE_MAX: Duration = Duration::from_secs(5);
 
 /// When a timer is due, in microseconds since 1970, and the event that set it.
-type Waiting = (u64, Position);
+type Timer = (u64, Position);
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TimersFireOnce {
-    by_name: BTreeMap<(Key, Source, String), Waiting>,
-    by_due: BTreeSet<Waiting>,
+    by_name: BTreeMap<(Key, Source, String), Timer>,
+    by_due: BTreeSet<Timer>,
     is_healed: bool,
-    /// The first timer, and since when the log shows that it is due.
+    /// The earliest timer that is due, and since when the log shows that.
     overdue: Option<(Position, Moment)>,
     checks: u64,
 }
@@ -64,17 +64,17 @@ impl Observer for TimersFireOnce {
             What::Recovered { .. } => self.overdue = None,
             What::LogReplaced { .. } => {
                 *self = Self { is_healed: self.is_healed, checks: self.checks, ..Self::default() };
-                known.log().entries().iter().for_each(|entry| _ = self.follow(&entry.event));
+                known.log().entries().iter().for_each(|entry| _ = self.apply(&entry.event));
             }
             What::CommitDurable { commit } => {
                 for event in &commit.events {
-                    let ended = self.follow(event);
-                    if is_fired(event) {
-                        self.judge(known.log(), record, event, ended)?;
+                    let ended = self.apply(event);
+                    if is_timer_event(event) {
+                        self.check_fired(known.log(), record, event, ended)?;
                     }
                 }
                 if let Some(last) = commit.events.last() {
-                    return self.look_for_overdue(record, last);
+                    return self.check_overdue(record, last);
                 }
             }
             _ => {}
@@ -93,15 +93,15 @@ impl Observer for TimersFireOnce {
 }
 
 impl TimersFireOnce {
-    /// Takes an event in. Returns the timer that it has ended.
-    fn follow(&mut self, event: &Event) -> Option<Waiting> {
+    /// Updates the timers for an event. Returns the timer that the event has fired, replaced or cancelled.
+    fn apply(&mut self, event: &Event) -> Option<Timer> {
         let (name, due) = match event.event_type.as_str() {
-            _ if is_fired(event) => (event.attributes.get("timer")?.to_owned(), None),
+            _ if is_timer_event(event) => (event.attributes.get("timer")?.to_owned(), None),
             "$TimerSet" | "$TimerCancelled" => {
                 let data: Value = event.data.to().ok()?;
-                let from_zero = |field: &str| data[field].as_i64().map(|number| number.max(0).unsigned_abs());
-                let after = from_zero("after_ms").map(|millis| event.time.0 + millis * 1_000);
-                (data["name"].as_str()?.to_owned(), from_zero("at").or(after).filter(|_| is_own(event)))
+                let unsigned = |field: &str| data[field].as_i64().map(|number| number.max(0).unsigned_abs());
+                let after = unsigned("after_ms").map(|millis| event.time.0 + millis * 1_000);
+                (data["name"].as_str()?.to_owned(), unsigned("at").or(after).filter(|_| is_native(event)))
             }
             _ => return None,
         };
@@ -114,7 +114,7 @@ impl TimersFireOnce {
         ended
     }
 
-    fn judge(&mut self, log: &Log, record: &Record, event: &Event, ended: Option<Waiting>) -> Verdict {
+    fn check_fired(&mut self, log: &Log, record: &Record, event: &Event, ended: Option<Timer>) -> Verdict {
         self.checks += 1;
         let what = format!("the timer's event {} ({} on {})", event.id, event.event_type, event.key);
         let request = ended.and_then(|(due, position)| Some((due, log.at(position)?)));
@@ -124,12 +124,12 @@ impl TimersFireOnce {
         };
         let (set, data) = (&request.event, request.event.data.to::<Value>().unwrap_or_default());
         let is_of_its_type = data["type"] == event.event_type.as_str() || event.event_type.as_str() == "$TimerFailed";
-        let passed = self.by_due.range(..(due, set.position)).find(|(_, position)| *position < set.position);
+        let overtaken = self.by_due.range(..(due, set.position)).find(|(_, position)| *position < set.position);
         let flaw = if event.time.0 < due {
             format!("comes {} µs before it is due", due - event.time.0)
         } else if !is_of_its_type || event.correlation != set.correlation {
             format!("has not the type and correlation that {} has given it", set.id)
-        } else if let Some((_, position)) = passed {
+        } else if let Some((_, position)) = overtaken {
             format!("passes the timer that was set at position {position}, which is older and due before it")
         } else {
             return Ok(());
@@ -137,7 +137,7 @@ impl TimersFireOnce {
         PROMISE.broken(record, format!("{what} {flaw}"), &[request.durable])
     }
 
-    fn look_for_overdue(&mut self, record: &Record, last: &Event) -> Verdict {
+    fn check_overdue(&mut self, record: &Record, last: &Event) -> Verdict {
         let first = self.by_due.first().filter(|(due, _)| self.is_healed && *due <= last.time.0).map(|(_, at)| *at);
         let known = self.overdue.filter(|(position, _)| Some(*position) == first);
         self.overdue = known.or(first.map(|position| (position, record.into())));
@@ -152,10 +152,11 @@ impl TimersFireOnce {
     }
 }
 
-fn is_fired(event: &Event) -> bool {
-    event.id.as_str().starts_with("$timer/") && is_own(event)
+fn is_timer_event(event: &Event) -> bool {
+    event.id.as_str().starts_with("$timer/") && is_native(event)
 }
 
-fn is_own(event: &Event) -> bool {
+/// Returns whether the event was not imported.
+fn is_native(event: &Event) -> bool {
     event.attributes.get("imported").is_none()
 }

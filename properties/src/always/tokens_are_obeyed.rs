@@ -29,21 +29,21 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 16",
 };
 
-/// Judges [`PROMISE`]. How patterns of names are matched is worked out here once more, so that a mistake there is seen.
+/// Judges [`PROMISE`]. It matches name patterns with code of its own, so that a mistake in the bus's code is noticed.
 #[derive(Debug, Clone, Default)]
 pub struct TokensAreObeyed {
     checks: u64,
-    /// What each connection of a bus has shown, since when.
-    shown: BTreeMap<(NodeName, u64), (Rights, Moment)>,
+    /// The rights of the token that each connection of a bus has presented, and since when.
+    granted: BTreeMap<(NodeName, u64), (Rights, Moment)>,
     /// Publishes that must be refused, by connection and request.
     forbidden: BTreeMap<(NodeName, u64, u64), Moment>,
-    /// Connections that have shown no token that counts.
-    nobodies: BTreeSet<(NodeName, u64)>,
-    /// Who has spoken without a token that counts, and was not told yet what that means.
-    owed: BTreeMap<(NodeName, u64), Moment>,
+    /// Connections that have presented no valid token.
+    anonymous: BTreeSet<(NodeName, u64)>,
+    /// Connections that have sent a frame without a valid token, and have got no response yet.
+    unanswered: BTreeMap<(NodeName, u64), Moment>,
     refused_for_token: u64,
     refused_by_rights: u64,
-    /// Ids that came in nothing but forbidden messages.
+    /// The ids of events that arrived only in forbidden messages.
     tainted: BTreeMap<EventId, Moment>,
     /// Ids that came in a message that was allowed.
     allowed: BTreeSet<EventId>,
@@ -75,36 +75,36 @@ impl Observer for TokensAreObeyed {
             What::Showed { connection, token, rights } => {
                 let key = (record.node.clone(), *connection);
                 if token.is_some() {
-                    self.owed.remove(&key);
-                    self.nobodies.remove(&key);
+                    self.unanswered.remove(&key);
+                    self.anonymous.remove(&key);
                 } else {
-                    self.nobodies.insert(key.clone());
+                    self.anonymous.insert(key.clone());
                 }
-                self.shown.insert(key, (rights.clone(), record.into()));
+                self.granted.insert(key, (rights.clone(), record.into()));
                 Ok(())
             }
             What::Disconnected { connection } => {
                 let key = (record.node.clone(), *connection);
-                self.shown.remove(&key);
-                self.nobodies.remove(&key);
+                self.granted.remove(&key);
+                self.anonymous.remove(&key);
                 self.forbidden.retain(|(node, of, _), _| (node, of) != (&key.0, &key.1));
-                let Some(spoke) = self.owed.remove(&key) else { return Ok(()) };
+                let Some(spoke) = self.unanswered.remove(&key) else { return Ok(()) };
                 let message =
                     format!("connection {connection} spoke without a token ({spoke}) and was let go without a word");
                 PROMISE.broken(record, message, &[spoke])
             }
             What::Started { .. } | What::Stopped { .. } => {
-                self.shown.retain(|(node, _), _| *node != record.node);
-                self.owed.retain(|(node, _), _| *node != record.node);
-                self.nobodies.retain(|(node, _)| *node != record.node);
+                self.granted.retain(|(node, _), _| *node != record.node);
+                self.unanswered.retain(|(node, _), _| *node != record.node);
+                self.anonymous.retain(|(node, _)| *node != record.node);
                 self.forbidden.retain(|(node, ..), _| *node != record.node);
                 Ok(())
             }
             What::FrameReceived { connection, frame: Frame::ToBus(frame) } => {
-                self.received(record, *connection, frame);
+                self.on_received(record, *connection, frame);
                 Ok(())
             }
-            What::FrameSent { connection, frame: Frame::FromBus(frame) } => self.said(record, *connection, frame),
+            What::FrameSent { connection, frame: Frame::FromBus(frame) } => self.check_sent(record, *connection, frame),
             What::CommitDurable { commit } => {
                 for event in &commit.events {
                     if let Some(moment) = self.tainted.get(&event.id) {
@@ -122,7 +122,7 @@ impl Observer for TokensAreObeyed {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        for (connection, (rights, _)) in &self.shown {
+        for (connection, (rights, _)) in &self.granted {
             (connection, rights).hash(to);
         }
         to.write_u64(self.tainted.len() as u64);
@@ -141,15 +141,15 @@ impl Observer for TokensAreObeyed {
 }
 
 impl TokensAreObeyed {
-    fn received(&mut self, record: &Record, connection: u64, frame: &ToBus) {
-        if self.shown.is_empty() {
+    fn on_received(&mut self, record: &Record, connection: u64, frame: &ToBus) {
+        if self.granted.is_empty() {
             return;
         }
         let key = (record.node.clone(), connection);
-        if self.nobodies.contains(&key) {
-            self.owed.entry(key.clone()).or_insert(record.into());
+        if self.anonymous.contains(&key) {
+            self.unanswered.entry(key.clone()).or_insert(record.into());
         }
-        let Some((rights, _)) = self.shown.get(&key) else { return };
+        let Some((rights, _)) = self.granted.get(&key) else { return };
         let (events, request): (&[NewEvent], Option<u64>) = match frame {
             ToBus::Publish(publish) => (&publish.events, Some(publish.request)),
             ToBus::Complete(complete) => (&complete.events, None),
@@ -171,13 +171,13 @@ impl TokensAreObeyed {
         }
     }
 
-    fn said(&mut self, record: &Record, connection: u64, frame: &FromBus) -> Verdict {
-        if self.shown.is_empty() {
+    fn check_sent(&mut self, record: &Record, connection: u64, frame: &FromBus) -> Verdict {
+        if self.granted.is_empty() {
             return Ok(());
         }
         let key = (record.node.clone(), connection);
-        let Some((rights, since)) = self.shown.get(&key) else { return Ok(()) };
-        self.checks += u64::from(self.owed.remove(&key).is_some());
+        let Some((rights, since)) = self.granted.get(&key) else { return Ok(()) };
+        self.checks += u64::from(self.unanswered.remove(&key).is_some());
         let is_forbidden = |receipt: &Receipt| matches!(receipt, Receipt::Refused { reason: Refusal::Forbidden, .. });
         match frame {
             FromBus::Error(error) if error.code == ErrorCode::Unauthorized => self.refused_for_token += 1,
@@ -186,30 +186,30 @@ impl TokensAreObeyed {
             FromBus::Receipts(receipts) if receipts.receipts.iter().any(is_forbidden) => self.refused_by_rights += 1,
             _ => {}
         }
-        let broken = match frame {
+        let breach = match frame {
             FromBus::Welcome(_) | FromBus::Deliver(_) if rights.services.is_empty() => "was treated as an instance",
             FromBus::Events(_) if !rights.read && !rights.administer && rights.services.is_empty() => "was read to",
             FromBus::Receipts(receipts) => {
                 let forbidden = self.forbidden.get(&(key.0.clone(), connection, receipts.request));
-                let is_let_in =
+                let is_stored =
                     |receipt: &Receipt| matches!(receipt, Receipt::Accepted { .. } | Receipt::Duplicate { .. });
-                if forbidden.is_some() && receipts.receipts.iter().any(is_let_in) { "had events accepted" } else { "" }
+                if forbidden.is_some() && receipts.receipts.iter().any(is_stored) { "had events accepted" } else { "" }
             }
             FromBus::Welcome(_) | FromBus::Deliver(_) | FromBus::Events(_) => "",
             _ => return Ok(()),
         };
         self.checks += 1;
-        if broken.is_empty() {
+        if breach.is_empty() {
             return Ok(());
         }
         let message =
-            format!("connection {connection} {broken}, though the token that it showed ({since}) allows: {rights}");
+            format!("connection {connection} {breach}, though the token that it showed ({since}) allows: {rights}");
         PROMISE.broken(record, message, &[*since])
     }
 }
 
 fn may_publish(rights: &Rights, event: &NewEvent) -> bool {
-    let fits = |pattern: &dyn ToString, name: &str| fits(&pattern.to_string(), name);
+    let fits = |pattern: &dyn ToString, name: &str| glob_matches(&pattern.to_string(), name);
     let key = event.key.as_str();
     let allows = |of: &str| rights.publish.iter().any(|right| fits(&right.types, of) && fits(&right.keys, key));
     match (event.event_type.as_str(), key.split_once('/')) {
@@ -224,16 +224,15 @@ fn may_publish(rights: &Rights, event: &NewEvent) -> bool {
     }
 }
 
-/// Between its stars, the pieces of a pattern stand in the name one after the other; the first begins it, the last ends
-/// it.
-fn fits(pattern: &str, name: &str) -> bool {
+/// Returns whether `name` matches `pattern`, in which `*` stands for any text.
+fn glob_matches(pattern: &str, name: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
     let Some(mut name) = name.strip_prefix(first) else { return false };
     let pieces: Vec<&str> = rest.split('*').collect();
     let Some((last, middle)) = pieces.split_last() else { return true };
     for piece in middle {
-        let Some((_, behind)) = name.split_once(piece) else { return false };
-        name = behind;
+        let Some((_, after)) = name.split_once(piece) else { return false };
+        name = after;
     }
     name.ends_with(last)
 }
@@ -270,18 +269,18 @@ mod tests {
     #[test]
     fn what_the_token_allows_holds() {
         let mut run = Run::new();
-        run.node("bus", showed(rights()));
-        run.node("bus", publish("rumour-1"));
+        run.push("bus", showed(rights()));
+        run.push("bus", publish("rumour-1"));
         run.commit_events([event("e", "rumour-1", 1, 1)]);
-        run.node("bus", receipts());
+        run.push("bus", receipts());
         run.holds(TokensAreObeyed::default());
     }
 
     #[test]
     fn a_forbidden_event_in_the_log_is_seen() {
         let mut run = Run::new();
-        run.node("bus", showed(rights()));
-        run.node("bus", publish("acc-1"));
+        run.push("bus", showed(rights()));
+        run.push("bus", publish("acc-1"));
         run.commit_events([event("e", "acc-1", 1, 1)]);
         run.fails(TokensAreObeyed::default(), "entered the log, and came only from where the token does not allow it");
     }
@@ -289,9 +288,9 @@ mod tests {
     #[test]
     fn a_receipt_for_what_is_forbidden_is_seen() {
         let mut run = Run::new();
-        run.node("bus", showed(rights()));
-        run.node("bus", publish("acc-1"));
-        run.node("bus", receipts());
+        run.push("bus", showed(rights()));
+        run.push("bus", publish("acc-1"));
+        run.push("bus", receipts());
         run.fails(TokensAreObeyed::default(), "had events accepted");
     }
 
@@ -301,8 +300,8 @@ mod tests {
             dacapo_core::wire::Events { request: 1, events: vec![], heads: vec![], position: Position(1), more: false };
         let sent = |rights| {
             let mut run = Run::new();
-            run.node("bus", showed(rights));
-            run.node("bus", What::FrameSent { connection: 1, frame: FromBus::from(page.clone()).into() });
+            run.push("bus", showed(rights));
+            run.push("bus", What::FrameSent { connection: 1, frame: FromBus::from(page.clone()).into() });
             run
         };
         sent(rights()).fails(TokensAreObeyed::default(), "was read to");
@@ -313,13 +312,13 @@ mod tests {
     fn whoever_speaks_without_a_token_is_told_so_before_he_is_let_go() {
         let run = |is_notified: bool| {
             let mut run = Run::new();
-            run.node("bus", What::Showed { connection: 1, token: None, rights: Rights::default() });
-            run.node("bus", publish("rumour-1"));
+            run.push("bus", What::Showed { connection: 1, token: None, rights: Rights::default() });
+            run.push("bus", publish("rumour-1"));
             if is_notified {
                 let error = dacapo_core::access::Denied::NoToken.to_frame(None);
-                run.node("bus", What::FrameSent { connection: 1, frame: FromBus::from(error).into() });
+                run.push("bus", What::FrameSent { connection: 1, frame: FromBus::from(error).into() });
             }
-            run.node("bus", What::Disconnected { connection: 1 });
+            run.push("bus", What::Disconnected { connection: 1 });
             run
         };
         run(true).holds(TokensAreObeyed::default());
@@ -331,7 +330,7 @@ mod tests {
         for (pattern, name) in
             [("a*b*c", "abbc"), ("*", "x"), ("a", "a"), ("a*", "b"), ("*b", "ab"), ("a*a", "a"), ("ab*ba", "aba")]
         {
-            assert_eq!(fits(pattern, name), Glob::of(pattern).matches(name), "{pattern} {name}");
+            assert_eq!(glob_matches(pattern, name), Glob::of(pattern).matches(name), "{pattern} {name}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Promise 2: versions and positions are numbers without gaps.
 //!
-//! It keeps heads of its own, because the shared log leaves out what does not fit.
+//! This observer tracks heads of its own, because the shared log leaves out events whose numbers do not fit.
 
 use dacapo_core::{
     Event, Key, Position, Timestamp, Version,
@@ -44,10 +44,10 @@ impl Observer for VersionsAreGapFree {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::CommitDurable { commit } | What::Found { commit } => {
-                commit.events.iter().try_for_each(|event| self.enter(record, event))
+                commit.events.iter().try_for_each(|event| self.check_event(record, event))
             }
             What::LogReplaced { .. } => {
-                self.begin_anew(known.log());
+                self.reset(known.log());
                 Ok(())
             }
             _ => Ok(()),
@@ -62,15 +62,15 @@ impl Observer for VersionsAreGapFree {
 }
 
 impl VersionsAreGapFree {
-    /// The log is another one.
-    fn begin_anew(&mut self, log: &Log) {
+    /// Starts over from a log that has replaced the previous one.
+    fn reset(&mut self, log: &Log) {
         let entries = log.entries();
         self.end = entries.last().map(|entry| (entry.event.position, entry.durable)).unwrap_or_default();
         self.heads =
             entries.iter().map(|entry| (entry.event.key.clone(), (entry.event.version, entry.durable))).collect();
     }
 
-    fn enter(&mut self, record: &Record, event: &Event) -> Verdict {
+    fn check_event(&mut self, record: &Record, event: &Event) -> Verdict {
         self.checks += 1;
         let now = Moment::from(record);
         let (end, ended) = self.end;

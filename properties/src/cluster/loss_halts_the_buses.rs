@@ -1,4 +1,4 @@
-//! Promise 24: a failover that loses durable writes is noticed, and no other one is taken for it.
+//! Promise 24: a failover that loses durable writes is noticed, and no other failover is mistaken for one.
 //!
 //! Only a *witness* can notice: a process that was told that a lost commit or takeover is durable, or that has shown a
 //! lost event. If all witnesses end before they reach the database, nothing is promised.
@@ -26,7 +26,7 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 24",
 };
 
-/// A witness that no fault hinders has noticed after so long.
+/// A witness that no fault hinders must notice the loss within this time.
 const NOTICE: Duration = Duration::from_secs(1);
 
 /// What one process of a bus knows.
@@ -35,7 +35,7 @@ struct Process {
     started: u64,
     acknowledged: Option<(u64, Moment)>,
     shown: Option<(Arc<Event>, Moment)>,
-    /// When it learned of what is lost, and since when that is lost.
+    /// For a witness: when it learnt of the write that is lost, and since when that write is lost.
     witness: Option<(Moment, Moment)>,
 }
 
@@ -66,7 +66,7 @@ impl Observer for LossHaltsTheBuses {
             What::Started { .. } | What::Stopped { .. } => {
                 self.processes.insert(record.node.clone(), Process { started: record.step, ..Process::default() });
             }
-            What::Cluster(InCluster::Wrote { number, kind, .. }) => self.wrote(record, *number, *kind)?,
+            What::Cluster(InCluster::Wrote { number, kind, .. }) => self.check_write(record, *number, *kind)?,
             What::Cluster(InCluster::Acknowledged { number }) => {
                 self.processes.entry(record.node.clone()).or_default().acknowledged = Some((*number, record.into()));
             }
@@ -90,7 +90,7 @@ impl Observer for LossHaltsTheBuses {
             return Ok(());
         }
         self.find_witnesses(known, record.into());
-        self.look_for_overdue(known, record)
+        self.check_overdue(known, record)
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, _to: &mut StableHasher) {}
@@ -101,7 +101,7 @@ impl Observer for LossHaltsTheBuses {
 }
 
 impl LossHaltsTheBuses {
-    fn wrote(&mut self, record: &Record, number: u64, kind: WriteKind) -> Verdict {
+    fn check_write(&mut self, record: &Record, number: u64, kind: WriteKind) -> Verdict {
         self.last_write = number;
         let bus = &record.node;
         if kind == WriteKind::Halt {
@@ -132,7 +132,7 @@ impl LossHaltsTheBuses {
         }
     }
 
-    fn look_for_overdue(&self, known: &Known, record: &Record) -> Verdict {
+    fn check_overdue(&self, known: &Known, record: &Record) -> Verdict {
         for (bus, since) in known.leaders.unhindered() {
             if let Some((knew, lost)) = self.processes.get(bus).and_then(|process| process.witness)
                 && record.at.since(since.max(lost).at) > NOTICE

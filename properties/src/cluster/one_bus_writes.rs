@@ -1,7 +1,7 @@
-//! Promise 22: there are never two buses whose commits both enter.
+//! Promise 22: the database never accepts commits from two buses at a time.
 //!
-//! Several buses may believe that they lead. What counts is the order of the writes on the primary. A failover takes
-//! its last writes back, and their takeovers with them.
+//! Several buses may believe that they lead. What counts is the order of the writes on the primary. A failover can undo
+//! the primary's last writes, including takeovers.
 
 use dacapo_core::{
     NodeName, Term, Timestamp,
@@ -25,7 +25,7 @@ pub const PROMISE: Promise = Promise {
 
 /// A write that gives the lead to a bus, or to none.
 #[derive(Debug, Clone)]
-struct Change {
+struct LeadChange {
     number: u64,
     kind: WriteKind,
     term: Term,
@@ -36,7 +36,7 @@ struct Change {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct OneBusWrites {
-    changes: Vec<Change>,
+    changes: Vec<LeadChange>,
     checks: u64,
 }
 
@@ -53,9 +53,9 @@ impl Observer for OneBusWrites {
         match record.what {
             What::Cluster(InCluster::Wrote { number, kind, term }) => {
                 self.checks += 1;
-                self.judge(record, kind, term)?;
+                self.check_write(record, kind, term)?;
                 if !matches!(kind, WriteKind::Commit | WriteKind::Beat) {
-                    self.changes.push(Change { number, kind, term, by: record.node.clone(), when: record.into() });
+                    self.changes.push(LeadChange { number, kind, term, by: record.node.clone(), when: record.into() });
                 }
             }
             What::Cluster(InCluster::FailedOver { kept, .. }) => self.changes.retain(|change| change.number <= kept),
@@ -72,7 +72,7 @@ impl Observer for OneBusWrites {
 }
 
 impl OneBusWrites {
-    fn judge(&self, record: &Record, kind: WriteKind, term: Term) -> Verdict {
+    fn check_write(&self, record: &Record, kind: WriteKind, term: Term) -> Verdict {
         let last = self.changes.last();
         let is_allowed = match kind {
             WriteKind::Halt | WriteKind::Acceptance => true,

@@ -47,8 +47,8 @@ impl Observer for ShownSurvivesFailover {
             What::Cluster(InCluster::Read { bus, after, at_least, events, end, .. }) => {
                 self.checks += 1;
                 self.shown = self.shown.max((*end, record.into()));
-                let mut placed = events.iter().zip((after.0 + 1..).map(Position));
-                let wrong = placed.find(|(event, at)| log.at(*at).is_none_or(|entry| entry.event != **event));
+                let mut expected = events.iter().zip((after.0 + 1..).map(Position));
+                let wrong = expected.find(|(event, at)| log.at(*at).is_none_or(|entry| entry.event != **event));
                 if *end > log.end() {
                     format!("{bus} showed the log up to position {end}, but it is replicated only up to {}", log.end())
                 } else if let Some((event, at)) = wrong {

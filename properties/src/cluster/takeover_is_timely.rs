@@ -1,7 +1,7 @@
 //! Promise 25: a leader that has stopped working is replaced in time.
 //!
-//! The time runs from the leader's last write until another bus has recovered, while no fault hinders some bus. Beats
-//! that overtake a commit are no sign of work. Nor are the writes of a takeover that nothing hinders: it must end.
+//! The time runs from the leader's last write until another bus has recovered, while some bus is unhindered. Heartbeats that
+//! overtake a commit do not count as work. Nor do the writes of a takeover that no fault hinders, since that must finish.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -25,21 +25,21 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, promise 25",
 };
 
-/// The lease of one second, two polls, and the calls of a recovery.
+/// The time allowed for a takeover: the lease of one second, two polls, and the calls of a recovery.
 const TAKEOVER: Duration = Duration::from_millis(1_500);
-/// One poll, and the calls of a recovery.
+/// The time allowed after a handover: one poll, and the calls of a recovery.
 const HANDOVER: Duration = Duration::from_millis(300);
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct TakeoverIsTimely {
-    /// The last sign of a leader at work.
-    sign: Moment,
-    /// Who has freed the lead with it.
+    /// The last sign that a leader is working.
+    last_work: Moment,
+    /// The bus that handed over the lead with that write, if it did.
     freed_by: Option<NodeName>,
     /// The bus that has taken over and not recovered yet, with its last write.
     recovering: Option<(NodeName, Moment)>,
-    /// The buses whose commit has not entered, and how many beats have since.
+    /// The buses with a commit in flight, and how many heartbeats each has written since it submitted the commit.
     committing: BTreeMap<NodeName, u32>,
     checks: u64,
 }
@@ -50,15 +50,15 @@ impl Observer for TakeoverIsTimely {
     }
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
-        self.look_for_overdue(known, record)?;
-        let own = self.recovering.as_ref().filter(|(bus, _)| *bus == record.node).map(|(_, wrote)| *wrote);
-        match (&record.what, own) {
+        self.check_overdue(known, record)?;
+        let own_write = self.recovering.as_ref().filter(|(bus, _)| *bus == record.node).map(|(_, wrote)| *wrote);
+        match (&record.what, own_write) {
             (What::CommitSubmitted { .. }, _) => drop(self.committing.insert(record.node.clone(), 0)),
-            (What::Cluster(InCluster::Wrote { kind, .. }), _) => self.wrote(known, record, *kind),
-            (What::Cluster(InCluster::Hindered { .. }), Some(wrote)) => self.note_sign(wrote),
+            (What::Cluster(InCluster::Wrote { kind, .. }), _) => self.on_write(known, record, *kind),
+            (What::Cluster(InCluster::Hindered { .. }), Some(wrote)) => self.record_work(wrote),
             (What::Recovered { .. }, Some(_)) => {
                 self.checks += 1;
-                self.note_sign(record.into());
+                self.record_work(record.into());
             }
             _ => {}
         }
@@ -73,17 +73,17 @@ impl Observer for TakeoverIsTimely {
 }
 
 impl TakeoverIsTimely {
-    fn note_sign(&mut self, sign: Moment) {
-        (self.sign, self.freed_by, self.recovering) = (sign, None, None);
+    fn record_work(&mut self, sign: Moment) {
+        (self.last_work, self.freed_by, self.recovering) = (sign, None, None);
     }
 
-    fn wrote(&mut self, known: &Known, record: &Record, kind: WriteKind) {
+    fn on_write(&mut self, known: &Known, record: &Record, kind: WriteKind) {
         let bus = &record.node;
         if kind != WriteKind::Beat {
             self.committing.remove(bus);
         } else if let Some(beats) = self.committing.get_mut(bus) {
             *beats += 1;
-            // The first may have been on its way.
+            // The first heartbeat may have been in flight already.
             if *beats > 1 {
                 return;
             }
@@ -92,13 +92,13 @@ impl TakeoverIsTimely {
         if recovers && known.leaders.unhindered().any(|(other, _)| other == bus) {
             self.recovering = Some((bus.clone(), record.into()));
         } else {
-            self.note_sign(record.into());
+            self.record_work(record.into());
             self.freed_by = (kind == WriteKind::Handover).then(|| bus.clone());
         }
     }
 
-    fn look_for_overdue(&self, known: &Known, record: &Record) -> Verdict {
-        let waited = record.at.since(self.sign.at);
+    fn check_overdue(&self, known: &Known, record: &Record) -> Verdict {
+        let waited = record.at.since(self.last_work.at);
         if waited <= HANDOVER {
             return Ok(());
         }
@@ -108,9 +108,9 @@ impl TakeoverIsTimely {
                 let message = format!(
                     "no bus has taken over within {bound:?} of the leader's last work ({}), although nothing hinders \
                      {bus} ({since})",
-                    self.sign
+                    self.last_work
                 );
-                return PROMISE.broken(record, message, &[self.sign, since]);
+                return PROMISE.broken(record, message, &[self.last_work, since]);
             }
         }
         Ok(())

@@ -24,19 +24,19 @@ fn failed_over(kept: u64, lost: u64) -> What {
 /// `other` leads, and `bus` could.
 fn led() -> Run {
     let mut run = Run::new();
-    run.node("bus", What::Cluster(InCluster::Unhindered {}));
-    run.node("other", wrote(1, WriteKind::Takeover, 1));
+    run.push("bus", What::Cluster(InCluster::Unhindered {}));
+    run.push("other", wrote(1, WriteKind::Takeover, 1));
     run
 }
 
 #[test]
 fn a_term_that_is_handed_out_twice_belongs_to_the_second_bus() {
     let mut run = led();
-    run.node("database", failed_over(0, 1));
-    run.node("bus", wrote(2, WriteKind::Takeover, 1));
-    run.node("bus", wrote(3, WriteKind::Commit, 1));
+    run.push("database", failed_over(0, 1));
+    run.push("bus", wrote(2, WriteKind::Takeover, 1));
+    run.push("bus", wrote(3, WriteKind::Commit, 1));
     run.holds(OneBusWrites::default());
-    run.node("other", wrote(4, WriteKind::Commit, 1));
+    run.push("other", wrote(4, WriteKind::Commit, 1));
     run.fails(OneBusWrites::default(), "after a takeover of bus in term 1");
 }
 
@@ -47,7 +47,7 @@ fn a_reader_gets_the_replicated_log_and_no_other() {
         run.commit_events([event("a", "acc-1", 1, 1)]);
         let (bus, events) = (NodeName::of("bus"), vec![Arc::new(event(id, "acc-1", 1, 1))]);
         let (after, at_least, end) = (Position::ZERO, Position(at_least), Position(end));
-        run.node("reader", What::Cluster(InCluster::Read { bus, asked: 0, after, at_least, events, end }));
+        run.push("reader", What::Cluster(InCluster::Read { bus, asked: 0, after, at_least, events, end }));
         run
     };
     read("a", 1, 2).fails(ShownSurvivesFailover::default(), "replicated only up to 1");
@@ -55,7 +55,7 @@ fn a_reader_gets_the_replicated_log_and_no_other() {
     read("a", 2, 1).fails(ShownSurvivesFailover::default(), "had seen 2");
     let mut run = read("a", 1, 1);
     run.holds(ShownSurvivesFailover::default());
-    run.node("database", failed_over(0, 0));
+    run.push("database", failed_over(0, 0));
     run.fails(ShownSurvivesFailover::default(), "had been shown");
 }
 
@@ -63,11 +63,11 @@ fn a_reader_gets_the_replicated_log_and_no_other() {
 fn a_witness_halts_the_buses_and_only_after_a_loss() {
     let after = |lost: u64, wait_ms: u64, node: &str, kind: WriteKind| {
         let mut run = led();
-        run.node("bus", wrote(2, WriteKind::Takeover, 2));
-        run.node("bus", What::Cluster(InCluster::Acknowledged { number: 2 }));
-        run.node("database", failed_over(2 - lost, lost));
+        run.push("bus", wrote(2, WriteKind::Takeover, 2));
+        run.push("bus", What::Cluster(InCluster::Acknowledged { number: 2 }));
+        run.push("database", failed_over(2 - lost, lost));
         run.wait_ms(wait_ms);
-        run.node(node, wrote(3, kind, 1));
+        run.push(node, wrote(3, kind, 1));
         run
     };
     after(1, 100, "bus", WriteKind::Halt).holds(LossHaltsTheBuses::default());
@@ -81,8 +81,8 @@ fn a_takeover_counts_when_the_bus_has_recovered() {
     let after = |last: WriteKind, recovery_ms: u64| {
         let mut run = led();
         run.wait_ms(1_400);
-        run.node("other", wrote(2, last, 1));
-        run.node("bus", wrote(3, WriteKind::Takeover, 2));
+        run.push("other", wrote(2, last, 1));
+        run.push("bus", wrote(3, WriteKind::Takeover, 2));
         run.wait_ms(recovery_ms);
         run.recovered(2, 0);
         run

@@ -1,4 +1,4 @@
-//! Commits: whole or not at all, gap-free, each id once, by the newest term only.
+//! Cases for commits: they are atomic, leave no gaps, store each id once, and are accepted only from the newest term.
 
 use dacapo_core::{
     EventId, Position, Version,
@@ -45,10 +45,10 @@ fn an_older_term_is_fenced(fixture: &mut Fixture) {
     let mut late = fixture.draft();
     late.event("acc-1", "Opened");
     let current = fixture.store.recover().expect("it recovers").term;
-    let before = fixture.everything();
+    let before = fixture.contents();
     let mine = fixture.term;
     assert_eq!(fixture.store.commit(&late.commit), Err(StoreError::Fenced { mine, current }));
-    assert_eq!(fixture.everything(), before);
+    assert_eq!(fixture.contents(), before);
     late.commit.term = current;
     fixture.accept(late);
 }
@@ -62,9 +62,9 @@ fn a_term_that_was_never_handed_out_is_a_violation(fixture: &mut Fixture) {
 
 fn an_empty_commit_changes_nothing(fixture: &mut Fixture) {
     fixture.append(&[("acc-1", "Opened")]);
-    let before = fixture.everything();
+    let before = fixture.contents();
     fixture.accept(fixture.draft());
-    assert_eq!(fixture.everything(), before);
+    assert_eq!(fixture.contents(), before);
     let fenced = Commit { term: Term::ZERO, ..Commit::default() };
     assert!(matches!(fixture.store.commit(&fenced), Err(StoreError::Fenced { .. })), "even an empty one is fenced");
 }
@@ -192,7 +192,7 @@ fn an_event_may_be_ended_in_its_own_commit(fixture: &mut Fixture) {
     assert_eq!(fixture.store.completions(&[event.position]), Ok(vec![completion]));
 }
 
-/// Everything that a commit may carry is right but its last completion.
+/// The commit has every kind of content, and all of it is valid except its last completion.
 fn a_commit_with_one_fault_leaves_nothing(fixture: &mut Fixture) {
     let event = fixture.append(&[("acc-1", "Opened")]).remove(0);
     let mut draft = fixture.draft();

@@ -35,7 +35,7 @@ impl Fixture {
         Draft { end: self.end, heads: self.heads.clone(), commit }
     }
 
-    /// Commits what must be accepted.
+    /// Commits a draft that the store must accept.
     pub(super) fn accept(&mut self, draft: Draft) {
         self.store.commit(&draft.commit).expect("the commit follows all rules");
         self.end = draft.end;
@@ -50,16 +50,16 @@ impl Fixture {
         events
     }
 
-    /// Commits what must be refused as a violation, and sees that nothing of it stays.
+    /// Commits a draft that the store must refuse as a violation, and checks that nothing of it is stored.
     pub(super) fn refuse(&mut self, draft: &Draft) {
-        let before = self.everything();
+        let before = self.contents();
         let error = self.store.commit(&draft.commit).expect_err("the commit breaks a rule");
         assert!(matches!(error, StoreError::Violation(_)), "it is a violation, not {error:?}");
-        assert_eq!(self.everything(), before, "a refused commit leaves nothing behind");
+        assert_eq!(self.contents(), before, "a refused commit leaves nothing behind");
     }
 
     /// What the store holds, as far as a reader can see.
-    pub(super) fn everything(&mut self) -> (Vec<Arc<Event>>, Vec<Completion>, Page) {
+    pub(super) fn contents(&mut self) -> (Vec<Arc<Event>>, Vec<Completion>, Page) {
         let events = self.query(&Query::default()).events;
         let positions: Vec<_> = events.iter().map(|event| event.position).collect();
         let completions = self.store.completions(&positions).expect("completions can be read");
@@ -93,7 +93,7 @@ impl Draft {
         self.event_with(key, event_type, |_| ())
     }
 
-    /// Adds the next event of a key, with a change.
+    /// Adds the next event of a key, after `change` has edited it.
     pub(super) fn event_with(&mut self, key: &str, event_type: &str, change: impl FnOnce(&mut Event)) -> Arc<Event> {
         self.end = self.end.next();
         let version = self.heads.entry(Key::of(key)).or_default();
@@ -148,7 +148,7 @@ pub(super) fn positions(events: &[Arc<Event>]) -> Vec<u64> {
     events.iter().map(|event| event.position.0).collect()
 }
 
-/// Of an [`Page::Undone`]: (position, previous) of each event, `through`, `more`.
+/// Unpacks a [`Page::Undone`]: the `(position, previous)` of each event, then `through` and `more`.
 pub(super) fn undone(page: Page) -> (Vec<(u64, u64)>, u64, bool) {
     match page {
         Page::Undone { events, through, more } => {

@@ -1,4 +1,4 @@
-//! Personal values: they are read back with their events until their person is forgotten.
+//! Cases for personal values: they are read back with their events until their person is forgotten.
 
 use std::sync::Arc;
 
@@ -21,15 +21,16 @@ pub(super) const CASES: &[Case] = &[
     ("pages_miss_nothing_behind_large_values_that_are_gone", pages_miss_nothing_behind_large_values_that_are_gone),
     ("the_keys_of_a_person_are_all_named_or_none", the_keys_of_a_person_are_all_named_or_none),
     ("a_refused_commit_forgets_nobody", a_refused_commit_forgets_nobody),
-    ("a_bus_is_told_that_something_is_personal", a_bus_is_told_that_something_is_personal),
+    ("a_bus_is_told_that_something_is_personal", a_bus_learns_that_something_is_personal),
 ];
 
 const WRITTEN: &str = r#"{ "name": "Zoë \u0000 O'Neil", "born":1.9e3,"pets":["Rex"],"home":{"at":{"x":1},"own":true},"to":8,"payee":"Bo"}"#;
+/// What is left of `WRITTEN` after `user-7` is forgotten.
 const LEFT: &str = r#"{ "name": "(forgotten)", "born":0,"pets":[],"home":{"at":{},"own":false},"to":8,"payee":"Bo"}"#;
 
 fn values_are_read_as_they_were_written(fixture: &mut Fixture) {
-    let (book, mut draft) = declared(fixture);
-    let written = paid(&book, &mut draft, "user-7");
+    let (book, mut draft) = declare_rules(fixture);
+    let written = add_paid(&book, &mut draft, "user-7");
     fixture.accept(draft);
     let read = read_back(fixture, &written);
     assert_eq!((read.data.as_str(), read.attributes.is_empty()), (WRITTEN, true));
@@ -38,8 +39,8 @@ fn values_are_read_as_they_were_written(fixture: &mut Fixture) {
 }
 
 fn forgetting_leaves_stand_ins_and_the_stored_form(fixture: &mut Fixture) {
-    let (book, mut draft) = declared(fixture);
-    let [theirs, other] = ["user-7", "user-70"].map(|key| paid(&book, &mut draft, key));
+    let (book, mut draft) = declare_rules(fixture);
+    let [theirs, other] = ["user-7", "user-70"].map(|key| add_paid(&book, &mut draft, key));
     fixture.accept(draft);
     for (person, fields) in
         [("user-7", "name,born,pets.name,home.at,home.own"), ("to-8", "name,born,pets.name,home.at,home.own,payee")]
@@ -56,8 +57,8 @@ fn forgetting_leaves_stand_ins_and_the_stored_form(fixture: &mut Fixture) {
 }
 
 fn the_keys_of_a_person_are_all_named_or_none(fixture: &mut Fixture) {
-    let (book, mut draft) = declared(fixture);
-    let last = ["user-7", "user-70", "user-7"].map(|key| paid(&book, &mut draft, key))[2].position;
+    let (book, mut draft) = declare_rules(fixture);
+    let last = ["user-7", "user-70", "user-7"].map(|key| add_paid(&book, &mut draft, key))[2].position;
     fixture.accept(draft);
     for (person, keys) in [("user-7", &["user-7"][..]), ("to-8", &["user-7", "user-70"]), ("nobody", &[])] {
         let expected = personal::AffectedKeys::new(keys.iter().copied().map(Key::of).collect(), last);
@@ -67,34 +68,34 @@ fn the_keys_of_a_person_are_all_named_or_none(fixture: &mut Fixture) {
 }
 
 fn forgetting_takes_what_is_before_it_in_its_commit(fixture: &mut Fixture) {
-    let (book, mut draft) = declared(fixture);
-    let before = paid(&book, &mut draft, "user-7");
+    let (book, mut draft) = declare_rules(fixture);
+    let before = add_paid(&book, &mut draft, "user-7");
     forget(&mut draft, "user-7");
-    change(&mut draft, &Change::Lifted(vec![Key::of("user-7")]));
-    let after = paid(&book, &mut draft, "user-7");
+    add_change(&mut draft, &Change::Lifted(vec![Key::of("user-7")]));
+    let after = add_paid(&book, &mut draft, "user-7");
     fixture.accept(draft);
     assert_eq!(read_back(fixture, &before).data.as_str(), LEFT);
     assert_eq!(read_back(fixture, &after).data.as_str(), WRITTEN);
 }
 
 fn pages_miss_nothing_behind_large_values_that_are_gone(fixture: &mut Fixture) {
-    let (book, mut draft) = declared(fixture);
+    let (book, mut draft) = declare_rules(fixture);
     let large = WRITTEN.replace("Rex", &"x".repeat(PAGE_BYTES_MAX / 3));
     for _ in 0..3 {
-        paid_with(&book, &mut draft, "user-7", &large);
+        add_paid_with(&book, &mut draft, "user-7", &large);
     }
-    paid(&book, &mut draft, "user-8");
+    add_paid(&book, &mut draft, "user-8");
     forget(&mut draft, "user-7");
     fixture.accept(draft);
     assert_eq!(fixture.query(&Query::default()).events.len(), 7);
 }
 
-/// Each way of reading finds all events when `lose` has deleted their values behind the store's back.
+/// Checks that each kind of read finds all events after `lose` has deleted their values without the store's knowledge.
 pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose: &mut dyn FnMut()) {
     const PAID: u64 = 9;
-    let (book, mut draft) = declared(fixture);
+    let (book, mut draft) = declare_rules(fixture);
     let large = WRITTEN.replace("Rex", &"x".repeat(PAGE_BYTES_MAX / 3));
-    let paid: Vec<Position> = (0..PAID).map(|_| paid_with(&book, &mut draft, "user-7", &large).position).collect();
+    let paid: Vec<Position> = (0..PAID).map(|_| add_paid_with(&book, &mut draft, "user-7", &large).position).collect();
     fixture.accept(draft);
     lose();
     let (key, service, types) = (Key::of("user-7"), ServiceName::of("clerk"), vec![EventType::of("Paid")]);
@@ -136,7 +137,7 @@ pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose:
                 page @ Page::Keys { .. } => panic!("events were asked for: {page:?}"),
             };
             found.extend(events);
-            // A frontier moves up to there.
+            // A frontier would advance to `through`, so every event up to there must have been found.
             assert_eq!(paid.iter().filter(|at| **at <= through).count().max(found.len()), found.len(), "{way}");
             after = through;
             if !more {
@@ -148,8 +149,8 @@ pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose:
 }
 
 fn a_refused_commit_forgets_nobody(fixture: &mut Fixture) {
-    let (book, mut draft) = declared(fixture);
-    let written = paid(&book, &mut draft, "user-7");
+    let (book, mut draft) = declare_rules(fixture);
+    let written = add_paid(&book, &mut draft, "user-7");
     let refused = |mut draft: Draft| {
         forget(&mut draft, "user-7");
         draft.event_with("acc-1", "Opened", |event| event.id = written.id.clone());
@@ -160,8 +161,8 @@ fn a_refused_commit_forgets_nobody(fixture: &mut Fixture) {
     fixture.refuse(&refused(fixture.draft()));
 }
 
-fn a_bus_is_told_that_something_is_personal(fixture: &mut Fixture) {
-    let (_, draft) = declared(fixture);
+fn a_bus_learns_that_something_is_personal(fixture: &mut Fixture) {
+    let (_, draft) = declare_rules(fixture);
     fixture.accept(draft);
     let heads = fixture.store.recover().expect("it recovers").service_heads;
     assert_eq!(
@@ -170,29 +171,29 @@ fn a_bus_is_told_that_something_is_personal(fixture: &mut Fixture) {
     );
 }
 
-fn declared(fixture: &Fixture) -> (Book, Draft) {
+fn declare_rules(fixture: &Fixture) -> (Book, Draft) {
     let (mut book, mut draft) = (Book::default(), fixture.draft());
     let own = Rule::new(EventType::of("Paid"), ["name", "born", "pets.name", "home.at", "home.own", "absent"]);
     for rule in [own, Rule::new(EventType::of("Paid"), ["payee"]).about("to")] {
-        book.apply(&change(&mut draft, &Change::Declared(rule)));
+        book.apply(&add_change(&mut draft, &Change::Declared(rule)));
     }
     (book, draft)
 }
 
-fn change(draft: &mut Draft, change: &Change) -> Arc<Event> {
-    let said = change.event(None);
-    draft.event_with(personal::KEY, said.event_type.as_str(), |event| event.data = said.data.clone())
+fn add_change(draft: &mut Draft, change: &Change) -> Arc<Event> {
+    let template = change.event(None);
+    draft.event_with(personal::KEY, template.event_type.as_str(), |event| event.data = template.data.clone())
 }
 
 fn forget(draft: &mut Draft, person: &str) {
-    change(draft, &Change::Forgotten(vec![Key::of(person)]));
+    add_change(draft, &Change::Forgotten(vec![Key::of(person)]));
 }
 
-fn paid(book: &Book, draft: &mut Draft, key: &str) -> Arc<Event> {
-    paid_with(book, draft, key, WRITTEN)
+fn add_paid(book: &Book, draft: &mut Draft, key: &str) -> Arc<Event> {
+    add_paid_with(book, draft, key, WRITTEN)
 }
 
-fn paid_with(book: &Book, draft: &mut Draft, key: &str, data: &str) -> Arc<Event> {
+fn add_paid_with(book: &Book, draft: &mut Draft, key: &str, data: &str) -> Arc<Event> {
     draft.event_with(key, "Paid", |event| {
         let mut one = [Arc::new(Event { data: Data::from_text(data).expect("is JSON"), ..event.clone() })];
         book.separate_all(&mut one, &mut Salts::default());
@@ -200,7 +201,7 @@ fn paid_with(book: &Book, draft: &mut Draft, key: &str, data: &str) -> Arc<Event
     })
 }
 
-/// The event as a look-up, a query and pages all tell it.
+/// Reads the event back, and checks that a look-up, a query and both kinds of page agree on it.
 fn read_back(fixture: &mut Fixture, event: &Event) -> Arc<Event> {
     let found =
         Arc::clone(&fixture.look_up(&LookUp { ids: vec![event.id.clone()], ..LookUp::default() }).ids[&event.id]);

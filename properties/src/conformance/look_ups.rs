@@ -1,4 +1,4 @@
-//! Look-ups: ids, heads, completions, and where they were read.
+//! Cases for look-ups of ids, heads and completions, and for the position at which they were read.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{Case, fixture::Fixture};
 pub(super) const CASES: &[Case] = &[
     ("an_empty_store_knows_nothing", an_empty_store_knows_nothing),
     ("known_ids_are_found_with_their_events", known_ids_are_found_with_their_events),
-    ("a_head_tells_version_id_and_the_last_of_each_type", a_head_tells_version_id_and_the_last_of_each_type),
+    ("a_head_tells_version_id_and_the_last_of_each_type", a_head_has_version_id_and_the_last_of_each_type),
     ("a_head_is_right_after_many_events_of_one_commit", a_head_is_right_after_many_events_of_one_commit),
     ("a_completion_is_found_with_what_it_produced", a_completion_is_found_with_what_it_produced),
 ];
@@ -39,7 +39,7 @@ fn known_ids_are_found_with_their_events(fixture: &mut Fixture) {
     assert_eq!(found.ids[&events[2].id], events[2]);
 }
 
-fn a_head_tells_version_id_and_the_last_of_each_type(fixture: &mut Fixture) {
+fn a_head_has_version_id_and_the_last_of_each_type(fixture: &mut Fixture) {
     for event_type in ["Opened", "Moved", "Audited", "Moved"] {
         fixture.append(&[("acc-2", "Opened"), ("acc-1", event_type)]);
     }
@@ -64,9 +64,9 @@ fn a_completion_is_found_with_what_it_produced(fixture: &mut Fixture) {
     draft.completion("accounts", &handled, &[first.position, second.position]);
     draft.completion("users", &handled, &[]);
     fixture.accept(draft);
-    let asked = |service: &str, position: u64| (ServiceName::of(service), Position(position));
+    let ended = |service: &str, position: u64| (ServiceName::of(service), Position(position));
     let found = fixture.look_up(&LookUp {
-        completions: vec![asked("accounts", 1), asked("users", 1), asked("accounts", 2), asked("unknown", 1)],
+        completions: vec![ended("accounts", 1), ended("users", 1), ended("accounts", 2), ended("unknown", 1)],
         ..LookUp::default()
     });
     let produced = [first, second].map(|event| Produced {
@@ -77,8 +77,8 @@ fn a_completion_is_found_with_what_it_produced(fixture: &mut Fixture) {
         time: event.time,
     });
     assert_eq!(found.completions.len(), 2);
-    assert_eq!(found.completions[&asked("accounts", 1)], produced);
-    assert_eq!(found.completions[&asked("users", 1)], []);
+    assert_eq!(found.completions[&ended("accounts", 1)], produced);
+    assert_eq!(found.completions[&ended("users", 1)], []);
 }
 
 fn head(version: u64, id: &str, by_type: &[(&str, u64)]) -> KeyHead {

@@ -32,57 +32,57 @@ use dacapo_core::{
 
 use fixture::Fixture;
 
-/// A fact, and what shows it.
+/// The name of a test case, and the function that runs it.
 type Case = (&'static str, fn(&mut Fixture));
 
 /// The cases that begin with an empty store.
-const TABLES: &[&[Case]] = &[commits::CASES, look_ups::CASES, reads::CASES, queries::CASES, services::CASES];
+const REQUIRED_CASES: &[&[Case]] = &[commits::CASES, look_ups::CASES, reads::CASES, queries::CASES, services::CASES];
 
-/// Seeds of the random comparison with the model.
+/// The number of seeds for the random comparison with the model.
 const SEEDS: u64 = 4;
 
-/// Steps for each of them.
+/// The number of steps for each seed.
 const STEPS: usize = 1_000;
 
-/// Runs every case, each on a store of its own that `make` makes empty.
+/// Runs every case, each on a new empty store from `make`.
 ///
 /// # Panics
 /// With the name of the first case that does not hold.
 pub fn check(make: &mut dyn FnMut() -> Box<dyn Store>) {
-    for (name, case) in TABLES.iter().copied().flatten() {
-        named(name, || case(&mut Fixture::new(make())));
+    for (name, case) in REQUIRED_CASES.iter().copied().flatten() {
+        run_named(name, || case(&mut Fixture::new(make())));
     }
-    // A store may do without forgetting; then it says so.
+    // A store need not support forgetting. If it does not, `clean` says so.
     if make().clean() != Err(Cleaning::unsupported()) {
         for (name, case) in forgetting::CASES {
-            named(name, || case(&mut Fixture::new(make())));
+            run_named(name, || case(&mut Fixture::new(make())));
         }
     }
-    // It may do without timers, too; then a bus refuses to set one.
+    // A store need not support timers either. A bus then refuses to set one.
     let probe = make().read(&NextTimers::read(WallTime(0), 1));
     let page = probe.expect("the read that asks for timers is answered, since a bus stops if it fails");
     if NextTimers::answered_by(page).is_some() {
         for (name, case) in timers::CASES {
-            named(name, || case(&mut Fixture::new(make())));
+            run_named(name, || case(&mut Fixture::new(make())));
         }
     }
     for seed in 1..=SEEDS {
-        named(&format!("answers_as_the_model_does (seed {seed})"), || random::check(make(), seed, STEPS));
+        run_named(&format!("answers_as_the_model_does (seed {seed})"), || random::check(make(), seed, STEPS));
     }
 }
 
 /// Checks that no reader misses an event when the personal values are gone without a forgetting, as after restoring a dump
-/// that leaves them out. The store is empty, and `lose` deletes all values behind its back.
+/// that leaves them out. `store` must be empty, and `lose` deletes all values without the store's knowledge.
 ///
 /// # Panics
-/// If one does.
+/// If a reader misses an event.
 pub fn check_without_values(store: Box<dyn Store>, lose: &mut dyn FnMut()) {
     let case = || forgetting::pages_miss_nothing_behind_lost_values(&mut Fixture::new(store), lose);
-    named("pages_miss_nothing_behind_lost_values", case);
+    run_named("pages_miss_nothing_behind_lost_values", case);
 }
 
 /// Runs a case; if it panics, panics with its name.
-fn named(name: &str, case: impl FnOnce()) {
+fn run_named(name: &str, case: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(case)) {
         let message = payload
             .downcast_ref::<String>()

@@ -1,4 +1,4 @@
-//! A store written to the letter of its documentation: lists that are searched from the front.
+//! A reference store that follows the documentation literally. It has only lists, which it searches from the front.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -124,11 +124,11 @@ impl Model {
             }
             Read::Key { key, after, types, limit } => {
                 let events =
-                    self.page(|event| event.key == *key && event.version > *after && is_of(event, types), *limit);
+                    self.page(|event| event.key == *key && event.version > *after && has_type(event, types), *limit);
                 Page::Key { more: events.len() == *limit, events, head: self.version_of(key), read_at: self.end() }
             }
             Read::Log { after, types, limit } => {
-                let events = self.page(|event| event.position > *after && is_of(event, types), *limit);
+                let events = self.page(|event| event.position > *after && has_type(event, types), *limit);
                 let more = events.len() == *limit;
                 let through = if more { events[*limit - 1].position } else { self.end() };
                 Page::Log { events, through, more }
@@ -138,8 +138,8 @@ impl Model {
                 for event in &self.events {
                     heads.insert(event.key.clone(), event.version);
                 }
-                let is_behind = |key: &Key| after.as_ref().is_none_or(|after| key > after);
-                let heads: Vec<_> = heads.into_iter().filter(|(key, _)| is_behind(key)).take(*limit).collect();
+                let is_after = |key: &Key| after.as_ref().is_none_or(|after| key > after);
+                let heads: Vec<_> = heads.into_iter().filter(|(key, _)| is_after(key)).take(*limit).collect();
                 Page::Keys { more: heads.len() == *limit, heads, read_at: self.end() }
             }
         }
@@ -157,11 +157,11 @@ impl Model {
         end: Position,
         limit: usize,
     ) -> Page {
-        let counts = |event: &Event| {
+        let is_wanted = |event: &Event| {
             types.iter().any(|taken| taken.event_type == event.event_type && event.position > taken.since)
         };
         let events =
-            self.page(|event| asked_for(event) && counts(event) && !self.is_ended(service, event.position), limit);
+            self.page(|event| asked_for(event) && is_wanted(event) && !self.is_ended(service, event.position), limit);
         let previous = |event: &Event| {
             let is_earlier = |other: &&Arc<Event>| other.key == event.key && other.version < event.version;
             let is_taken = |other: &&Arc<Event>| types.iter().any(|taken| taken.event_type == other.event_type);
@@ -175,15 +175,15 @@ impl Model {
     }
 
     pub(super) fn query(&self, query: &Query) -> QueryPage {
-        let is_behind = |event: &Event| match query.cursor {
+        let is_past_cursor = |event: &Event| match query.cursor {
             None => true,
             Some(cursor) if query.newest_first => event.position < cursor,
             Some(cursor) => event.position > cursor,
         };
-        let holds = |event: &Event| {
-            is_behind(event)
+        let is_match = |event: &Event| {
+            is_past_cursor(event)
                 && query.key.as_ref().is_none_or(|it| *it == event.key)
-                && is_of(event, &query.types)
+                && has_type(event, &query.types)
                 && query.correlation.as_ref().is_none_or(|it| *it == event.correlation)
                 && query.causation.as_ref().is_none_or(|it| Some(it) == event.causation.as_ref())
                 && query.source.as_ref().is_none_or(|it| *it == event.source)
@@ -191,7 +191,7 @@ impl Model {
                 && query.from.is_none_or(|it| event.time >= it)
                 && query.until.is_none_or(|it| event.time < it)
         };
-        let mut events = self.page(holds, usize::MAX);
+        let mut events = self.page(is_match, usize::MAX);
         if query.newest_first {
             events.reverse();
         }
@@ -202,6 +202,6 @@ impl Model {
     }
 }
 
-fn is_of(event: &Event, types: &[EventType]) -> bool {
+fn has_type(event: &Event, types: &[EventType]) -> bool {
     types.is_empty() || types.contains(&event.event_type)
 }

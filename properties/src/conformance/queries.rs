@@ -1,4 +1,4 @@
-//! Queries: every condition counts, pages meet in both directions, and the last page says that it is the last.
+//! Cases for queries: every condition applies, pages join up in both directions, and the last page says that it is the last.
 
 use dacapo_core::{CorrelationId, EventId, Key, Position, Source, WallTime, limits, store::Query};
 
@@ -15,7 +15,7 @@ pub(super) const CASES: &[Case] = &[
     ("a_query_never_exceeds_the_limit_of_all_pages", a_query_never_exceeds_the_limit_of_all_pages),
 ];
 
-/// Twelve events over three keys, three types, two correlations, two sources, times that jump, and some causes.
+/// Commits twelve events with three keys, three types, two correlations, two sources, unordered times, and some causes.
 fn fill(fixture: &mut Fixture) {
     let mut draft = fixture.draft();
     for number in 1..=12_u64 {
@@ -23,7 +23,7 @@ fn fill(fixture: &mut Fixture) {
         let event_type = ["A", "B", "C"][(number % 5 % 3) as usize];
         draft.event_with(key, event_type, |event| {
             event.correlation = CorrelationId::of(format!("c-{}", number % 2));
-            // Of the same correlation, as every cause is.
+            // The cause is in the same correlation, as every cause must be.
             let cause = if number % 3 == 0 { 2 - number % 2 } else { 4 - number % 2 };
             event.causation = (number > 6).then(|| EventId::of(format!("e-{cause}")));
             event.source = Source::of(if number % 4 == 0 { "accounts" } else { "customer" });
@@ -52,7 +52,7 @@ fn conditions() -> Vec<(Query, Vec<u64>)> {
 }
 
 /// A query with the conditions of both.
-fn both(a: &Query, b: &Query) -> Query {
+fn combine(a: &Query, b: &Query) -> Query {
     Query {
         cursor: a.cursor.or(b.cursor),
         key: a.key.clone().or_else(|| b.key.clone()),
@@ -72,7 +72,7 @@ fn every_condition_of_a_query_counts(fixture: &mut Fixture) {
     let conditions = conditions();
     for (first, met_first) in &conditions {
         for (second, met_second) in &conditions {
-            let query = both(first, second);
+            let query = combine(first, second);
             let expected: Vec<_> = met_first.iter().copied().filter(|it| met_second.contains(it)).collect();
             let answer = fixture.query(&query);
             assert_eq!(positions(&answer.events), expected, "{query:?}");

@@ -1,4 +1,4 @@
-//! A long random sequence of calls to a store and to the model: every answer must be the same.
+//! Makes a long random sequence of calls to a store and to the model, and checks that their results are equal.
 
 use std::sync::Arc;
 
@@ -17,19 +17,19 @@ const KEYS: u64 = 12;
 const TYPES: u64 = 6;
 const SERVICES: u64 = 3;
 
-/// Lives for so many steps.
+/// Compares `store` with the model for `steps` random steps.
 pub(super) fn check(mut store: Box<dyn Store>, seed: u64, steps: usize) {
     let mut reader = store.reader().expect("it has readers");
-    let mut run = RandomRun { chance: SeededRng(seed), model: Model::default() };
+    let mut run = RandomRun { rng: SeededRng(seed), model: Model::default() };
     for step in 0..steps {
-        let what = run.chance.below(20);
+        let action = run.rng.below(20);
         let context = format!("step {step}");
-        match what {
+        match action {
             0 => assert_eq!(store.recover(), Ok(run.model.recover()), "{context}"),
             1..=8 if run.model.term.0 > 0 => run.commit(&mut *store, &context),
             _ => {
-                let reader: &mut dyn Reader = if what.is_multiple_of(2) { &mut *reader } else { &mut *store };
-                run.ask(reader, &context);
+                let reader: &mut dyn Reader = if action.is_multiple_of(2) { &mut *reader } else { &mut *store };
+                run.compare_read(reader, &context);
             }
         }
     }
@@ -56,63 +56,63 @@ impl SeededRng {
 }
 
 struct RandomRun {
-    chance: SeededRng,
+    rng: SeededRng,
     model: Model,
 }
 
 impl RandomRun {
     fn key(&mut self) -> Key {
-        match self.chance.below(KEYS + 1) {
+        match self.rng.below(KEYS + 1) {
             KEYS => service_key(&self.service()),
             number => Key::of(format!("key-{number}")),
         }
     }
 
     fn event_type(&mut self) -> EventType {
-        EventType::of(format!("Type{}", self.chance.below(TYPES)))
+        EventType::of(format!("Type{}", self.rng.below(TYPES)))
     }
 
     fn event_types(&mut self) -> Vec<EventType> {
-        (0..self.chance.below(3)).map(|_| self.event_type()).collect()
+        (0..self.rng.below(3)).map(|_| self.event_type()).collect()
     }
 
     fn service(&mut self) -> ServiceName {
-        ServiceName::of(format!("service-{}", self.chance.below(SERVICES)))
+        ServiceName::of(format!("service-{}", self.rng.below(SERVICES)))
     }
 
     fn id(&mut self) -> EventId {
-        let number = self.chance.below(self.model.events.len() as u64 + 2);
+        let number = self.rng.below(self.model.events.len() as u64 + 2);
         EventId::of(format!("event-{number}"))
     }
 
     fn correlation(&mut self) -> CorrelationId {
-        CorrelationId::of(format!("correlation-{}", self.chance.below(8)))
+        CorrelationId::of(format!("correlation-{}", self.rng.below(8)))
     }
 
     fn source(&mut self) -> Source {
-        Source::of(format!("source-{}", self.chance.below(4)))
+        Source::of(format!("source-{}", self.rng.below(4)))
     }
 
-    /// A position within the log, or one behind it.
+    /// Draws a position within the log, or the one just after its end.
     fn position(&mut self) -> Position {
-        Position(self.chance.below(self.model.end().0 + 2))
+        Position(self.rng.below(self.model.end().0 + 2))
     }
 
     fn taken(&mut self) -> Vec<Taken> {
         let mut taken = Vec::new();
         for number in 0..TYPES {
-            if self.chance.once_in(2) {
-                let since = if self.chance.once_in(3) { self.position() } else { Position::ZERO };
+            if self.rng.once_in(2) {
+                let since = if self.rng.once_in(3) { self.position() } else { Position::ZERO };
                 taken.push(Taken { event_type: EventType::of(format!("Type{number}")), since });
             }
         }
         taken
     }
 
-    /// Commits something, right in most cases and broken in one place in the others.
+    /// Makes a random commit. Most are valid, and the others break exactly one rule.
     fn commit(&mut self, store: &mut dyn Store, context: &str) {
         let mut commit = self.draft();
-        if self.chance.once_in(8) && self.break_one_rule(&mut commit) {
+        if self.rng.once_in(8) && self.break_one_rule(&mut commit) {
             let outcome = store.commit(&commit);
             assert!(
                 matches!(outcome, Err(StoreError::Violation(_) | StoreError::Fenced { .. })),
@@ -127,37 +127,37 @@ impl RandomRun {
     fn draft(&mut self) -> Commit {
         let mut after = self.model.clone();
         let mut commit = Commit { sequence: 1, term: self.model.term, ..Commit::default() };
-        for _ in 0..self.chance.below(6) {
+        for _ in 0..self.rng.below(6) {
             let event = Arc::new(self.event(&after));
             after.events.push(Arc::clone(&event));
             commit.events.push(event);
         }
-        for _ in 0..self.chance.below(5) {
-            self.complete(&mut after, &mut commit);
+        for _ in 0..self.rng.below(5) {
+            self.add_completion(&mut after, &mut commit);
         }
-        if self.chance.once_in(10) {
+        if self.rng.once_in(10) {
             let service = ServiceRecord { name: self.service(), types: self.taken(), frontier: self.position() };
             after.services.insert(service.name.clone(), service.clone());
             commit.services.push(service);
         }
-        if self.chance.once_in(4) {
+        if self.rng.once_in(4) {
             let name = self.service();
             if let Some(service) = after.services.get(&name) {
-                let frontier = Position(service.frontier.0 + self.chance.below(4));
+                let frontier = Position(service.frontier.0 + self.rng.below(4));
                 commit.frontiers.push((name, frontier));
             }
         }
-        for _ in 0..self.chance.below(3) {
+        for _ in 0..self.rng.below(3) {
             let (service, key) = (self.service(), self.key());
-            commit.lanes.push(if self.chance.once_in(3) {
+            commit.lanes.push(if self.rng.once_in(3) {
                 LaneChange::Remove { service, key }
             } else {
                 LaneChange::Put(LaneRecord {
                     service,
                     key,
-                    next_version: Version(self.chance.below(9)),
-                    failures: self.chance.below(9) as u32,
-                    parked: self.chance.once_in(2).then(|| "it failed".to_owned()),
+                    next_version: Version(self.rng.below(9)),
+                    failures: self.rng.below(9) as u32,
+                    parked: self.rng.once_in(2).then(|| "it failed".to_owned()),
                 })
             });
         }
@@ -170,49 +170,49 @@ impl RandomRun {
         let version = after.version_of(&key).next();
         Event {
             causation: self.cause(after, &correlation),
-            ..NewEvent::new(EventId::of(format!("event-{position}")), self.event_type(), key, &self.chance.below(1_000))
+            ..NewEvent::new(EventId::of(format!("event-{position}")), self.event_type(), key, &self.rng.below(1_000))
                 .with_correlation(correlation)
                 .with_source(self.source())
-                .accepted(position, version, WallTime(self.chance.below(100)))
+                .accepted(position, version, WallTime(self.rng.below(100)))
         }
     }
 
     /// An earlier event of the correlation, if the draw finds one.
     fn cause(&mut self, after: &Model, correlation: &CorrelationId) -> Option<EventId> {
-        let number = self.chance.below(after.events.len() as u64 + 1) as usize;
+        let number = self.rng.below(after.events.len() as u64 + 1) as usize;
         let cause = after.events[..number].iter().rfind(|event| event.correlation == *correlation);
         cause.map(|event| event.id.clone())
     }
 
-    /// Ends an event that the service has not ended, if the draw finds one.
-    fn complete(&mut self, after: &mut Model, commit: &mut Commit) {
+    /// Adds the completion of a random event, unless the service has ended that event already.
+    fn add_completion(&mut self, after: &mut Model, commit: &mut Commit) {
         let service = self.service();
-        let position = Position(self.chance.below(after.end().0 + 1));
+        let position = Position(self.rng.below(after.end().0 + 1));
         if position == Position::ZERO || after.is_ended(&service, position) {
             return;
         }
         let event = &after.events[position.0 as usize - 1];
-        let produced = commit.events.iter().map(|event| event.position).filter(|_| self.chance.once_in(2)).collect();
-        let is_skipped = self.chance.once_in(5);
+        let produced = commit.events.iter().map(|event| event.position).filter(|_| self.rng.once_in(2)).collect();
+        let is_skipped = self.rng.once_in(5);
         let completion = Completion {
             service,
             position,
             key: event.key.clone(),
             version: event.version,
             ended: if is_skipped { Ended::Skipped } else { Ended::Completed },
-            instance: (!is_skipped).then(|| InstanceName::of(format!("instance-{}", self.chance.below(3)))),
-            epoch: self.chance.below(5),
-            attempt: self.chance.below(5) as u32,
-            time: WallTime(self.chance.below(100)),
+            instance: (!is_skipped).then(|| InstanceName::of(format!("instance-{}", self.rng.below(3)))),
+            epoch: self.rng.below(5),
+            attempt: self.rng.below(5) as u32,
+            time: WallTime(self.rng.below(100)),
             produced,
         };
         after.completions.push(completion.clone());
         commit.completions.push(completion);
     }
 
-    /// Breaks one rule; false if the draw found nothing to break.
+    /// Makes `commit` break one rule. Returns false if the rule that was drawn does not apply to it.
     fn break_one_rule(&mut self, commit: &mut Commit) -> bool {
-        let rule = self.chance.below(6);
+        let rule = self.rng.below(6);
         let other = commit.completions.first().cloned();
         let last = commit.events.last_mut().map(Arc::make_mut);
         match (rule, last, other) {
@@ -227,8 +227,8 @@ impl RandomRun {
         true
     }
 
-    fn ask(&mut self, reader: &mut dyn Reader, context: &str) {
-        match self.chance.below(4) {
+    fn compare_read(&mut self, reader: &mut dyn Reader, context: &str) {
+        match self.rng.below(4) {
             0 => {
                 let look_up = self.look_up();
                 assert_eq!(reader.look_up(&look_up), Ok(self.model.look_up(&look_up)), "{context}: {look_up:?}");
@@ -237,8 +237,8 @@ impl RandomRun {
                 let query = self.query();
                 assert_eq!(reader.query(&query), Ok(self.model.query(&query)), "{context}: {query:?}");
             }
-            2 if self.chance.once_in(2) => {
-                let positions: Vec<_> = (0..self.chance.below(6)).map(|_| self.position()).collect();
+            2 if self.rng.once_in(2) => {
+                let positions: Vec<_> = (0..self.rng.below(6)).map(|_| self.position()).collect();
                 let expected = self.model.completions_of(&positions);
                 assert_eq!(reader.completions(&positions), Ok(expected), "{context}: {positions:?}");
                 assert_eq!(reader.current_term(), Ok(self.model.term), "{context}");
@@ -252,16 +252,16 @@ impl RandomRun {
 
     fn look_up(&mut self) -> LookUp {
         LookUp {
-            ids: (0..self.chance.below(4)).map(|_| self.id()).collect(),
-            heads: (0..self.chance.below(4)).map(|_| self.key()).collect(),
-            completions: (0..self.chance.below(6)).map(|_| (self.service(), self.position())).collect(),
+            ids: (0..self.rng.below(4)).map(|_| self.id()).collect(),
+            heads: (0..self.rng.below(4)).map(|_| self.key()).collect(),
+            completions: (0..self.rng.below(6)).map(|_| (self.service(), self.position())).collect(),
         }
     }
 
     fn read(&mut self) -> Read {
-        let limit = 1 + self.chance.below(40) as usize;
-        let version = Version(self.chance.below(20));
-        match self.chance.below(5) {
+        let limit = 1 + self.rng.below(40) as usize;
+        let version = Version(self.rng.below(20));
+        match self.rng.below(5) {
             0 => Read::Undone { service: self.service(), after: self.position(), types: self.taken(), limit },
             1 => Read::Lane {
                 service: self.service(),
@@ -273,23 +273,23 @@ impl RandomRun {
             },
             2 => Read::Key { key: self.key(), after: version, types: self.event_types(), limit },
             3 => Read::Log { after: self.position(), types: self.event_types(), limit },
-            _ => Read::Keys { after: self.chance.once_in(2).then(|| self.key()), limit },
+            _ => Read::Keys { after: self.rng.once_in(2).then(|| self.key()), limit },
         }
     }
 
     fn query(&mut self) -> Query {
         Query {
-            cursor: self.chance.once_in(2).then(|| self.position()),
-            key: self.chance.once_in(3).then(|| self.key()),
+            cursor: self.rng.once_in(2).then(|| self.position()),
+            key: self.rng.once_in(3).then(|| self.key()),
             types: self.event_types(),
-            correlation: self.chance.once_in(4).then(|| self.correlation()),
-            causation: self.chance.once_in(6).then(|| self.id()),
-            source: self.chance.once_in(4).then(|| self.source()),
-            id: self.chance.once_in(10).then(|| self.id()),
-            from: self.chance.once_in(5).then(|| WallTime(self.chance.below(100))),
-            until: self.chance.once_in(5).then(|| WallTime(self.chance.below(100))),
-            newest_first: self.chance.once_in(2),
-            limit: 1 + self.chance.below(30) as usize,
+            correlation: self.rng.once_in(4).then(|| self.correlation()),
+            causation: self.rng.once_in(6).then(|| self.id()),
+            source: self.rng.once_in(4).then(|| self.source()),
+            id: self.rng.once_in(10).then(|| self.id()),
+            from: self.rng.once_in(5).then(|| WallTime(self.rng.below(100))),
+            until: self.rng.once_in(5).then(|| WallTime(self.rng.below(100))),
+            newest_first: self.rng.once_in(2),
+            limit: 1 + self.rng.below(30) as usize,
         }
     }
 }

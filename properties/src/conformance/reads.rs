@@ -1,4 +1,4 @@
-//! Reads of the bus: pages are complete and ordered, and report how far they looked.
+//! Cases for the reads of the bus: pages are complete and ordered, and report how far they have scanned.
 
 use dacapo_core::{
     Data, Key, Position, ServiceName, Version, limits,
@@ -19,13 +19,14 @@ pub(super) const CASES: &[Case] = &[
     ("keys_are_walked_in_order", keys_are_walked_in_order),
     ("undone_events_are_those_taken_and_not_ended", undone_events_are_those_taken_and_not_ended),
     ("undone_counts_each_type_from_its_since", undone_counts_each_type_from_its_since),
-    ("undone_tells_the_previous_version_of_the_types", undone_tells_the_previous_version_of_the_types),
+    ("undone_tells_the_previous_version_of_the_types", undone_has_the_previous_version_of_the_types),
     ("undone_pages_meet_without_gap_while_the_log_grows", undone_pages_meet_without_gap_while_the_log_grows),
     ("undone_of_another_service_is_its_own", undone_of_another_service_is_its_own),
     ("a_service_that_takes_nothing_has_nothing_to_do", a_service_that_takes_nothing_has_nothing_to_do),
     ("a_lane_is_drained_in_order_up_to_a_position", a_lane_is_drained_in_order_up_to_a_position),
 ];
 
+/// Reads a page of the log, and returns its positions, `through` and `more`.
 fn log(fixture: &mut Fixture, after: u64, names: &[&str], limit: usize) -> (Vec<u64>, u64, bool) {
     match fixture.read(&Read::Log { after: Position(after), types: types(names), limit }) {
         Page::Log { events, through, more } => (positions(&events), through.0, more),
@@ -159,7 +160,7 @@ fn undone_counts_each_type_from_its_since(fixture: &mut Fixture) {
     assert_eq!(read_undone(fixture, 0, &taken(&[("A", 6)]), 9), (vec![], 6, false), "the end is not behind itself");
 }
 
-fn undone_tells_the_previous_version_of_the_types(fixture: &mut Fixture) {
+fn undone_has_the_previous_version_of_the_types(fixture: &mut Fixture) {
     // Versions of `a`:  1 A       2 X         3 X        4 A         5 B        6 A
     fixture.append(&[("a", "A"), ("a", "X"), ("a", "X"), ("a", "A"), ("a", "B"), ("a", "A"), ("b", "A")]);
     let by_a = [(1, 0), (4, 1), (6, 4), (7, 0)];

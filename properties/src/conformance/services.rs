@@ -1,4 +1,4 @@
-//! The state of the bus: services, frontiers, the list of lanes behind, and what a recovery returns of them.
+//! Cases for the state of the bus: services, frontiers, the lanes that are behind, and what a recovery returns of them.
 
 use dacapo_core::{
     Key, Position, ServiceName, Version,

@@ -1,4 +1,4 @@
-//! The index of waiting timers.
+//! Cases for the index of waiting timers.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn at(micros: u64, name: &str) -> Data {
     Data::of(&SetTimer::at(WallTime(micros), name, EventType::of("Due"), Data::null()))
 }
 
-fn next(fixture: &mut Fixture, until: u64, limit: usize) -> Vec<u64> {
+fn next_timers(fixture: &mut Fixture, until: u64, limit: usize) -> Vec<u64> {
     let page = fixture.read(&NextTimers::read(WallTime(until), limit));
     positions(&NextTimers::answered_by(page).expect("it keeps timers"))
 }
@@ -38,10 +38,10 @@ fn by_due_time(fixture: &mut Fixture) {
     draft.event_with("e", timer::SET, |event| (event.data, event.time) = (Data::of(&delayed), WallTime(500)));
     fixture.accept(draft);
     assert_eq!(seen_by_other().as_deref().map(positions), Some(vec![2]), "a reader that is older than the first timer");
-    assert_eq!(next(fixture, 2_499, 0), [2, 4, 5]);
-    assert_eq!(next(fixture, 2_500, 0), [2, 4, 5, 1]);
-    assert_eq!(next(fixture, u64::MAX, 0), [2, 4, 5, 1, 3]);
-    assert_eq!(next(fixture, 2_500, 2), [2, 4]);
+    assert_eq!(next_timers(fixture, 2_499, 0), [2, 4, 5]);
+    assert_eq!(next_timers(fixture, 2_500, 0), [2, 4, 5, 1]);
+    assert_eq!(next_timers(fixture, u64::MAX, 0), [2, 4, 5, 1, 3]);
+    assert_eq!(next_timers(fixture, 2_500, 2), [2, 4]);
     let recovered = fixture.store.recover().expect("it recovers");
     assert_eq!(recovered.service_heads, [timer::waiting_head()]);
 }
@@ -66,5 +66,5 @@ fn ends(fixture: &mut Fixture) {
     let fired = timer::event_of(&fires).expect("is a timer");
     draft.event_with("fired", "Due", |event| *event = fired.accepted(event.position, event.version, event.time));
     fixture.accept(draft);
-    assert_eq!(next(fixture, 9, 0), [5, 7, 8]);
+    assert_eq!(next_timers(fixture, 9, 0), [5, 7, 8]);
 }

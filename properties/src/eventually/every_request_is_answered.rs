@@ -24,8 +24,8 @@ pub const PROMISE: Promise = Promise {
     source: "ARCHITECTURE.md, liveness",
 };
 
-/// The status of "ask again": what became of the request is not known.
-const UNKNOWN: u16 = 503;
+/// The HTTP status that means "try again": the outcome of the request is not known.
+const STATUS_UNKNOWN: u16 = 503;
 
 /// The last attempt at an operation.
 #[derive(Debug, Clone)]
@@ -71,7 +71,7 @@ impl Observer for EveryRequestIsAnswered {
                     LastAttempt { customer, service, request, attempt: *attempt, sent: record.into() },
                 );
             }
-            What::OperationAnswered { operation, status, .. } if *status != UNKNOWN => {
+            What::OperationAnswered { operation, status, .. } if *status != STATUS_UNKNOWN => {
                 self.unanswered.remove(operation);
             }
             What::OperationAnswered { .. } | What::OperationUnknown { .. } => self.unknown += 1,

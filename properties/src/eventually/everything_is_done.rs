@@ -27,6 +27,7 @@ pub const PROMISE: Promise = Promise {
 /// Judges [`PROMISE`], at the end, by one walk over the log for each service.
 #[derive(Debug, Clone, Default)]
 pub struct EverythingIsDone {
+    /// When the faults stopped, and how many microseconds were then allowed for catching up.
     healed: Option<(Moment, u64)>,
     with_backlog: u64,
     checks: u64,
@@ -58,7 +59,7 @@ impl Observer for EverythingIsDone {
             self.checks += log.entries().iter().filter(|entry| service.takes(&entry.event)).count() as u64;
             let mut undone = undone(log, service);
             if let Some(first) = undone.next() {
-                return left(name, service, first, undone.count(), healed, bound_us);
+                return report_undone(name, service, first, undone.count(), healed, bound_us);
             }
         }
         Ok(())
@@ -77,7 +78,7 @@ impl Observer for EverythingIsDone {
     }
 }
 
-/// What the service takes and has not ended, and is in no parked lane.
+/// Returns the events that the service takes and has not ended, except those in parked lanes.
 pub(crate) fn undone<'a>(log: &'a Log, service: &'a ServiceLog) -> impl Iterator<Item = &'a Entry> {
     log.entries().iter().filter(|entry| {
         let event = &entry.event;
@@ -86,7 +87,7 @@ pub(crate) fn undone<'a>(log: &'a Log, service: &'a ServiceLog) -> impl Iterator
     })
 }
 
-fn left(
+fn report_undone(
     name: &ServiceName,
     service: &ServiceLog,
     first: &Entry,

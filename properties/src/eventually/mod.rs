@@ -1,6 +1,6 @@
 //! Liveness: what must have happened at the end, once the faults have stopped.
 //!
-//! Only a run that was healed is judged; one that was stopped before cannot be.
+//! A run is judged only if it was healed, which means that its faults were stopped. A run that ended before that is not.
 
 pub mod every_request_is_answered;
 pub mod everything_is_done;

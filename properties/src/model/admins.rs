@@ -8,7 +8,7 @@ use dacapo_core::{
 
 use super::{Broken, Judged, Mark, Model, must};
 
-/// A question or order that arrived in this life of the bus.
+/// An administrator's request that this incarnation of the bus has received.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct AdminRequest {
     pub(super) conn: ConnId,
@@ -19,8 +19,8 @@ pub(super) struct AdminRequest {
 }
 
 impl Model {
-    pub(super) fn admin(&mut self, conn: ConnId, admin: &Admin) {
-        self.asked.push(AdminRequest { conn, admin: admin.clone(), since: self.log.position(), answered: false });
+    pub(super) fn on_admin_request(&mut self, conn: ConnId, admin: &Admin) {
+        self.admin_calls.push(AdminRequest { conn, admin: admin.clone(), since: self.log.position(), answered: false });
         match admin {
             Admin::Retry { service, key } | Admin::Skip { service, key } | Admin::SkipCall { service, key, .. } => {
                 let log = &self.log;
@@ -29,7 +29,7 @@ impl Model {
             }
             Admin::ChangeTypes { service, .. } | Admin::EditTypes { service, .. } => {
                 let theirs = self.deliveries.iter_mut().filter(|delivery| delivery.service == *service);
-                theirs.for_each(|delivery| delivery.holds = false);
+                theirs.for_each(|delivery| delivery.is_active = false);
                 self.nacked.retain(|(theirs, _), _| theirs != service);
             }
             Admin::Services
@@ -47,8 +47,8 @@ impl Model {
         }
     }
 
-    pub(super) fn admin_answered(&mut self, conn: ConnId, answer: &AdminAnswer) -> Judged {
-        let Some(asked) = self.asked.iter_mut().find(|asked| asked.conn == conn && !asked.answered) else {
+    pub(super) fn check_admin_answer(&mut self, conn: ConnId, answer: &AdminAnswer) -> Judged {
+        let Some(asked) = self.admin_calls.iter_mut().find(|asked| asked.conn == conn && !asked.answered) else {
             return Err(Broken { rule: "answers", what: format!("{conn:?} did not ask for {answer:?}") });
         };
         asked.answered = true;
@@ -58,15 +58,15 @@ impl Model {
                 must!(!error.message.is_empty() && !error.help.is_empty(), "errors say what to do", "{error:?}");
                 Ok(())
             }
-            (Admin::Services, AdminAnswer::Services(services)) => self.services_are_true(services),
+            (Admin::Services, AdminAnswer::Services(services)) => self.check_services(services),
             (Admin::Lanes { service, limit, .. }, AdminAnswer::Lanes(lanes)) => {
                 must!(lanes.len() <= *limit, "bounded", "{} lanes were told of {limit}", lanes.len());
-                self.lanes_are_true(service, lanes)
+                self.check_lanes(service, lanes)
             }
             (
                 Admin::Retry { service, .. } | Admin::Skip { service, .. } | Admin::SkipCall { service, .. },
                 AdminAnswer::Done(position),
-            ) => self.is_audited(&asked, service, *position),
+            ) => self.check_audited(&asked, service, *position),
             (Admin::ChangeTypes { service, types, .. }, AdminAnswer::Done(position)) => {
                 self.marks.reach(Mark::TypesChanged);
                 let mut types = types.clone();
@@ -79,23 +79,24 @@ impl Model {
                     "types",
                     "{answer:?} answers {asked:?}, the log holds {record:?}"
                 );
-                self.is_audited(&asked, service, *position)
+                self.check_audited(&asked, service, *position)
             }
             (Admin::EditTypes { service, edit }, AdminAnswer::Done(position)) => {
-                self.edit_is_made(service, edit, *position)?;
-                self.is_audited(&asked, service, *position)
+                self.check_edit(service, edit, *position)?;
+                self.check_audited(&asked, service, *position)
             }
             _ => Err(Broken { rule: "answers", what: format!("{answer:?} answers {asked:?}") }),
         }
     }
 
-    /// Whether an administrator asked to change what a service takes: its lanes start again then.
+    /// Returns whether an administrator has asked to change the types of a service, which restarts its lanes.
     pub(super) fn changes_types(&self, service: &ServiceName) -> bool {
         let of_service = |asked: &AdminRequest| matches!(&asked.admin, Admin::ChangeTypes { service: of, .. } | Admin::EditTypes { service: of, .. } if of == service);
-        self.asked.iter().any(of_service)
+        self.admin_calls.iter().any(of_service)
     }
 
-    fn is_audited(&self, asked: &AdminRequest, service: &ServiceName, position: Position) -> Judged {
+    /// Checks that `position` holds an event on the service's own key, and that it was appended after the request.
+    fn check_audited(&self, asked: &AdminRequest, service: &ServiceName, position: Position) -> Judged {
         let event = self.log.event(position);
         must!(
             position > asked.since && event.is_some_and(|event| event.key == service_key(service)),
@@ -105,7 +106,7 @@ impl Model {
         Ok(())
     }
 
-    fn services_are_true(&self, services: &[ServiceStatus]) -> Judged {
+    fn check_services(&self, services: &[ServiceStatus]) -> Judged {
         for service in services {
             must!(self.log.services().contains_key(&service.name), "shown_is_durable", "{service:?}");
             // A lane behind may be read beyond the service's window, so that it does not starve.
@@ -131,7 +132,7 @@ impl Model {
         Ok(())
     }
 
-    fn lanes_are_true(&self, service: &ServiceName, lanes: &[LaneStatus]) -> Judged {
+    fn check_lanes(&self, service: &ServiceName, lanes: &[LaneStatus]) -> Judged {
         must!(lanes.is_sorted_by(|a, b| a.key < b.key), "sorted for people", "{lanes:?}");
         for lane in lanes {
             must!(lane.service == *service, "reads are true", "{lane:?}");

@@ -4,9 +4,9 @@ use dacapo_core::{Event, Position, ServiceName};
 
 use super::{Judged, Log, must};
 
-/// Everything that is at or before a frontier is ended or in a lane on the list of lanes behind, and such a lane's
-/// record tells the truth.
-pub(super) fn frontiers_hold(log: &Log) -> Judged {
+/// Checks that each event at or before a service's frontier has ended or is in a lane that is behind, and that the record
+/// of such a lane does not skip an event.
+pub(super) fn check_frontiers(log: &Log) -> Judged {
     for (service, record) in log.services() {
         must!(record.frontier <= log.position(), "frontier", "{service} has {} beyond the log", record.frontier);
         for event in log.undone(service) {
@@ -15,14 +15,14 @@ pub(super) fn frontiers_hold(log: &Log) -> Judged {
                     event.version >= lane.next_version,
                     "frontier",
                     "{} is undone, yet the lane's record begins with {}",
-                    shown(service, event),
+                    describe(service, event),
                     lane.next_version
                 ),
                 None => must!(
                     event.position > record.frontier,
                     "frontier",
                     "{} is undone and in no lane behind, yet the frontier is {}",
-                    shown(service, event),
+                    describe(service, event),
                     record.frontier
                 ),
             }
@@ -31,13 +31,13 @@ pub(super) fn frontiers_hold(log: &Log) -> Judged {
     Ok(())
 }
 
-/// An event with the service that it is for, in a message.
-pub(super) fn shown(service: &ServiceName, event: &Event) -> String {
+/// Formats an event and its service for a message.
+pub(super) fn describe(service: &ServiceName, event: &Event) -> String {
     format!("{service}'s {} ({}@{}, {})", event.position, event.key, event.version, event.id)
 }
 
-/// What liveness still owes: taken, not ended, and not in a parked lane.
-pub(super) fn owed(log: &Log) -> Vec<(ServiceName, Position)> {
+/// Returns the events that must still be handled: those that are taken, not ended, and not in a parked lane.
+pub(super) fn outstanding(log: &Log) -> Vec<(ServiceName, Position)> {
     let mut owed = vec![];
     for service in log.services().keys() {
         for event in log.undone(service) {

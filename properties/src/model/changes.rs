@@ -10,9 +10,9 @@ use dacapo_core::{
 use super::{Judged, Log, Mark, Model, must, releases::is_edited};
 
 impl Model {
-    /// A lane that is put on the list has failed as often as its first event was delivered, and is parked only after
-    /// it failed, or its instances went away, as often as the limits say.
-    pub(super) fn lanes_justified(&mut self, commit: &Commit, after: &Log) -> Judged {
+    /// Checks the lanes that a commit lists as behind. A lane cannot have failed more often than its first event was
+    /// delivered. It is parked only after it has failed, or lost its instance, as often as the limits say.
+    pub(super) fn check_lane_changes(&mut self, commit: &Commit, after: &Log) -> Judged {
         for change in &commit.lanes {
             let LaneChange::Put(lane) = change else {
                 self.marks.reach(Mark::LaneCaughtUp);
@@ -24,18 +24,18 @@ impl Model {
             } else if !was_parked {
                 self.marks.reach(Mark::Parked);
             }
-            // A skip or a change of types in the same commit may leave the lane with other events, or none; and so may
-            // a change of types leave a parked lane.
+            // A skip or a change of types in the same commit may leave the lane with other events, or with none. An earlier
+            // change of types may have done that to a parked lane.
             let is_last = after.lane(&lane.service, &lane.key) == Some(lane);
             let types_change = commit.services.iter().any(|record| record.name == lane.service);
             if is_last && !types_change && !was_parked {
-                self.failures_justified(lane, after)?;
+                self.check_failures(lane, after)?;
             }
         }
         Ok(())
     }
 
-    fn failures_justified(&self, lane: &LaneRecord, after: &Log) -> Judged {
+    fn check_failures(&self, lane: &LaneRecord, after: &Log) -> Judged {
         let first = after.undone(&lane.service).find(|event| event.key == lane.key);
         let delivered = first.and_then(|event| self.delivered.get(&(lane.service.clone(), event.position)));
         let delivered = delivered.copied().unwrap_or_default();
@@ -53,15 +53,15 @@ impl Model {
         Ok(())
     }
 
-    /// A service is registered by a `hello` and changed by an administrator, and what it takes counts from where they
-    /// said. A later `hello` only adds.
-    pub(super) fn services_justified(&self, commit: &Commit) -> Judged {
+    /// Checks the service records of a commit. A `hello` registers a service, an administrator changes it, and its types
+    /// start at the position that they asked for. A later `hello` only adds types.
+    pub(super) fn check_service_changes(&self, commit: &Commit) -> Judged {
         for (index, record) in commit.services.iter().enumerate() {
             // Another change, or the registration, may come before it in the same commit.
             let former = commit.services[..index].iter().rfind(|other| other.name == record.name);
             let former = former.or(self.log.services().get(&record.name));
             let registered = former.is_none() && self.connections.values().any(|it| it.may_register(record));
-            let changed = self.asked.iter().any(|asked| match &asked.admin {
+            let changed = self.admin_calls.iter().any(|asked| match &asked.admin {
                 Admin::ChangeTypes { service, types, start } if *service == record.name => {
                     let begins = |position: Position| match start {
                         Start::Beginning => position == Position::ZERO,
@@ -89,8 +89,8 @@ impl Model {
     }
 }
 
-/// Whether what a service takes counts from where its first `hello` said.
-pub(super) fn begins_right(record: &ServiceRecord, start: Start, since: Position) -> bool {
+/// Returns whether the types of a service start at the position that its first `hello` asked for.
+pub(super) fn starts_as_asked(record: &ServiceRecord, start: Start, since: Position) -> bool {
     record.types.iter().all(|taken| match start {
         Start::Beginning => taken.since == Position::ZERO,
         Start::Now => taken.since >= since,

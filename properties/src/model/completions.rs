@@ -1,4 +1,4 @@
-//! Answers to deliveries, and what may be committed because of them.
+//! Tracks the `complete` frames that the bus receives, and checks its responses to them and what it commits for them.
 
 use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, ServiceName, Version,
@@ -9,7 +9,7 @@ use dacapo_core::{
 
 use super::{Broken, Judged, Log, Mark, Model, Speaker, judge, must};
 
-/// A `complete` that arrived in this life of the bus.
+/// A `complete` that this incarnation of the bus has received.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -25,13 +25,13 @@ pub(super) struct Completing {
     /// The end of the log when it arrived.
     since: Position,
     /// The event had been completed, durably, when it arrived.
-    already: bool,
+    was_completed: bool,
     /// An earlier event of its lane was undone when it arrived.
     behind: bool,
-    /// A commit holds it.
+    /// A commit contains this completion.
     matched: bool,
-    /// Something came that may have answered it, or something else that was said on the connection.
-    pub(super) perhaps: bool,
+    /// The bus has sent a frame that may be the response to this one, or to another frame of the connection.
+    pub(super) in_doubt: bool,
     pub(super) answered: bool,
 }
 
@@ -41,6 +41,7 @@ impl Completing {
         Some(Speaker::Completion(self.service.clone()?, Box::new(event.clone())))
     }
 
+    /// Returns whether the events that `completion` has produced are those of this request, at consecutive positions.
     fn is_produced(&self, log: &Log, completion: &Completion) -> bool {
         let Some(speaker) = self.speaker(log) else { return false };
         let fits = |(event, position): (&NewEvent, &Position)| {
@@ -53,7 +54,7 @@ impl Completing {
 }
 
 impl Model {
-    pub(super) fn complete(&mut self, conn: ConnId, complete: &Complete) {
+    pub(super) fn on_complete(&mut self, conn: ConnId, complete: &Complete) {
         let service =
             self.connections.get(&conn).and_then(|connection| Some(connection.hello.as_ref()?.service.clone()));
         let already = service.as_ref().and_then(|service| self.log.ended(service, complete.position));
@@ -64,7 +65,7 @@ impl Model {
         self.completes.push(Completing {
             conn,
             behind: first.is_some_and(|first| first < complete.position),
-            already: already.is_some_and(|completion| completion.ended == Ended::Completed),
+            was_completed: already.is_some_and(|completion| completion.ended == Ended::Completed),
             service,
             position: complete.position,
             token: complete.token,
@@ -72,23 +73,23 @@ impl Model {
             guards: complete.guards.clone(),
             since: self.log.position(),
             matched: false,
-            perhaps: false,
+            in_doubt: false,
             answered: false,
         });
     }
 
-    /// Every completion of a commit was asked for under the newest token, in the lane's order.
-    pub(super) fn completions_justified(&mut self, commit: &Commit, after: &Log) -> Judged {
+    /// Checks that every completion of a commit was requested under the newest token, in the lane's order.
+    pub(super) fn check_completions(&mut self, commit: &Commit, after: &Log) -> Judged {
         for completion in &commit.completions {
             match completion.ended {
-                Ended::Skipped => self.skip_justified(completion, commit, after)?,
-                Ended::Completed => self.completion_justified(completion, after)?,
+                Ended::Skipped => self.check_skip(completion, commit, after)?,
+                Ended::Completed => self.check_completion(completion, after)?,
             }
         }
         Ok(())
     }
 
-    fn completion_justified(&mut self, completion: &Completion, after: &Log) -> Judged {
+    fn check_completion(&mut self, completion: &Completion, after: &Log) -> Judged {
         let Some(index) = self.newest(&completion.service, completion.position) else {
             let what = format!("{completion:?} is committed, and nobody was handed the event");
             return Err(Broken { rule: "completes_once", what });
@@ -102,11 +103,12 @@ impl Model {
             "{completion:?} is committed, the newest delivery is {delivery:?}"
         );
         let first = completion.produced.first().map(|position| position.0 - 1);
-        let moments = first.map_or(self.log.position().0..=after.position().0, |first| first..=first);
-        let holds = |complete: &Completing| {
+        // The ends of the log at which the bus may have judged the request.
+        let log_ends = first.map_or(self.log.position().0..=after.position().0, |first| first..=first);
+        let is_valid = |complete: &Completing| {
             complete.speaker(after).is_some_and(|speaker| {
                 let judged = |end| judge(after, Position(end), &speaker, &complete.events, &complete.guards);
-                moments.clone().any(|end| judged(end).accepted)
+                log_ends.clone().any(|end| judged(end).accepted)
             })
         };
         let fitting = self.completes.iter_mut().filter(|complete| {
@@ -115,14 +117,14 @@ impl Model {
                 && complete.token == delivery.token
                 && !complete.answered
                 && complete.is_produced(after, completion)
-                && holds(complete)
+                && is_valid(complete)
         });
-        let Some(asked) = fitting.min_by_key(|complete| complete.perhaps) else {
+        let Some(request) = fitting.min_by_key(|complete| complete.in_doubt) else {
             let what =
                 format!("{completion:?} is committed, and no completion that waits asked for it and holds there");
             return Err(Broken { rule: "completes_once", what });
         };
-        asked.matched = true;
+        request.matched = true;
         let types = after.services().get(&completion.service).map(|record| &record.types);
         if types == Some(&delivery.types) {
             let earlier = after.undone(&completion.service).find(|event| event.key == completion.key);
@@ -138,11 +140,11 @@ impl Model {
         Ok(())
     }
 
-    fn skip_justified(&mut self, completion: &Completion, commit: &Commit, after: &Log) -> Judged {
+    fn check_skip(&mut self, completion: &Completion, commit: &Commit, after: &Log) -> Judged {
         if completion.key.is_reserved() {
-            return self.passed_over(completion);
+            return self.check_system_skip(completion);
         }
-        let asked = self.asked.iter().any(|asked| {
+        let asked = self.admin_calls.iter().any(|asked| {
             !asked.answered
                 && matches!(&asked.admin, Admin::Skip { service, key } | Admin::SkipCall { service, key, .. }
                     if *service == completion.service && *key == completion.key)
@@ -177,8 +179,8 @@ impl Model {
         Ok(())
     }
 
-    /// A system event that could not be handled: parking it would make another one.
-    fn passed_over(&mut self, completion: &Completion) -> Judged {
+    /// Checks the skip of a system event that could not be handled. Parking its lane would append another system event.
+    fn check_system_skip(&mut self, completion: &Completion) -> Judged {
         let delivered = self.delivered.get(&(completion.service.clone(), completion.position));
         let enough = self.limits.failures_max.min(self.limits.disconnects_max);
         must!(
@@ -190,21 +192,21 @@ impl Model {
         Ok(())
     }
 
-    /// Whether a delivery surely counts against its instance's credit and its lane's window. For an instance with early
-    /// deliveries that ends when its completion arrives, and for others when that is committed.
-    pub(super) fn takes_room(&self, index: usize) -> bool {
+    /// Returns whether a delivery certainly counts against its instance's credit and its lane's window. For an instance with
+    /// early deliveries, it counts until its completion arrives. For other instances, it counts until that is committed.
+    pub(super) fn uses_credit(&self, index: usize) -> bool {
         let super::Delivery { conn, position, token, .. } = self.deliveries[index];
         self.surely_open(index)
             && (!self.connections[&conn].is_early || self.waiting(conn, position, Some(token)).is_empty())
     }
 
     /// All completions under the same token.
-    fn same(&self, complete: &Completing) -> impl Iterator<Item = &Completing> {
+    fn with_same_token(&self, complete: &Completing) -> impl Iterator<Item = &Completing> {
         let (position, token) = (complete.position, complete.token);
         self.completes.iter().filter(move |other| other.position == position && other.token == token)
     }
 
-    /// Completions of a connection that have no answer, those first that surely have none.
+    /// Returns the indices of a connection's unanswered completions, beginning with those that certainly have no response.
     fn waiting(&self, conn: ConnId, position: Position, token: Option<Token>) -> Vec<usize> {
         let fits = |complete: &Completing| {
             complete.conn == conn
@@ -213,11 +215,11 @@ impl Model {
                 && token.is_none_or(|token| complete.token == token)
         };
         let mut all: Vec<usize> = (0..self.completes.len()).filter(|index| fits(&self.completes[*index])).collect();
-        all.sort_by_key(|index| self.completes[*index].perhaps);
+        all.sort_by_key(|index| self.completes[*index].in_doubt);
         all
     }
 
-    pub(super) fn completed(&mut self, conn: ConnId, completed: &Completed) -> Judged {
+    pub(super) fn check_completed(&mut self, conn: ConnId, completed: &Completed) -> Judged {
         let waiting = self.waiting(conn, completed.position, None);
         let best = waiting.iter().copied().find(|index| self.completes[*index].matched != completed.already);
         let Some(index) = best.or(waiting.first().copied()) else {
@@ -237,13 +239,13 @@ impl Model {
         if completed.already {
             self.marks.reach(Mark::CompletedAlready);
         } else {
-            let matched = self.same(complete).any(|complete| complete.matched);
+            let matched = self.with_same_token(complete).any(|complete| complete.matched);
             must!(matched, "completes_once", "{completed:?} answers {complete:?}, which entered no commit");
         }
         Ok(())
     }
 
-    /// Whether a completion ran into these heads at some moment since it arrived.
+    /// Returns whether a completion conflicted with these heads at some moment since it arrived.
     fn may_conflict(&self, index: usize, heads: &[(Key, Version)]) -> bool {
         let complete = &self.completes[index];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
@@ -268,7 +270,7 @@ impl Model {
         })
     }
 
-    pub(super) fn conflict(&mut self, conn: ConnId, conflict: &Conflict) -> Judged {
+    pub(super) fn check_conflict(&mut self, conn: ConnId, conflict: &Conflict) -> Judged {
         let mut heads: Vec<(Key, Version)> =
             conflict.heads.iter().map(|head| (head.key.clone(), head.version)).collect();
         heads.sort();
@@ -280,7 +282,7 @@ impl Model {
         };
         self.completes[index].answered = true;
         self.marks.reach(Mark::Conflict);
-        if let Some(delivery) = self.under(conn, conflict.position, conflict.token) {
+        if let Some(delivery) = self.by_token(conn, conflict.position, conflict.token) {
             let now = self.quiet_at;
             let delivery = &mut self.deliveries[delivery];
             delivery.conflict = heads;
@@ -289,33 +291,33 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn fenced(&mut self, conn: ConnId, fenced: &Fenced) -> Judged {
+    pub(super) fn check_fenced(&mut self, conn: ConnId, fenced: &Fenced) -> Judged {
         let all = self.waiting(conn, fenced.position, Some(fenced.token));
         let mut waiting = all.first().copied();
-        if let Some(delivery) = self.under(conn, fenced.position, fenced.token) {
+        if let Some(delivery) = self.by_token(conn, fenced.position, fenced.token) {
             let is_stuck = |index: &usize| self.is_stuck(delivery, *index);
             let stuck = all.iter().any(is_stuck);
-            waiting = all.iter().copied().find(|index| !self.completes[*index].perhaps && is_stuck(index)).or(waiting);
+            waiting = all.iter().copied().find(|index| !self.completes[*index].in_doubt && is_stuck(index)).or(waiting);
             must!(
                 stuck || !self.surely_open(delivery),
                 "one_owner_per_lane",
                 "{fenced:?} is told to the owner of {:?}",
                 self.deliveries[delivery]
             );
-            self.deliveries[delivery].holds = false;
+            self.deliveries[delivery].is_active = false;
             self.deliveries[delivery].failed |= stuck;
         }
         let fence = (conn, fenced.position, fenced.token);
-        let expired = self.under(conn, fenced.position, fenced.token).is_some_and(|index| self.is_expired(index));
+        let expired = self.by_token(conn, fenced.position, fenced.token).is_some_and(|index| self.is_expired(index));
         if let Some(index) = waiting
-            && (expired || self.spoken.contains(&fence))
+            && (expired || self.nacks_and_extends.contains(&fence))
         {
-            self.completes[index].perhaps = true;
+            self.completes[index].in_doubt = true;
         } else if let Some(index) = waiting {
             self.completes[index].answered = true;
             let complete = &self.completes[index];
-            must!(!complete.already, "order of judgement", "{fenced:?} answers {complete:?}");
-            let alone = self.same(complete).count() == 1;
+            must!(!complete.was_completed, "order of judgement", "{fenced:?} answers {complete:?}");
+            let alone = self.with_same_token(complete).count() == 1;
             must!(
                 !complete.matched || !alone,
                 "completes_once",
@@ -326,28 +328,28 @@ impl Model {
         Ok(())
     }
 
-    /// Whether a completion ran into a conflict whose heads did not grow since the last one: that counts as a nack.
+    /// Returns whether a completion has met a conflict whose heads have not grown since the last one, which counts as a nack.
     fn is_stuck(&self, delivery: usize, complete: usize) -> bool {
-        let former = &self.deliveries[delivery].conflict;
+        let previous = &self.deliveries[delivery].conflict;
         let complete = &self.completes[complete];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
         let guards = Only::guards(&complete.guards).iter().map(|guard| &guard.key);
         let keys: Vec<&Key> = guards.chain(complete.events.iter().map(|event| &event.key)).collect();
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
-            let grew = |key: &&&Key| !former.iter().any(|(k, v)| k == **key && *v >= self.log.head(key, end).0);
+            let grew = |key: &&&Key| !previous.iter().any(|(k, v)| k == **key && *v >= self.log.head(key, end).0);
             !judge(&self.log, end, &speaker, &complete.events, &complete.guards).inconsistent.is_empty()
                 && !keys.iter().any(|key| grew(&key))
         })
     }
 
-    /// An error without a request, which says that an earlier delivery of the lane comes first; whether a completion
-    /// was answered by it.
-    pub(super) fn out_of_turn(&mut self, conn: ConnId) -> bool {
+    /// Handles an error that names no request, and says that an earlier delivery of the lane must come first. Returns whether
+    /// it may be the response to a completion.
+    pub(super) fn on_out_of_turn(&mut self, conn: ConnId) -> bool {
         let waits = |complete: &&mut Completing| complete.conn == conn && !complete.answered && complete.behind;
         let mut found = false;
         for complete in self.completes.iter_mut().filter(waits) {
-            // Or any other of them, or a nack: the error does not say.
-            complete.perhaps = true;
+            // The error does not say which completion or nack it refers to.
+            complete.in_doubt = true;
             found = true;
         }
         if found {
@@ -356,7 +358,7 @@ impl Model {
         found
     }
 
-    pub(super) fn rejected(&mut self, conn: ConnId, rejected: &Rejected) -> Judged {
+    pub(super) fn check_rejected(&mut self, conn: ConnId, rejected: &Rejected) -> Judged {
         let waiting = self.waiting(conn, rejected.position, Some(rejected.token));
         let Some(index) = waiting.iter().copied().find(|index| self.may_reject(*index, rejected)) else {
             let waiting: Vec<_> = waiting.iter().map(|index| &self.completes[*index]).collect();
@@ -365,7 +367,7 @@ impl Model {
         };
         self.completes[index].answered = true;
         let complete = &self.completes[index];
-        let alone = self.same(complete).count() == 1;
+        let alone = self.with_same_token(complete).count() == 1;
         must!(
             !complete.matched || !alone,
             "completes_once",

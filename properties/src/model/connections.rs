@@ -1,4 +1,4 @@
-//! Connections: their instances and their credit.
+//! Tracks the connections to the bus, with the instance and the credit of each.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use dacapo_core::{
     wire::{Credit, Error, ErrorCode, Hello, Welcome},
 };
 
-use super::{Broken, Judged, Mark, Model, changes::begins_right, must};
+use super::{Broken, Judged, Mark, Model, changes::starts_as_asked, must};
 
 /// A connection as both ends must see it.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -26,10 +26,10 @@ pub struct Connection {
     pub ready: bool,
     /// How many deliveries may be open at once.
     pub credit: u32,
-    /// The most that it was while a delivery that is not sent yet may have been decided.
+    /// The highest credit under which a delivery that is not sent yet may have been decided.
     pub(super) credit_high: u32,
-    pub(super) credit_said: bool,
-    /// It has asked for deliveries that may pass the answers to its completions.
+    pub(super) has_sent_credit: bool,
+    /// It has asked for deliveries that may overtake the responses to its completions.
     pub(super) is_early: bool,
     /// It said `bye`, or a newer connection took over or took its place: its deliveries may move.
     pub(super) leaving: bool,
@@ -39,9 +39,9 @@ pub struct Connection {
     pub(super) refused: bool,
     /// The bus closed it.
     pub closed: bool,
-    /// It ended, and the bus was told.
+    /// It has ended, and the bus knows that.
     pub gone: bool,
-    /// Its publishes are turned away.
+    /// Its publishes are refused for the time being.
     pub throttled: bool,
     pub(super) last_seen: Timestamp,
     /// The end of the log when it said hello.
@@ -51,17 +51,18 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Whether it can still be spoken to.
+    /// Whether the bus can still send frames to it.
     pub fn lives(&self) -> bool {
         !self.closed && !self.gone && !self.superseded
     }
 
-    /// Whether its hello has no answer.
-    pub(super) fn waits(&self) -> bool {
+    /// Whether its hello has no response yet.
+    pub(super) fn is_joining(&self) -> bool {
         self.hello.is_some() && self.session.is_none() && !self.refused && !self.leaving
     }
 
-    pub(super) fn quiet(&mut self) {
+    /// Forgets earlier credits. Called when the bus holds back no delivery.
+    pub(super) fn reset_credit_high(&mut self) {
         self.credit_high = self.credit;
     }
 
@@ -70,11 +71,11 @@ impl Connection {
         self.hello.as_ref().is_some_and(|hello| {
             hello.service == record.name
                 && record.types.iter().map(|taken| &taken.event_type).all(|taken| hello.types.contains(taken))
-                && begins_right(record, hello.start, self.since)
+                && starts_as_asked(record, hello.start, self.since)
         })
     }
 
-    /// Whether it ended just now and may come back to what it had open.
+    /// Returns whether it ended within the grace period, so that its instance may still return to its open deliveries.
     pub(super) fn may_come_back(&self, now: Timestamp, grace: Duration) -> bool {
         self.gone && !self.closed && !self.leaving && self.ended.is_some_and(|ended| now < ended + grace)
     }
@@ -89,17 +90,17 @@ impl Connection {
         !self.lives() || self.leaving
     }
 
-    fn is_of(&self, hello: &Hello) -> bool {
+    fn is_same_instance(&self, hello: &Hello) -> bool {
         self.hello.as_ref().is_some_and(|own| own.service == hello.service && own.instance == hello.instance)
     }
 }
 
 impl Model {
-    pub(super) fn connected(&mut self, conn: ConnId) {
+    pub(super) fn on_connected(&mut self, conn: ConnId) {
         self.connections.insert(conn, Connection { last_seen: self.now, ..Connection::default() });
     }
 
-    pub(super) fn disconnected(&mut self, conn: ConnId) {
+    pub(super) fn on_disconnected(&mut self, conn: ConnId) {
         let now = self.now;
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.gone = true;
@@ -107,14 +108,14 @@ impl Model {
         }
     }
 
-    pub(super) fn received(&mut self, conn: ConnId) {
+    pub(super) fn mark_seen(&mut self, conn: ConnId) {
         let now = self.now;
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.last_seen = now;
         }
     }
 
-    pub(super) fn hello(&mut self, conn: ConnId, hello: &Hello) {
+    pub(super) fn on_hello(&mut self, conn: ConnId, hello: &Hello) {
         let since = self.log.position();
         for (other, connection) in &mut self.connections {
             let same = connection.hello.as_ref().is_some_and(|own| own.incarnation == hello.incarnation);
@@ -122,37 +123,37 @@ impl Model {
                 connection.hello = Some(hello.clone().without_options());
                 connection.is_early = hello.has_early_deliveries();
                 connection.since = since;
-            } else if *other != conn && connection.is_of(hello) && (same || connection.gone) {
+            } else if *other != conn && connection.is_same_instance(hello) && (same || connection.gone) {
                 connection.leaving = true;
             }
         }
     }
 
-    pub(super) fn ready(&mut self, conn: ConnId) {
+    pub(super) fn on_ready(&mut self, conn: ConnId) {
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.ready = true;
         }
     }
 
-    pub(super) fn bye(&mut self, conn: ConnId) {
+    pub(super) fn on_bye(&mut self, conn: ConnId) {
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.leaving = true;
         }
     }
 
-    pub(super) fn credit(&mut self, conn: ConnId, credit: &Credit) {
+    pub(super) fn on_credit(&mut self, conn: ConnId, credit: &Credit) {
         if credit.request.is_some() {
-            return self.stream_credit(conn, credit);
+            return self.on_stream_credit(conn, credit);
         }
         let credit_max = self.limits.credit_max;
         if let Some(connection) = self.connections.get_mut(&conn) {
-            connection.credit_said = true;
+            connection.has_sent_credit = true;
             connection.credit = credit.credit.min(credit_max);
             connection.credit_high = connection.credit_high.max(connection.credit);
         }
     }
 
-    pub(super) fn welcomed(&mut self, conn: ConnId, welcome: &Welcome) -> Judged {
+    pub(super) fn check_welcome(&mut self, conn: ConnId, welcome: &Welcome) -> Judged {
         must!(welcome.term == self.term, "terms", "{conn:?} was welcomed under {}", welcome.term);
         must!(
             welcome.position <= self.log.position(),
@@ -177,7 +178,7 @@ impl Model {
         let declared = &hello.types;
         let same = declared.iter().all(|it| record.types.iter().any(|taken| taken.event_type == *it));
         let changed = self.changes_types(&hello.service);
-        // What was right when it was decided may have been changed in the same commit; the bus closes it then.
+        // A welcome that was right when it was decided may be outdated by the same commit. The bus then closes the connection.
         must!(same || changed, "types", "{conn:?} declared {declared:?}, the service takes {:?}", record.types);
         must!(
             welcome.credit <= hello.credit && welcome.credit <= self.limits.credit_max,
@@ -186,14 +187,14 @@ impl Model {
             welcome.credit
         );
         for (other, connection) in &mut self.connections {
-            if *other != conn && connection.is_of(&hello) && connection.session.is_some() {
+            if *other != conn && connection.is_same_instance(&hello) && connection.session.is_some() {
                 connection.superseded = true;
             }
         }
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.session = Some(welcome.session);
-            // What was said after the hello counts more, even if it was said before the welcome came.
-            if !connection.credit_said {
+            // A credit that was sent after the hello takes precedence, even if it was sent before the welcome arrived.
+            if !connection.has_sent_credit {
                 connection.credit = welcome.credit;
             }
             connection.credit_high = connection.credit_high.max(welcome.credit);
@@ -201,7 +202,7 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn closed(&mut self, conn: ConnId) {
+    pub(super) fn on_closed(&mut self, conn: ConnId) {
         let now = self.now;
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.closed = true;
@@ -209,9 +210,9 @@ impl Model {
         }
     }
 
-    /// Whether instances of a service are there, all of them could take deliveries, and none may come back to lanes
-    /// that wait for it.
-    pub(super) fn hands_are_free(&self, service: &ServiceName) -> bool {
+    /// Returns whether a service has instances, all of them could take deliveries, and no instance that has left may still
+    /// return to lanes that wait for it.
+    pub(super) fn can_take_deliveries(&self, service: &ServiceName) -> bool {
         let of_service = |connection: &&Connection| {
             connection.hello.as_ref().is_some_and(|hello| hello.service == *service) && !connection.refused
         };
@@ -227,12 +228,12 @@ impl Model {
         living > 0 && living == free
     }
 
-    /// An error frame: it answers what it names, or else the hello.
-    pub(super) fn erred(&mut self, conn: ConnId, error: &Error) -> Judged {
+    /// Checks an error frame. It responds to the request that it names, or else to the hello.
+    pub(super) fn check_error(&mut self, conn: ConnId, error: &Error) -> Judged {
         must!(!error.message.is_empty() && !error.help.is_empty(), "errors say what to do", "{error:?}");
         match error.code {
             ErrorCode::TypesDiffer => {
-                self.types_may_be_refused(conn)?;
+                self.check_types_refusal(conn)?;
                 self.marks.reach(Mark::TypesDiffer);
             }
             ErrorCode::InstanceAlive => self.marks.reach(Mark::InstanceAlive),
@@ -241,13 +242,13 @@ impl Model {
             _ => {}
         }
         if let Some(request) = error.request {
-            return self.request_erred(conn, request, error);
+            return self.check_request_error(conn, request, error);
         }
-        if error.code == ErrorCode::OutOfTurn && self.out_of_turn(conn) {
+        if error.code == ErrorCode::OutOfTurn && self.on_out_of_turn(conn) {
             return Ok(());
         }
         if let Some(connection) = self.connections.get_mut(&conn)
-            && connection.waits()
+            && connection.is_joining()
         {
             connection.refused = true;
         }

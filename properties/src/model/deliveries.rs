@@ -1,4 +1,4 @@
-//! Which instance has which event, under which token, and whether the delivery is certainly still valid.
+//! Tracks which instance has which event under which token, and checks each new delivery against that.
 //!
 //! From outside, it is not always known whether a delivery is open: its deadline may have passed an instant ago. So the
 //! model tracks two sets: what may be open, and what certainly is. Nothing in the second may be taken from its owner.
@@ -10,16 +10,16 @@ use dacapo_core::{
     wire::{Deliver, Hello, Token},
 };
 
-use super::{Broken, Connection, Judged, Mark, Model, audit::shown, must};
+use super::{Broken, Connection, Judged, Mark, Model, audit::describe, must};
 
 /// A delivery as it was sent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Delivery {
-    /// To this connection.
+    /// The connection that it was sent to.
     pub conn: ConnId,
-    /// Of this service.
+    /// The service that it is for.
     pub service: ServiceName,
-    /// Which instance it is.
+    /// The instance that received it.
     pub instance: InstanceName,
     /// The event's key.
     pub key: Key,
@@ -29,22 +29,22 @@ pub struct Delivery {
     pub position: Position,
     /// The delivery's token.
     pub token: Token,
-    /// What the service took then.
+    /// The types that the service took at that time.
     pub(super) types: Vec<Taken>,
-    /// The deadline counts from here, or from later.
+    /// The deadline runs from this time at the earliest.
     pub(super) renewed: Timestamp,
-    /// Nothing that was seen has ended it.
-    pub(super) holds: bool,
+    /// Nothing that the model has seen has ended the delivery.
+    pub(super) is_active: bool,
     /// It was nacked, or its conflicts made no progress.
     pub(super) failed: bool,
-    /// Its event was surely open when an instance went away.
+    /// Its event was certainly open when an instance disconnected, and so may have crashed that instance.
     pub(super) suspect: bool,
     /// The heads of its last conflict.
     pub(super) conflict: Vec<(Key, Version)>,
 }
 
 impl Model {
-    /// The newest delivery of an event in this life of the bus.
+    /// Returns the index of the newest delivery of an event by this incarnation of the bus.
     pub(super) fn newest(&self, service: &ServiceName, position: Position) -> Option<usize> {
         self.deliveries.iter().rposition(|delivery| delivery.position == position && delivery.service == *service)
     }
@@ -61,7 +61,7 @@ impl Model {
     /// Whether a delivery is open as far as anyone can see.
     pub fn seems_open(&self, index: usize) -> bool {
         let delivery = &self.deliveries[index];
-        delivery.holds
+        delivery.is_active
             && self.connections.get(&delivery.conn).is_some_and(|connection| connection.lives() && !connection.leaving)
             && self.log.ended(&delivery.service, delivery.position).is_none()
     }
@@ -73,27 +73,27 @@ impl Model {
         self.seems_open(index) && connection.is_some_and(is_recent) && self.surely_kept(index)
     }
 
-    /// Whether nothing but its connection could have ended a delivery: neither its deadline nor a failure of it, or of
-    /// one before it in the lane.
+    /// Returns whether nothing but the loss of its connection can have ended a delivery: not its deadline, and not a failure
+    /// of it or of an earlier delivery in the lane.
     fn surely_kept(&self, index: usize) -> bool {
         let delivery = &self.deliveries[index];
         let failed_before = |earlier: &Delivery| {
             earlier.service == delivery.service
                 && earlier.key == delivery.key
                 && earlier.version < delivery.version
-                && (!earlier.holds || earlier.failed || self.expired(earlier))
+                && (!earlier.is_active || earlier.failed || self.expired(earlier))
                 && !self.is_ending(&earlier.service, earlier.position)
         };
         let newest =
             |(index, earlier): &(usize, &Delivery)| self.newest(&earlier.service, earlier.position) == Some(*index);
-        delivery.holds
+        delivery.is_active
             && !self.is_ending(&delivery.service, delivery.position)
             && !self.expired(delivery)
             && !self.deliveries.iter().enumerate().filter(newest).any(|(_, earlier)| failed_before(earlier))
     }
 
-    /// The delivery that this token was given with.
-    pub(super) fn under(&self, conn: ConnId, position: Position, token: Token) -> Option<usize> {
+    /// Returns the index of the delivery with this token, if that is the newest one of its event.
+    pub(super) fn by_token(&self, conn: ConnId, position: Position, token: Token) -> Option<usize> {
         let index = self
             .deliveries
             .iter()
@@ -102,20 +102,20 @@ impl Model {
         (self.newest(&delivery.service, position) == Some(index)).then_some(index)
     }
 
-    /// Whether earlier messages of a connection may still wait, so that what comes behind them may mean something else.
-    fn waits_behind(&self, conn: ConnId) -> bool {
+    /// Returns whether earlier requests of a connection are unanswered, which may change the effect of its next frame.
+    fn has_pending(&self, conn: ConnId) -> bool {
         self.publishes.iter().any(|publish| publish.conn == conn && !publish.answered)
             || self.completes.iter().any(|complete| complete.conn == conn && !complete.answered)
     }
 
-    pub(super) fn nack(&mut self, conn: ConnId, position: Position, token: Token) {
-        self.spoken.push((conn, position, token));
-        let Some(index) = self.under(conn, position, token) else { return };
+    pub(super) fn on_nack(&mut self, conn: ConnId, position: Position, token: Token) {
+        self.nacks_and_extends.push((conn, position, token));
+        let Some(index) = self.by_token(conn, position, token) else { return };
         let service = self.deliveries[index].service.clone();
         let first = self.log.event(position).is_some_and(|event| self.is_first_undone(&service, event));
-        if self.waits_behind(conn) || !first {
-            // A completion that waits may overtake it, and one that is not its lane's first is not nacked.
-            self.deliveries[index].holds = false;
+        if self.has_pending(conn) || !first {
+            // A pending completion may overtake the nack. A delivery that is not the first of its lane cannot be nacked.
+            self.deliveries[index].is_active = false;
             return;
         }
         if self.surely_open(index) {
@@ -123,21 +123,21 @@ impl Model {
             *nacked = (nacked.0 + 1, self.now);
         }
         let delivery = &mut self.deliveries[index];
-        delivery.holds = false;
+        delivery.is_active = false;
         delivery.failed = true;
     }
 
-    pub(super) fn extend(&mut self, conn: ConnId, position: Position, token: Token) {
-        self.spoken.push((conn, position, token));
-        let Some(index) = self.under(conn, position, token) else { return };
+    pub(super) fn on_extend(&mut self, conn: ConnId, position: Position, token: Token) {
+        self.nacks_and_extends.push((conn, position, token));
+        let Some(index) = self.by_token(conn, position, token) else { return };
         let service = &self.deliveries[index].service;
         let first = self.log.event(position).is_some_and(|event| self.is_first_undone(service, event));
-        if first && self.surely_open(index) && !self.waits_behind(conn) {
+        if first && self.surely_open(index) && !self.has_pending(conn) {
             self.deliveries[index].renewed = self.now;
         }
     }
 
-    pub(super) fn deliver(&mut self, conn: ConnId, deliver: &Deliver) -> Judged {
+    pub(super) fn check_delivery(&mut self, conn: ConnId, deliver: &Deliver) -> Judged {
         let connection = &self.connections[&conn];
         let (Some(hello), Some(session)) = (connection.hello.clone(), connection.session) else {
             return Err(Broken { rule: "frames in turn", what: format!("{conn:?} was not welcomed: {deliver:?}") });
@@ -152,44 +152,44 @@ impl Model {
             self.term
         );
         must!(hello.types.contains(&deliver.event.event_type), "types", "{hello:?} does not take {deliver:?}");
-        self.event_may_be_delivered(&hello, deliver)?;
-        self.token_is_newer(&hello.service, &hello.instance, deliver)?;
-        self.lane_may_have(conn, &hello.service, &hello.instance, deliver)?;
-        self.failures_are_kept(&hello.service, deliver)?;
-        self.suspects_come_alone(conn, &hello.service, deliver)?;
-        self.credit_suffices(conn, deliver)?;
-        self.note_delivery(conn, &hello.service, &hello.instance, deliver);
+        self.check_deliverable(&hello, deliver)?;
+        self.check_token(&hello.service, &hello.instance, deliver)?;
+        self.check_lane(conn, &hello.service, &hello.instance, deliver)?;
+        self.check_retry(&hello.service, deliver)?;
+        self.check_suspects(conn, &hello.service, deliver)?;
+        self.check_credit(conn, deliver)?;
+        self.record_delivery(conn, &hello.service, &hello.instance, deliver);
         Ok(())
     }
 
-    fn event_may_be_delivered(&self, hello: &Hello, deliver: &Deliver) -> Judged {
+    fn check_deliverable(&self, hello: &Hello, deliver: &Deliver) -> Judged {
         let (service, event) = (&hello.service, &deliver.event);
         let logged = self.log.event(event.position);
         must!(
             logged == Some(event),
             "shown_is_durable",
             "{} is delivered, the log holds {logged:?}",
-            shown(service, event)
+            describe(service, event)
         );
         let ended = self.log.ended(service, event.position);
-        must!(ended.is_none(), "completes_once", "{} is delivered after {ended:?}", shown(service, event));
+        must!(ended.is_none(), "completes_once", "{} is delivered after {ended:?}", describe(service, event));
         let lane = self.log.lane(service, &event.key);
         let parked = lane.is_some_and(|lane| lane.parked.is_some());
-        must!(!parked, "parked lanes are silent", "{} is delivered, {lane:?}", shown(service, event));
+        must!(!parked, "parked lanes are silent", "{} is delivered, {lane:?}", describe(service, event));
         let types = self.log.services().get(service).map(|record| record.types.clone()).unwrap_or_default();
-        must!(self.log.takes(service, event), "types", "{} is not taken", shown(service, event));
+        must!(self.log.takes(service, event), "types", "{} is not taken", describe(service, event));
         let previous = self.log.previous(&types, event);
         must!(
             deliver.previous == previous || self.previous_suffices(hello, &types, deliver),
             "no_duplicate_processing",
             "{} is delivered with previous {}, it is {previous}",
-            shown(service, event),
+            describe(service, event),
             deliver.previous
         );
         Ok(())
     }
 
-    fn token_is_newer(&self, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) -> Judged {
+    fn check_token(&self, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) -> Judged {
         let position = deliver.event.position;
         let same = |older: &&Delivery| older.service == *service && older.position == position;
         for older in self.deliveries.iter().filter(same) {
@@ -212,7 +212,7 @@ impl Model {
         Ok(())
     }
 
-    fn lane_may_have(&self, conn: ConnId, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) -> Judged {
+    fn check_lane(&self, conn: ConnId, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) -> Judged {
         let event = &deliver.event;
         let mut open = 1;
         for (index, other) in self.deliveries.iter().enumerate() {
@@ -228,7 +228,7 @@ impl Model {
                 !kept || !away || other.instance == *instance,
                 "one_owner_per_lane",
                 "{} is delivered to {instance} within the grace of the owner of {other:?}",
-                shown(service, event)
+                describe(service, event)
             );
             if !self.surely_open(index) {
                 continue;
@@ -237,16 +237,16 @@ impl Model {
                 other.position != event.position,
                 "no_duplicate_processing",
                 "{} is delivered again while {other:?} is open",
-                shown(service, event)
+                describe(service, event)
             );
             must!(
                 other.conn == conn && other.token.epoch == deliver.token.epoch,
                 "one_owner_per_lane",
                 "{} is delivered under {:?} while {other:?} is open",
-                shown(service, event),
+                describe(service, event),
                 deliver.token
             );
-            open += usize::from(self.takes_room(index));
+            open += usize::from(self.uses_credit(index));
         }
         must!(
             open <= self.limits.lane_open_max,
@@ -263,15 +263,16 @@ impl Model {
                 held.is_some_and(|held| held.conn == conn && held.token.epoch == deliver.token.epoch && !held.failed),
                 "lane_order",
                 "{} is delivered under {:?} while {} is undone and held by {held:?}",
-                shown(service, event),
+                describe(service, event),
                 deliver.token,
-                shown(service, earlier)
+                describe(service, earlier)
             );
         }
         Ok(())
     }
 
-    fn failures_are_kept(&self, service: &ServiceName, deliver: &Deliver) -> Judged {
+    /// Checks that the nacks of an event were stored, and that the limit on failures and the back-off are obeyed.
+    fn check_retry(&self, service: &ServiceName, deliver: &Deliver) -> Judged {
         let event = &deliver.event;
         let Some((count, at)) = self.nacked.get(&(service.clone(), event.position)) else { return Ok(()) };
         if *count == 0 || !self.is_first_undone(service, event) {
@@ -282,28 +283,28 @@ impl Model {
             lane.is_some_and(|lane| lane.failures >= *count),
             "failures are durable",
             "{} is delivered after {count} nacks, {lane:?}",
-            shown(service, event)
+            describe(service, event)
         );
         must!(
             *count < self.limits.failures_max,
             "parking",
             "{} is delivered after {count} nacks",
-            shown(service, event)
+            describe(service, event)
         );
         let again = *at + self.limits.backoff_first;
         must!(
             *at == Timestamp::ZERO || self.now >= again,
             "back-off",
             "{} is delivered at {}, not before {again}",
-            shown(service, event),
+            describe(service, event),
             self.now
         );
         Ok(())
     }
 
-    /// Whether an event was surely open when an instance went away, and is to be told from others of its kind by the
-    /// next one. Only where one time is enough, and as long as no other connection of the service has ended: that may
-    /// have cleared it.
+    /// Returns whether an event is a *suspect*: it was certainly open when an instance disconnected, so the bus must deliver
+    /// it apart from other suspects. This is known only if one disconnection makes a suspect, and only while no other
+    /// connection of the service has ended, since that may have cleared it.
     fn is_suspect(&self, service: &ServiceName, event: &Event) -> bool {
         let Some(older) = self.newest(service, event.position) else { return false };
         let conn = self.deliveries[older].conn;
@@ -315,8 +316,8 @@ impl Model {
             && !self.changes_types(service)
     }
 
-    /// An instance has one suspect at a time, and nothing behind it in its lane.
-    fn suspects_come_alone(&self, conn: ConnId, service: &ServiceName, deliver: &Deliver) -> Judged {
+    /// Checks that an instance has one suspect open at a time, and no later event of that suspect's lane.
+    fn check_suspects(&self, conn: ConnId, service: &ServiceName, deliver: &Deliver) -> Judged {
         let event = &deliver.event;
         let suspect = self.is_suspect(service, event);
         for (index, other) in self.deliveries.iter().enumerate() {
@@ -325,23 +326,23 @@ impl Model {
                 !(other.suspect && beside && other.conn == conn && self.surely_open(index)),
                 "suspects come one at a time",
                 "{} is delivered while {other:?} is open",
-                shown(service, event)
+                describe(service, event)
             );
         }
         Ok(())
     }
 
-    fn credit_suffices(&self, conn: ConnId, deliver: &Deliver) -> Judged {
+    fn check_credit(&self, conn: ConnId, deliver: &Deliver) -> Judged {
         let open = (0..self.deliveries.len())
-            .filter(|index| self.deliveries[*index].conn == conn && self.takes_room(*index))
+            .filter(|index| self.deliveries[*index].conn == conn && self.uses_credit(*index))
             .count();
         let credit = self.connections[&conn].credit_high;
         must!(open < credit as usize, "bounded", "{conn:?} has {open} open of {credit} and gets {deliver:?}");
         Ok(())
     }
 
-    /// When the store has nothing left to answer, an event that is undone has an owner, is parked, backs off, or
-    /// waits for a release that takes its lane's first event: otherwise free hands would have it.
+    /// Checks, when the store has nothing left to answer, that no deliverable event is waiting. If instances are free, each
+    /// undone event must have an owner, be parked, be backing off, or wait for a release that takes its lane's first event.
     pub fn nothing_lies_idle(&self) -> Judged {
         for service in self.log.services().keys() {
             let held = |index: usize| {
@@ -352,7 +353,7 @@ impl Model {
                     && self.connections.get(&delivery.conn).is_some_and(Connection::lives)
                     && self.log.ended(service, delivery.position).is_none()
             };
-            if !self.hands_are_free(service) || (0..self.deliveries.len()).any(held) {
+            if !self.can_take_deliveries(service) || (0..self.deliveries.len()).any(held) {
                 continue;
             }
             for event in self.log.undone(service) {
@@ -362,29 +363,29 @@ impl Model {
                         || self.waits_for_a_release(service, &event.key),
                     "no lane waits for another",
                     "{} lies idle with free hands; {lane:?}",
-                    shown(service, event)
+                    describe(service, event)
                 );
             }
         }
         Ok(())
     }
 
-    fn note_delivery(&mut self, conn: ConnId, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) {
+    fn record_delivery(&mut self, conn: ConnId, service: &ServiceName, instance: &InstanceName, deliver: &Deliver) {
         let event: &Event = &deliver.event;
         let suspect = self.is_suspect(service, event);
         if suspect {
             self.marks.reach(Mark::SuspectTried);
         }
         if let Some(older) = self.newest(service, event.position) {
-            // What is behind it in the lane was withdrawn with it.
+            // The later deliveries of the lane were withdrawn together with the older delivery.
             for other in &mut self.deliveries {
                 if other.service == *service && other.key == event.key && other.version > event.version {
-                    other.holds = false;
+                    other.is_active = false;
                 }
             }
             let expired = self.expired(&self.deliveries[older]);
             let older = &mut self.deliveries[older];
-            older.holds = false;
+            older.is_active = false;
             let (moved, same_conn) = (older.instance != *instance, older.conn == conn);
             self.marks.reach(Mark::Redelivered);
             if moved {
@@ -410,7 +411,7 @@ impl Model {
             token: deliver.token,
             types: self.log.services().get(service).map(|record| record.types.clone()).unwrap_or_default(),
             renewed: self.quiet_at,
-            holds: true,
+            is_active: true,
             failed: false,
             suspect,
             conflict: vec![],

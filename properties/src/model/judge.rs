@@ -1,4 +1,4 @@
-//! The correct receipts for a batch, given the log up to a position: the rules of publishing, each a scan.
+//! Computes the correct receipts for a batch from the log up to a position. Each rule of publishing is a scan.
 //!
 //! Where two rules are broken and their order is not specified, both answers are allowed. The caller tries every
 //! position at which the bus may have decided.
@@ -23,12 +23,12 @@ pub enum Speaker {
     Completion(ServiceName, Box<Event>),
 }
 
-/// What a batch may be answered.
+/// The responses that are allowed for a batch.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Allowed {
     /// It may enter the log.
     pub accepted: bool,
-    /// It stands in the log already, here.
+    /// It is in the log already, at these positions.
     pub duplicate: Option<Vec<Position>>,
     /// An expectation or guard fails: key, its head, the event there.
     pub inconsistent: Vec<(Key, Version, Option<EventId>)>,
@@ -36,7 +36,7 @@ pub struct Allowed {
     pub refused: BTreeSet<Refusal>,
 }
 
-/// An event as the log would hold it, without what the bus chooses.
+/// Where an event comes from, as the log would record it.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Provenance {
     correlation: CorrelationId,
@@ -45,9 +45,9 @@ pub(super) struct Provenance {
 }
 
 impl Speaker {
-    /// What an event would say of where it comes from. An event with a cause and no correlation belongs to the
-    /// correlation of its cause; one without a cause belongs to the batch, whose correlation is named after its first
-    /// event, unless the log has it already: it keeps its correlation in whatever batch it is sent again.
+    /// Returns the provenance that the bus must give an event. An event with a cause and no correlation gets that of its
+    /// cause. One without a cause gets that of the batch, which is named after the batch's first event. But an event that is
+    /// in the log already keeps its correlation, in whatever batch it is sent again.
     pub(super) fn provenance(&self, log: &Log, batch: &[NewEvent], event: &NewEvent, through: Position) -> Provenance {
         match self {
             Self::Completion(service, cause) => Provenance {
@@ -73,12 +73,12 @@ impl Speaker {
         }
     }
 
-    /// Whether the log's event is what this speaker's would be.
+    /// Whether `logged` is what `event` would become if this speaker sent it.
     pub fn same(&self, log: &Log, batch: &[NewEvent], event: &NewEvent, logged: &Event) -> bool {
         self.same_as_of(Position(logged.position.0 - 1), log, batch, event, logged)
     }
 
-    /// Whether the log's event is what this speaker's would be, if sent again when the log has come so far.
+    /// Returns whether `logged` is what `event` would become if this speaker sent it when the log ended at `through`.
     fn same_as_of(&self, through: Position, log: &Log, batch: &[NewEvent], event: &NewEvent, logged: &Event) -> bool {
         let provenance = self.provenance(log, batch, event, through);
         logged.id == event.id
@@ -110,7 +110,7 @@ fn correlation_of(
 /// Judges a batch against the log up to a position.
 pub fn judge(log: &Log, through: Position, speaker: &Speaker, events: &[NewEvent], guards: &[Guard]) -> Allowed {
     let mut refused = refused_always(speaker, events);
-    let never = !refused.is_empty();
+    let is_invalid = !refused.is_empty();
     refused.append(&mut refused_causes(log, through, speaker, events));
     let known: Vec<_> = events.iter().map(|event| (event, log.find(&event.id, through))).collect();
     let known_count = known.iter().filter(|(_, logged)| logged.is_some()).count();
@@ -126,14 +126,14 @@ pub fn judge(log: &Log, through: Position, speaker: &Speaker, events: &[NewEvent
     let mut allowed = Allowed { refused, ..Allowed::default() };
     if known_count > 0 && allowed.refused.is_empty() {
         allowed.duplicate = Some(known.iter().filter_map(|(_, logged)| Some(logged.as_ref()?.position)).collect());
-    } else if known_count == 0 && !never {
+    } else if known_count == 0 && !is_invalid {
         allowed.inconsistent = inconsistent(log, through, events, guards);
         allowed.accepted = allowed.refused.is_empty() && allowed.inconsistent.is_empty();
     }
     allowed
 }
 
-/// What no log could make right.
+/// Returns the reasons to refuse a batch that do not depend on the log.
 fn refused_always(speaker: &Speaker, events: &[NewEvent]) -> BTreeSet<Refusal> {
     let mut refused = BTreeSet::new();
     if events.is_empty() && !matches!(speaker, Speaker::Completion(..)) {
@@ -189,8 +189,8 @@ fn refused_causes(log: &Log, through: Position, speaker: &Speaker, events: &[New
     refused
 }
 
-/// The first guard that fails, or else the first expectation in sequence. What is told is the key's head in the log,
-/// since nothing of the batch is there.
+/// Returns the guards that fail, or else the first expectation that fails. Each is reported with its key's head in the
+/// log, since nothing of the batch is stored.
 fn inconsistent(
     log: &Log,
     through: Position,

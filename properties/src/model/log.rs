@@ -112,7 +112,7 @@ impl Log {
         earlier.next().map(|earlier| earlier.version).unwrap_or_default()
     }
 
-    /// An event as a completion's answer names it.
+    /// The events that a completion has produced, as its response names them.
     pub fn produced(&self, completion: &Completion) -> Vec<Produced> {
         let events = completion.produced.iter().filter_map(|position| self.event(*position));
         events
@@ -126,7 +126,7 @@ impl Log {
             .collect()
     }
 
-    /// The receipt that says where an event stands.
+    /// The receipt for an event that is in the log already.
     pub fn duplicate(event: &Event) -> Receipt {
         Receipt::Duplicate { position: event.position, version: event.version, time: event.time }
     }
@@ -138,7 +138,7 @@ impl Log {
         self.term
     }
 
-    /// Hands out a term, and tells what a bus begins with.
+    /// Hands out a term, and returns the state that a bus starts with.
     pub fn recover(&mut self) -> Recovered {
         let heads = self.services.keys().map(|service| {
             let key = service_key(service);
@@ -156,7 +156,7 @@ impl Log {
         }
     }
 
-    /// Applies a commit whole, or tells why it breaks what must always hold.
+    /// Applies a commit atomically, or returns the invariant that it breaks.
     pub fn commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
         if commit.term != self.term {
             return Err(StoreError::Fenced { mine: commit.term, current: self.term });
@@ -194,7 +194,7 @@ impl Log {
             self.services.insert(record.name.clone(), record.clone());
         }
         for completion in &commit.completions {
-            self.end(completion, first)?;
+            self.add_completion(completion, first)?;
         }
         for (service, frontier) in &commit.frontiers {
             let end = self.position();
@@ -224,7 +224,7 @@ impl Log {
         Ok(())
     }
 
-    fn end(&mut self, completion: &Completion, first: Position) -> Result<(), StoreError> {
+    fn add_completion(&mut self, completion: &Completion, first: Position) -> Result<(), StoreError> {
         let Some(event) = self.event(completion.position) else {
             return violation(format!("{} ends what is not there: {}", completion.service, completion.position));
         };

@@ -23,29 +23,29 @@ use super::{
 pub struct Model {
     pub(super) limits: Limits,
     pub(super) log: Log,
-    /// The term of this life of the bus.
+    /// The term of this incarnation of the bus.
     pub(super) term: Term,
     pub(super) marks: Marks,
     pub(super) now: Timestamp,
-    /// When no commit was under way for the last time: whatever was held back since was decided after this.
+    /// The last time that no commit was in flight. Any output that is held back was decided after this.
     pub(super) quiet_at: Timestamp,
-    /// Counts what came from connections, over all lives of the bus.
+    /// The number of inputs from connections, over all incarnations of the bus.
     pub(super) arrivals: u64,
-    /// The commit under way, and whether the store has applied it.
-    pub(super) under_way: Option<(Arc<Commit>, bool)>,
+    /// The commit in flight, and whether the store has applied it.
+    pub(super) in_flight: Option<(Arc<Commit>, bool)>,
     pub(super) connections: BTreeMap<ConnId, Connection>,
     pub(super) publishes: Vec<Publishing>,
     pub(super) completes: Vec<Completing>,
     pub(super) deliveries: Vec<Delivery>,
-    /// What was nacked or extended in this life of the bus.
-    pub(super) spoken: Vec<(ConnId, Position, Token)>,
-    /// How often an event was delivered, over all lives of the bus.
+    /// The deliveries that were nacked or extended in this incarnation of the bus.
+    pub(super) nacks_and_extends: Vec<(ConnId, Position, Token)>,
+    /// How often each event was delivered, over all incarnations of the bus.
     pub(super) delivered: BTreeMap<(ServiceName, Position), u32>,
-    /// Nacks that count, of the first undone event of a lane, since the last retry.
+    /// For the first undone event of a lane: the number of valid nacks since the last retry, and the time of the last one.
     pub(super) nacked: BTreeMap<(ServiceName, Position), (u32, Timestamp)>,
     pub(super) reads: Vec<Reading>,
     pub(super) streams: Vec<Stream>,
-    pub(super) asked: Vec<AdminRequest>,
+    pub(super) admin_calls: Vec<AdminRequest>,
     pub(super) stopped: bool,
 }
 
@@ -60,17 +60,17 @@ impl Model {
             now: Timestamp::ZERO,
             quiet_at: Timestamp::ZERO,
             arrivals: 0,
-            under_way: None,
+            in_flight: None,
             connections: BTreeMap::new(),
             publishes: vec![],
             completes: vec![],
             deliveries: vec![],
-            spoken: vec![],
+            nacks_and_extends: vec![],
             delivered: BTreeMap::new(),
             nacked: BTreeMap::new(),
             reads: vec![],
             streams: vec![],
-            asked: vec![],
+            admin_calls: vec![],
             stopped: false,
         }
     }
@@ -90,32 +90,32 @@ impl Model {
         self.marks.reach(mark);
     }
 
-    /// The commit under way, and whether the store has applied it.
+    /// The commit in flight, and whether the store has applied it.
     pub fn under_way(&self) -> Option<&(Arc<Commit>, bool)> {
-        self.under_way.as_ref()
+        self.in_flight.as_ref()
     }
 
-    /// The connections of this life of the bus.
+    /// The connections of this incarnation of the bus.
     pub fn connections(&self) -> &BTreeMap<ConnId, Connection> {
         &self.connections
     }
 
-    /// The deliveries of this life of the bus, in the order in which they were sent.
+    /// The deliveries of this incarnation of the bus, in the order in which they were sent.
     pub fn deliveries(&self) -> &[Delivery] {
         &self.deliveries
     }
 
-    /// The rebuilds of this life of the bus.
+    /// The rebuilds of this incarnation of the bus.
     pub fn streams(&self) -> &[Stream] {
         &self.streams
     }
 
-    /// Whether the bus said that it can go no further.
+    /// Whether the bus has stopped.
     pub fn has_stopped(&self) -> bool {
         self.stopped
     }
 
-    /// A new bus begins: everything but the log is gone.
+    /// Starts a new incarnation of the bus. Everything but the log is lost.
     pub fn recover(&mut self, now: Timestamp) -> Recovered {
         let recovered = self.log.recover();
         if !recovered.lanes.is_empty() {
@@ -133,15 +133,15 @@ impl Model {
         self.term = recovered.term;
         self.now = now;
         self.quiet_at = now;
-        self.under_way = None;
+        self.in_flight = None;
         self.connections.clear();
         self.publishes.clear();
         self.completes.clear();
         self.deliveries.clear();
-        self.spoken.clear();
+        self.nacks_and_extends.clear();
         self.reads.clear();
         self.streams.clear();
-        self.asked.clear();
+        self.admin_calls.clear();
         self.stopped = false;
         recovered
     }
@@ -151,14 +151,14 @@ impl Model {
         self.term != self.log.term()
     }
 
-    /// Another bus took a term.
+    /// Lets another bus take a term.
     pub fn usurp(&mut self) {
         self.log.hand_out_term();
     }
 
-    /// The store applies the commit under way.
+    /// Lets the store apply the commit in flight.
     pub fn apply_commit(&mut self) -> Judged {
-        let Some((commit, applied)) = &mut self.under_way else { return Ok(()) };
+        let Some((commit, applied)) = &mut self.in_flight else { return Ok(()) };
         if *applied {
             return Ok(());
         }
@@ -167,57 +167,57 @@ impl Model {
         self.log
             .commit(&commit)
             .map_err(|error| Broken { rule: "the store's last line", what: format!("{error}: {commit:?}") })?;
-        self.given_up_stays_so()?;
-        audit::frontiers_hold(&self.log)
+        self.check_given_up()?;
+        audit::check_frontiers(&self.log)
     }
 
-    /// What the bus is about to be told.
+    /// Records an input that the bus is about to get.
     pub fn input(&mut self, now: Timestamp, input: &Input) {
         self.now = now;
         match input {
-            Input::Connected { conn } => self.connected(*conn),
-            Input::Disconnected { conn } => self.disconnected(*conn),
+            Input::Connected { conn } => self.on_connected(*conn),
+            Input::Disconnected { conn } => self.on_disconnected(*conn),
             Input::Frame { conn, frame } => {
                 self.arrivals += 1;
-                self.received(*conn);
-                self.frame(*conn, frame);
+                self.mark_seen(*conn);
+                self.on_frame(*conn, frame);
             }
             Input::Admin { conn, admin, .. } => {
                 self.arrivals += 1;
-                self.admin(*conn, admin);
+                self.on_admin_request(*conn, admin);
             }
-            Input::Committed { .. } | Input::CommitFailed { .. } => self.under_way = None,
+            Input::Committed { .. } | Input::CommitFailed { .. } => self.in_flight = None,
             Input::LookedUp { .. } | Input::ReadDone { .. } | Input::TermIs { .. } | Input::Drain | Input::Timeout => {}
         }
     }
 
-    fn frame(&mut self, conn: ConnId, frame: &ToBus) {
+    fn on_frame(&mut self, conn: ConnId, frame: &ToBus) {
         match frame {
-            ToBus::Hello(hello) => self.hello(conn, hello),
-            ToBus::Ready(_) => self.ready(conn),
-            ToBus::Publish(publish) => self.publish(conn, publish),
-            ToBus::Complete(complete) => self.complete(conn, complete),
-            ToBus::Nack(nack) => self.nack(conn, nack.position, nack.token),
-            ToBus::Extend(extend) => self.extend(conn, extend.position, extend.token),
-            ToBus::Read(read) => self.read(conn, read),
-            ToBus::Rebuild(rebuild) => self.rebuild(conn, rebuild),
-            ToBus::Credit(credit) => self.credit(conn, credit),
+            ToBus::Hello(hello) => self.on_hello(conn, hello),
+            ToBus::Ready(_) => self.on_ready(conn),
+            ToBus::Publish(publish) => self.on_publish(conn, publish),
+            ToBus::Complete(complete) => self.on_complete(conn, complete),
+            ToBus::Nack(nack) => self.on_nack(conn, nack.position, nack.token),
+            ToBus::Extend(extend) => self.on_extend(conn, extend.position, extend.token),
+            ToBus::Read(read) => self.on_read(conn, read),
+            ToBus::Rebuild(rebuild) => self.on_rebuild(conn, rebuild),
+            ToBus::Credit(credit) => self.on_credit(conn, credit),
             ToBus::Ping(_) => {}
-            ToBus::Bye(_) => self.bye(conn),
+            ToBus::Bye(_) => self.on_bye(conn),
         }
     }
 
-    /// What the bus wants done.
+    /// Checks an output of the bus.
     pub fn output(&mut self, output: &Output) -> Judged {
         must!(!self.stopped, "stopping", "{output:?} came after the bus had stopped");
         match output {
-            Output::Send { conn, frame } => self.sent(*conn, frame),
-            Output::Answer { conn, answer } => self.answered(*conn, answer),
+            Output::Send { conn, frame } => self.check_sent(*conn, frame),
+            Output::Answer { conn, answer } => self.check_answer(*conn, answer),
             Output::Close { conn } => {
-                self.closed(*conn);
+                self.on_closed(*conn);
                 Ok(())
             }
-            Output::Commit(commit) => self.submitted(commit),
+            Output::Commit(commit) => self.check_commit(commit),
             Output::Read { read, .. } => {
                 match &**read {
                     Read::Lane { .. } => self.marks.reach(Mark::LaneDrained),
@@ -240,7 +240,7 @@ impl Model {
         }
     }
 
-    fn sent(&mut self, conn: ConnId, frame: &FromBus) -> Judged {
+    fn check_sent(&mut self, conn: ConnId, frame: &FromBus) -> Judged {
         let Some(connection) = self.connections.get(&conn) else {
             return Err(Broken { rule: "answers", what: format!("{conn:?} never was: {frame:?}") });
         };
@@ -249,22 +249,22 @@ impl Model {
             return Ok(());
         }
         match frame {
-            FromBus::Welcome(welcome) => self.welcomed(conn, welcome),
-            FromBus::Receipts(receipts) => self.receipts(conn, receipts),
-            FromBus::Deliver(deliver) => self.deliver(conn, deliver),
-            FromBus::Completed(completed) => self.completed(conn, completed),
-            FromBus::Conflict(conflict) => self.conflict(conn, conflict),
-            FromBus::Fenced(fenced) => self.fenced(conn, fenced),
-            FromBus::Rejected(rejected) => self.rejected(conn, rejected),
-            FromBus::Events(events) => self.events(conn, events),
-            FromBus::Rebuilt(rebuilt) => self.rebuilt(conn, rebuilt),
-            FromBus::Resume(_) => self.resumed(conn),
-            FromBus::Error(error) => self.erred(conn, error),
+            FromBus::Welcome(welcome) => self.check_welcome(conn, welcome),
+            FromBus::Receipts(receipts) => self.check_receipts(conn, receipts),
+            FromBus::Deliver(deliver) => self.check_delivery(conn, deliver),
+            FromBus::Completed(completed) => self.check_completed(conn, completed),
+            FromBus::Conflict(conflict) => self.check_conflict(conn, conflict),
+            FromBus::Fenced(fenced) => self.check_fenced(conn, fenced),
+            FromBus::Rejected(rejected) => self.check_rejected(conn, rejected),
+            FromBus::Events(events) => self.check_events(conn, events),
+            FromBus::Rebuilt(rebuilt) => self.check_rebuilt(conn, rebuilt),
+            FromBus::Resume(_) => self.check_resume(conn),
+            FromBus::Error(error) => self.check_error(conn, error),
             FromBus::Pong(_) | FromBus::Closing(_) => Ok(()),
         }
     }
 
-    /// A frame to a connection that is gone: the driver drops it. A delivery counts all the same, since the bus may
+    /// Handles a frame to a connection that has ended, which the driver drops. A delivery is still counted, since the bus may
     /// count its failure.
     fn sent_to_nobody(&mut self, conn: ConnId, frame: &FromBus) {
         if let FromBus::Deliver(deliver) = frame
@@ -274,39 +274,39 @@ impl Model {
         }
     }
 
-    fn answered(&mut self, conn: ConnId, answer: &AdminAnswer) -> Judged {
-        self.admin_answered(conn, answer)
+    fn check_answer(&mut self, conn: ConnId, answer: &AdminAnswer) -> Judged {
+        self.check_admin_answer(conn, answer)
     }
 
-    fn submitted(&mut self, commit: &Arc<Commit>) -> Judged {
-        must!(self.under_way.is_none(), "one commit at a time", "{commit:?} came while one is under way");
+    fn check_commit(&mut self, commit: &Arc<Commit>) -> Judged {
+        must!(self.in_flight.is_none(), "one commit at a time", "{commit:?} came while one is under way");
         must!(commit.term == self.term, "terms", "{commit:?} is not of {}", self.term);
         let mut after = self.log.clone();
         if self.term == self.log.term() {
             after
                 .commit(commit)
                 .map_err(|error| Broken { rule: "the store's last line", what: format!("{error}: {commit:?}") })?;
-            self.batches_justified(commit, &after)?;
-            self.completions_justified(commit, &after)?;
-            self.lanes_justified(commit, &after)?;
-            self.services_justified(commit)?;
+            self.check_batches(commit, &after)?;
+            self.check_completions(commit, &after)?;
+            self.check_lane_changes(commit, &after)?;
+            self.check_service_changes(commit)?;
         }
-        self.under_way = Some((commit.clone(), false));
+        self.in_flight = Some((commit.clone(), false));
         Ok(())
     }
 
-    /// The bus has said everything for now.
+    /// Records that the bus has no more output for now.
     pub fn drained(&mut self) {
-        if self.under_way.is_none() {
+        if self.in_flight.is_none() {
             self.quiet_at = self.now;
-            self.connections.values_mut().for_each(Connection::quiet);
+            self.connections.values_mut().for_each(Connection::reset_credit_high);
         }
     }
 
     /// Whether a commit under way, or the log, ends this event for this service.
     pub(super) fn is_ending(&self, service: &ServiceName, position: Position) -> bool {
         self.log.ended(service, position).is_some()
-            || self.under_way.as_ref().is_some_and(|(commit, _)| {
+            || self.in_flight.as_ref().is_some_and(|(commit, _)| {
                 commit.completions.iter().any(|ended| ended.service == *service && ended.position == position)
             })
     }
@@ -316,31 +316,31 @@ impl Model {
         self.log.undone(service).find(|undone| undone.key == event.key).is_some_and(|undone| undone.id == event.id)
     }
 
-    /// What was asked on connections that live and has no answer.
+    /// Describes the requests on live connections that have no response.
     pub fn unanswered(&self) -> Vec<String> {
         let is_open = |conn: &ConnId| self.connections.get(conn).is_some_and(Connection::lives);
         let mut all = vec![];
-        let hellos = self.connections.iter().filter(|(_, connection)| connection.lives() && connection.waits());
+        let hellos = self.connections.iter().filter(|(_, connection)| connection.lives() && connection.is_joining());
         all.extend(hellos.map(|(conn, connection)| format!("{conn:?}: {:?}", connection.hello)));
         let publishes = self.publishes.iter().filter(|publish| is_open(&publish.conn) && !publish.answered);
         all.extend(publishes.map(|publish| format!("{publish:?}")));
         let completes = self.completes.iter().filter(|complete| is_open(&complete.conn));
-        let completes = completes.filter(|complete| !complete.answered && !complete.perhaps);
+        let completes = completes.filter(|complete| !complete.answered && !complete.in_doubt);
         all.extend(completes.map(|complete| format!("{complete:?}")));
         let reads = self.reads.iter().filter(|read| is_open(&read.conn) && !read.answered);
         all.extend(reads.map(|read| format!("{read:?}")));
-        let asked = self.asked.iter().filter(|asked| is_open(&asked.conn) && !asked.answered);
+        let asked = self.admin_calls.iter().filter(|asked| is_open(&asked.conn) && !asked.answered);
         all.extend(asked.map(|asked| format!("{asked:?}")));
         let throttled = self.connections.iter().filter(|(_, connection)| connection.lives() && connection.throttled);
         all.extend(throttled.map(|(conn, _)| format!("{conn:?} waits for resume")));
-        let streams = self.streams.iter().filter(|stream| is_open(&stream.conn) && stream.owes(&self.log));
+        let streams = self.streams.iter().filter(|stream| is_open(&stream.conn) && stream.is_overdue(&self.log));
         all.extend(streams.map(|stream| format!("{stream:?}")));
         all
     }
 
-    /// What liveness still owes: taken, not ended, and not in a parked lane.
+    /// The events that must still be handled: those that are taken, not ended, and not in a parked lane.
     pub fn owed(&self) -> Vec<(ServiceName, Position)> {
-        audit::owed(&self.log)
+        audit::outstanding(&self.log)
     }
 
     /// Whether a lane is parked, durably.

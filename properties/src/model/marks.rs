@@ -121,7 +121,7 @@ marks! {
 pub struct Marks(BTreeMap<Mark, u64>);
 
 impl Marks {
-    /// Reached once more.
+    /// Counts the situation once more.
     pub fn reach(&mut self, mark: Mark) {
         *self.0.entry(mark).or_default() += 1;
     }
@@ -136,7 +136,7 @@ impl Marks {
         Mark::ALL.iter().copied().filter(|mark| self.count(*mark) == 0).collect()
     }
 
-    /// Adds another run's.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Self) {
         for (mark, count) in &other.0 {
             *self.0.entry(*mark).or_default() += count;

@@ -1,16 +1,16 @@
 //! The reference model: what a bus must answer, computed from the log and nothing else.
 //!
-//! It is small, slow and obviously right: every answer is a scan over all events. It sees what was said to a bus,
-//! what came out of it and what its store made durable, and judges each output by the rules alone. It never asks
-//! the bus, keeps no cache, and shares no code with it beyond the plain types that both speak.
+//! It is small, slow and obviously right: every answer is a scan over all events. It sees what a bus received, what the
+//! bus sent and what its store made durable, and judges each output by the rules alone. It never queries the bus, keeps
+//! no cache, and shares no code with it except the plain data types.
 //!
 //! | file | what it knows |
 //! |---|---|
 //! | `log` | a store that is only lists: applies commits, answers look-ups and reads |
-//! | `judge` | what a batch of events deserves, given the log up to a position |
+//! | `judge` | which receipts a batch of events must get, given the log up to a position |
 //! | `audit` | what must hold of the log by itself: frontiers, lanes behind |
 //! | `connections` | who is connected, as whom, with how much credit |
-//! | `publishes` | batches on their way, and their receipts |
+//! | `publishes` | batches in flight, and their receipts |
 //! | `deliveries` | who was handed which event, under which token |
 //! | `completions` | answers to deliveries, and what may be committed because of them |
 //! | `changes` | what a commit may say of lanes behind and of services |
@@ -50,7 +50,7 @@ pub struct Broken {
     pub what: String,
 }
 
-/// The judgement of one thing that was seen.
+/// The result of checking one input or output of the bus.
 pub type Judged = Result<(), Broken>;
 
 /// Returns [`Broken`] unless the condition holds.

@@ -1,7 +1,7 @@
-//! Batches on their way, and their receipts.
+//! Tracks the batches that are published, and checks their receipts and their place in commits.
 //!
-//! A receipt is judged against the log as it was at some moment between the batch's arrival and the receipt: the
-//! model does not know when the bus decided, but a true answer was true at one of them.
+//! The model does not know when the bus decided on a batch. So a receipt is accepted if it was true of the log at some
+//! moment between the batch's arrival and the receipt.
 
 use dacapo_core::{
     Event, Guard, NewEvent, Position, Receipt, Refusal,
@@ -12,7 +12,7 @@ use dacapo_core::{
 
 use super::{Broken, Judged, Log, Mark, Model, Speaker, judge, judge::Allowed, must};
 
-/// A batch that arrived in this life of the bus.
+/// A batch that this incarnation of the bus has received.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Publishing {
     pub(super) conn: ConnId,
@@ -20,23 +20,23 @@ pub(super) struct Publishing {
     speaker: Speaker,
     events: Vec<NewEvent>,
     guards: Vec<Guard>,
-    /// Counts arrivals.
+    /// Its number in the order of arrival.
     arrival: u64,
     /// The end of the log when it arrived.
     since: Position,
-    /// It surely came after `throttled` and before `resume`.
-    turned_away: bool,
-    /// It perhaps did.
-    after_throttled: bool,
-    /// Where its first event stands, once a commit holds it.
+    /// It certainly arrived after a `throttled` and before the `resume`.
+    must_throttle: bool,
+    /// It may have arrived between a `throttled` and the `resume`.
+    may_throttle: bool,
+    /// The position of its first event, once a commit contains it.
     matched: Option<Position>,
-    /// It was told that it was accepted here.
+    /// The position of its first event according to its `accepted` receipt.
     accepted: Option<Position>,
     pub(super) answered: bool,
 }
 
 impl Publishing {
-    fn fits(&self, log: &Log, position: Position) -> bool {
+    fn is_at(&self, log: &Log, position: Position) -> bool {
         self.events.iter().enumerate().all(|(index, event)| {
             let logged = log.event(Position(position.0 + index as u64));
             logged.is_some_and(|logged| self.speaker.same(log, &self.events, event, logged))
@@ -50,7 +50,7 @@ impl Publishing {
 }
 
 impl Model {
-    pub(super) fn publish(&mut self, conn: ConnId, publish: &Publish) {
+    pub(super) fn on_publish(&mut self, conn: ConnId, publish: &Publish) {
         let Some(connection) = self.connections.get(&conn) else { return };
         let speaker = match &connection.hello {
             Some(hello) => Speaker::Service(hello.service.clone()),
@@ -68,17 +68,17 @@ impl Model {
             guards: publish.guards.clone(),
             arrival: self.arrivals,
             since: self.log.position(),
-            // While a commit is under way, a `resume` may be held behind it.
-            turned_away: connection.throttled && self.under_way.is_none(),
-            after_throttled: connection.throttled,
+            // While a commit is in flight, a `resume` may be held back until it is durable.
+            must_throttle: connection.throttled && self.in_flight.is_none(),
+            may_throttle: connection.throttled,
             matched: None,
             accepted: None,
             answered: false,
         });
     }
 
-    /// Every event of a commit belongs to a published batch, to a completion, or to the bus.
-    pub(super) fn batches_justified(&mut self, commit: &Commit, after: &Log) -> Judged {
+    /// Checks that every event of a commit belongs to a published batch, to a completion, or to the bus.
+    pub(super) fn check_batches(&mut self, commit: &Commit, after: &Log) -> Judged {
         let produced: Vec<Position> =
             commit.completions.iter().flat_map(|completion| completion.produced.iter().copied()).collect();
         let (mut index, mut batches, mut largest) = (0, 0, 0);
@@ -86,10 +86,10 @@ impl Model {
             if produced.contains(&event.position) {
                 index += 1;
             } else if event.key.is_reserved() {
-                system_event_is_whole(event)?;
+                check_system_event(event)?;
                 index += 1;
             } else {
-                let events = self.batch_justified(event, after)?;
+                let events = self.match_batch(event, after)?;
                 index += events;
                 batches += 1;
                 largest = largest.max(events);
@@ -97,7 +97,7 @@ impl Model {
         }
         let largest = commit.completions.iter().map(|completion| completion.produced.len()).max().max(Some(largest));
         let of_users = commit.events.iter().filter(|event| !event.key.is_reserved()).count();
-        // The batch that fills a commit may overfill it: it is whole or not at all.
+        // The last batch of a commit may exceed the limit, since a batch is never split.
         let limit = self.limits.commit_events_max + largest.unwrap_or_default();
         must!(of_users <= limit, "bounded", "{of_users} events are in one commit");
         if batches > 1 {
@@ -106,16 +106,16 @@ impl Model {
         Ok(())
     }
 
-    fn batch_justified(&mut self, first: &Event, after: &Log) -> Result<usize, Broken> {
+    fn match_batch(&mut self, first: &Event, after: &Log) -> Result<usize, Broken> {
         let before = Position(first.position.0 - 1);
         let fitting = self.publishes.iter_mut().rev().filter(|publish| {
             !publish.answered
                 && publish.matched.is_none()
                 && publish.events.first().is_some_and(|event| event.id == first.id)
-                && publish.fits(after, first.position)
+                && publish.is_at(after, first.position)
                 && judge(after, before, &publish.speaker, &publish.events, &publish.guards).accepted
         });
-        // A shorter batch that begins with the same event may wait as well; of equal ones the first came first.
+        // A shorter batch that begins with the same event may be waiting too. Among equal batches, take the oldest.
         let Some(publish) = fitting.max_by_key(|publish| publish.events.len()) else {
             let what = format!("{first:?} is committed, and no batch that waits begins with it and holds there");
             return Err(Broken { rule: "expectations_hold", what });
@@ -124,7 +124,7 @@ impl Model {
         Ok(publish.events.len())
     }
 
-    pub(super) fn receipts(&mut self, conn: ConnId, receipts: &Receipts) -> Judged {
+    pub(super) fn check_receipts(&mut self, conn: ConnId, receipts: &Receipts) -> Judged {
         let waits =
             |publish: &Publishing| publish.conn == conn && publish.request == receipts.request && !publish.answered;
         let Some(index) = self.publishes.iter().position(waits) else {
@@ -134,15 +134,17 @@ impl Model {
         let publish = &self.publishes[index];
         let count = publish.events.len().max(receipts.receipts.len().min(1));
         must!(receipts.receipts.len() == count, "answers", "{receipts:?} answers {publish:?}");
-        if publish.turned_away {
+        if publish.must_throttle {
             let throttled = receipts.receipts.iter().all(|receipt| *receipt == Receipt::Throttled);
             must!(throttled, "order after throttled", "{receipts:?} answers {publish:?}, which came before resume");
         }
         match receipts.receipts.first() {
-            Some(Receipt::Accepted { position, .. }) => self.accepted(index, *position, &receipts.receipts),
-            Some(Receipt::Duplicate { .. }) => self.duplicate(index, &receipts.receipts),
-            Some(Receipt::Throttled) => self.throttled(index, &receipts.receipts),
-            Some(Receipt::Inconsistent { .. } | Receipt::Refused { .. }) => self.turned_down(index, &receipts.receipts),
+            Some(Receipt::Accepted { position, .. }) => self.check_accepted(index, *position, &receipts.receipts),
+            Some(Receipt::Duplicate { .. }) => self.check_duplicate(index, &receipts.receipts),
+            Some(Receipt::Throttled) => self.check_throttled(index, &receipts.receipts),
+            Some(Receipt::Inconsistent { .. } | Receipt::Refused { .. }) => {
+                self.check_refused(index, &receipts.receipts)
+            }
             None => {
                 self.marks.reach(Mark::RefusedAlways);
                 Ok(())
@@ -150,9 +152,9 @@ impl Model {
         }
     }
 
-    fn accepted(&mut self, index: usize, first: Position, receipts: &[Receipt]) -> Judged {
+    fn check_accepted(&mut self, index: usize, first: Position, receipts: &[Receipt]) -> Judged {
         if self.publishes[index].matched != Some(first) {
-            // Two batches that say the same were under way, and the other one was taken for this one.
+            // Two equal batches were in flight, and the commit was matched with the other one.
             let twin = self.publishes.iter().position(|other| {
                 other.matched == Some(first) && other.accepted.is_none() && other.events == self.publishes[index].events
             });
@@ -172,7 +174,7 @@ impl Model {
                 time: event.time,
             });
             must!(
-                expected.as_ref() == Some(receipt) && publish.fits(&self.log, first),
+                expected.as_ref() == Some(receipt) && publish.is_at(&self.log, first),
                 "shown_is_durable",
                 "{receipt:?} answers {publish:?}; the log holds {event:?}"
             );
@@ -190,7 +192,7 @@ impl Model {
         Ok(())
     }
 
-    fn duplicate(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
+    fn check_duplicate(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
         let publish = &self.publishes[index];
         let allowed = judge(&self.log, self.log.position(), &publish.speaker, &publish.events, &publish.guards);
         let events = allowed.duplicate.iter().flatten().filter_map(|position| self.log.event(*position));
@@ -204,20 +206,20 @@ impl Model {
         Ok(())
     }
 
-    fn throttled(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
+    fn check_throttled(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
         let all = receipts.iter().all(|receipt| *receipt == Receipt::Throttled);
         must!(all, "a batch is whole", "{receipts:?}");
         let conn = self.publishes[index].conn;
         let waiting = self.publishes.iter().filter(|other| !other.answered).count()
             + self.completes.iter().filter(|complete| !complete.answered).count();
         must!(
-            self.publishes[index].after_throttled || waiting >= self.limits.publishes_waiting_max,
+            self.publishes[index].may_throttle || waiting >= self.limits.publishes_waiting_max,
             "throttled only when full",
             "{:?} was throttled while {waiting} wait",
             self.publishes[index]
         );
         for later in self.publishes.iter_mut().filter(|other| other.conn == conn && !other.answered) {
-            later.after_throttled = true;
+            later.may_throttle = true;
         }
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.throttled = true;
@@ -226,7 +228,8 @@ impl Model {
         Ok(())
     }
 
-    fn turned_down(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
+    /// Checks receipts that are `inconsistent` or `refused`.
+    fn check_refused(&mut self, index: usize, receipts: &[Receipt]) -> Judged {
         let publish = &self.publishes[index];
         let moments = publish.since.0..=self.log.position().0;
         let allowed: Vec<Allowed> = moments
@@ -258,7 +261,7 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn resumed(&mut self, conn: ConnId) -> Judged {
+    pub(super) fn check_resume(&mut self, conn: ConnId) -> Judged {
         if let Some(connection) = self.connections.get_mut(&conn) {
             must!(connection.throttled, "resume only after throttled", "{conn:?}");
             connection.throttled = false;
@@ -267,9 +270,9 @@ impl Model {
         Ok(())
     }
 
-    /// An error that names a request: a read's, a stream's or, of a connection that may not publish, a batch's.
-    pub(super) fn request_erred(&mut self, conn: ConnId, request: u64, error: &Error) -> Judged {
-        if self.stream_erred(conn, request, error)? {
+    /// Checks an error that names a request: a read, a rebuild, or a batch from a connection that may not publish.
+    pub(super) fn check_request_error(&mut self, conn: ConnId, request: u64, error: &Error) -> Judged {
+        if self.check_stream_error(conn, request, error)? {
             return Ok(());
         }
         let waits = |publish: &&mut Publishing| publish.conn == conn && publish.request == request && !publish.answered;
@@ -277,13 +280,13 @@ impl Model {
             return Err(Broken { rule: "answers", what: format!("{conn:?} did not ask for {error:?}") });
         };
         publish.answered = true;
-        let may = publish.events.is_empty() || self.connections[&conn].waits() || self.connections[&conn].refused;
+        let may = publish.events.is_empty() || self.connections[&conn].is_joining() || self.connections[&conn].refused;
         must!(may, "answers", "{error:?} answers a batch");
         Ok(())
     }
 }
 
-fn system_event_is_whole(event: &Event) -> Judged {
+fn check_system_event(event: &Event) -> Judged {
     let reserved = event.id.is_reserved() && event.event_type.is_reserved() && event.source.is_reserved();
     must!(reserved, "reserved names", "{event:?} stands on a reserved key");
     Ok(())

@@ -1,4 +1,5 @@
-//! Releases with other types: what a `hello` and an administrator may change, and what may wait.
+//! Checks the rules for releases of a service that take different types: what a `hello` and an administrator may change,
+//! and which events may wait for a release.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +31,7 @@ impl Model {
         events.map(|event| (&**event, event.data.to().expect("a change names its types")))
     }
 
-    /// Whether a `hello` has added its types, from then on, and nothing else has changed.
+    /// Returns whether `record` differs from `former` only in that a `hello` has added its types, starting at that time.
     pub(super) fn is_widened(&self, former: &ServiceRecord, record: &ServiceRecord) -> bool {
         self.connections.values().any(|connection| {
             connection.hello.as_ref().is_some_and(|hello| {
@@ -40,7 +41,7 @@ impl Model {
         })
     }
 
-    pub(super) fn edit_is_made(&self, service: &ServiceName, edit: &TypesEdit, position: Position) -> Judged {
+    pub(super) fn check_edit(&self, service: &ServiceName, edit: &TypesEdit, position: Position) -> Judged {
         let made = self.type_changes(service).any(|(event, change)| {
             event.position == position
                 && edit.add.iter().chain(&edit.from_beginning).all(|it| change.types.contains(it))
@@ -50,13 +51,13 @@ impl Model {
         Ok(())
     }
 
-    /// Only an administrator takes a type again, also after a restart.
-    pub(super) fn given_up_stays_so(&self) -> Judged {
+    /// Checks that only an administrator adds a type back that was given up, even after a restart.
+    pub(super) fn check_given_up(&self) -> Judged {
         for service in self.log.services().keys() {
             let (mut ever, mut gone) = (BTreeSet::new(), BTreeSet::new());
             for (_, change) in self.type_changes(service) {
-                let back = change.instance.is_some() && change.types.iter().any(|it| gone.contains(it));
-                must!(!back, "types", "{service} had given up {gone:?} before {change:?}");
+                let is_readded = change.instance.is_some() && change.types.iter().any(|it| gone.contains(it));
+                must!(!is_readded, "types", "{service} had given up {gone:?} before {change:?}");
                 ever.extend(change.types.iter().chain(&change.given_up).cloned());
                 gone = ever.iter().filter(|it| !change.types.contains(it)).cloned().collect();
             }
@@ -64,8 +65,8 @@ impl Model {
         Ok(())
     }
 
-    /// A `hello` is refused for its types only if one of them was given up.
-    pub(super) fn types_may_be_refused(&self, conn: ConnId) -> Judged {
+    /// Checks that a `hello` is refused for its types only if one of them was given up.
+    pub(super) fn check_types_refusal(&self, conn: ConnId) -> Judged {
         let hello = self.connections[&conn].hello.as_ref();
         let given_up = hello.is_some_and(|hello| {
             self.type_changes(&hello.service)
@@ -75,7 +76,7 @@ impl Model {
         Ok(())
     }
 
-    /// Of an event from before a `hello` added types, `previous` need not be exact. It must still show the instance
+    /// For an event from before a `hello` added types, `previous` need not be exact. It must still show the instance
     /// every gap in the types that it takes.
     pub(super) fn previous_suffices(&self, hello: &Hello, types: &[Taken], deliver: &Deliver) -> bool {
         let event = &deliver.event;
@@ -93,7 +94,7 @@ impl Model {
     }
 }
 
-/// Whether this edit, asked for when the log ended at `asked_at`, makes the one record of the other.
+/// Returns whether `edit`, requested when the log ended at `asked_at`, turns `former` into `record`.
 pub(super) fn is_edited(former: &ServiceRecord, record: &ServiceRecord, edit: &TypesEdit, asked_at: Position) -> bool {
     let kept = former.types.iter().map(|taken| &taken.event_type).filter(|it| !edit.give_up.contains(it));
     let wanted: BTreeSet<&EventType> = kept.chain(&edit.add).collect();

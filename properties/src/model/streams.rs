@@ -8,7 +8,7 @@ use dacapo_core::{
 
 use super::{Broken, Judged, Log, Mark, Model, must};
 
-/// A read that arrived in this life of the bus.
+/// A read that this incarnation of the bus has received.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Reading {
     pub(super) conn: ConnId,
@@ -19,34 +19,34 @@ pub(super) struct Reading {
     pub(super) answered: bool,
 }
 
-/// A rebuild of this life of the bus.
+/// A rebuild that this incarnation of the bus serves.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(
     clippy::struct_excessive_bools,
     reason = "each is a fact that was seen or not, and they do not exclude each other"
 )]
 pub struct Stream {
-    /// On this connection.
+    /// The connection that asked for it.
     pub conn: ConnId,
-    /// Its name there.
+    /// The number of its request on that connection.
     pub request: u64,
-    /// Empty for all.
+    /// The event types that it delivers. Empty means all.
     types: Vec<EventType>,
-    /// It begins behind this.
+    /// It begins after this position.
     after: Position,
-    /// Whether it goes on live.
+    /// Whether it continues with live events.
     follow: bool,
     /// Pages that may still be sent.
     pub credit: u64,
-    /// Everything up to here was told.
+    /// Everything up to this position has been sent.
     pub cursor: Position,
     /// The end of the log when it was asked for.
     since: Position,
-    /// The past was played.
+    /// All past events have been sent.
     pub rebuilt: bool,
     /// The receiver ended it, or it was refused.
     pub ended: bool,
-    /// It ended while pages may have been held back behind a commit; they still come.
+    /// It ended while a commit may have held back pages, which can still arrive.
     trailing: bool,
 }
 
@@ -55,25 +55,25 @@ impl Stream {
         self.types.is_empty() || self.types.contains(event_type)
     }
 
-    fn between(&self, log: &Log, through: Position) -> Vec<std::sync::Arc<dacapo_core::Event>> {
+    fn unsent(&self, log: &Log, through: Position) -> Vec<std::sync::Arc<dacapo_core::Event>> {
         let events = log.through(through).iter().filter(|event| event.position > self.cursor);
         events.filter(|event| self.takes(&event.event_type)).cloned().collect()
     }
 
-    /// Whether something of the log was not told although credit is left.
-    pub(super) fn owes(&self, log: &Log) -> bool {
+    /// Whether some of the log has not been sent although credit is left.
+    pub(super) fn is_overdue(&self, log: &Log) -> bool {
         let finished = self.ended || (self.rebuilt && !self.follow);
-        !finished && self.credit > 0 && (!self.rebuilt || !self.between(log, log.position()).is_empty())
+        !finished && self.credit > 0 && (!self.rebuilt || !self.unsent(log, log.position()).is_empty())
     }
 }
 
 impl Model {
-    pub(super) fn read(&mut self, conn: ConnId, read: &Read) {
+    pub(super) fn on_read(&mut self, conn: ConnId, read: &Read) {
         let since = self.log.position();
         self.reads.push(Reading { conn, request: read.request, what: read.what.clone(), since, answered: false });
     }
 
-    pub(super) fn rebuild(&mut self, conn: ConnId, rebuild: &Rebuild) {
+    pub(super) fn on_rebuild(&mut self, conn: ConnId, rebuild: &Rebuild) {
         self.streams.push(Stream {
             conn,
             request: rebuild.request,
@@ -93,8 +93,8 @@ impl Model {
         self.streams.iter_mut().find(|stream| stream.conn == conn && stream.request == request)
     }
 
-    pub(super) fn stream_credit(&mut self, conn: ConnId, credit: &Credit) {
-        let busy = self.under_way.is_some();
+    pub(super) fn on_stream_credit(&mut self, conn: ConnId, credit: &Credit) {
+        let busy = self.in_flight.is_some();
         let Some(stream) = credit.request.and_then(|request| self.stream(conn, request)) else { return };
         if credit.credit == 0 {
             stream.trailing = busy && !stream.ended;
@@ -103,8 +103,8 @@ impl Model {
         stream.credit += u64::from(credit.credit);
     }
 
-    /// An error that names a read or stream ends it; whether there was one.
-    pub(super) fn stream_erred(&mut self, conn: ConnId, request: u64, error: &Error) -> Result<bool, Broken> {
+    /// Ends the read or stream that an error names. Returns whether there was one.
+    pub(super) fn check_stream_error(&mut self, conn: ConnId, request: u64, error: &Error) -> Result<bool, Broken> {
         if let Some(stream) = self.stream(conn, request) {
             let over = stream.ended || (stream.rebuilt && !stream.follow);
             must!(
@@ -122,7 +122,7 @@ impl Model {
         }))
     }
 
-    pub(super) fn events(&mut self, conn: ConnId, events: &Events) -> Judged {
+    pub(super) fn check_events(&mut self, conn: ConnId, events: &Events) -> Judged {
         must!(
             events.position <= self.log.position(),
             "shown_is_durable",
@@ -132,7 +132,7 @@ impl Model {
         let waits = |read: &Reading| read.conn == conn && read.request == events.request && !read.answered;
         if let Some(index) = self.reads.iter().position(waits) {
             self.reads[index].answered = true;
-            return self.read_answered(&self.reads[index].clone(), events);
+            return self.check_read(&self.reads[index].clone(), events);
         }
         let limits = self.limits.clone();
         let log_position = self.log.position();
@@ -147,17 +147,17 @@ impl Model {
         must!(!stream.rebuilt || stream.follow, "answers", "{events:?} came after the end of {stream:?}");
         must!(stream.credit > 0, "bounded", "{events:?} came without credit on {stream:?}");
         must!(
-            events.position >= stream.cursor && events.events == stream.between(&self.log, events.position),
+            events.position >= stream.cursor && events.events == stream.unsent(&self.log, events.position),
             "rebuild_equals_live",
             "{events:?} came on {stream:?}; the log holds {:?}",
-            stream.between(&self.log, log_position)
+            stream.unsent(&self.log, log_position)
         );
         must!(events.events.len() <= limits.read_page_events, "bounded", "{events:?} is larger than a page");
-        let crossed = stream.rebuilt;
+        let is_live = stream.rebuilt;
         let stream = &mut self.streams[index];
         stream.credit -= 1;
         stream.cursor = events.position;
-        if crossed {
+        if is_live {
             self.marks.reach(Mark::RebuildCrossed);
         } else if stream.credit == 0 {
             self.marks.reach(Mark::RebuildPaused);
@@ -165,7 +165,7 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn rebuilt(&mut self, conn: ConnId, rebuilt: &Rebuilt) -> Judged {
+    pub(super) fn check_rebuilt(&mut self, conn: ConnId, rebuilt: &Rebuilt) -> Judged {
         let Some(index) = self.streams.iter().position(|s| s.conn == conn && s.request == rebuilt.request) else {
             return Err(Broken { rule: "answers", what: format!("{conn:?} did not ask for {rebuilt:?}") });
         };
@@ -174,7 +174,7 @@ impl Model {
             return Ok(());
         }
         must!(!stream.rebuilt && !stream.ended, "answers", "{rebuilt:?} came on {stream:?}");
-        let left = stream.between(&self.log, rebuilt.position);
+        let left = stream.unsent(&self.log, rebuilt.position);
         must!(
             left.is_empty() && rebuilt.position >= stream.since.min(self.log.position()),
             "rebuild_equals_live",
@@ -188,7 +188,7 @@ impl Model {
         Ok(())
     }
 
-    fn read_answered(&mut self, read: &Reading, answer: &Events) -> Judged {
+    fn check_read(&mut self, read: &Reading, answer: &Events) -> Judged {
         let at = answer.position;
         must!(at >= read.since, "no answer is stale", "{answer:?} answers {read:?}");
         must!(answer.events.len() <= self.limits.read_page_events, "bounded", "{answer:?} is larger than a page");

@@ -13,7 +13,7 @@ use crate::{
     Judged,
     always::{
         NoDuplicateProcessing, no_duplicate_processing,
-        rebuild_equals_live::{self, where_they_differ},
+        rebuild_equals_live::{self, excerpts},
     },
     known::Known,
     log::Log,
@@ -21,7 +21,7 @@ use crate::{
     property::{Moment, Promise, Verdict, Violation},
 };
 
-/// What a program says of one of its caches of states.
+/// What a program reports about one of its caches of states.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 #[non_exhaustive]
@@ -34,7 +34,7 @@ pub enum Report {
     Dropped { cache: u64, key: Option<Key> },
 }
 
-/// An event, and the state that came of it.
+/// An event that was applied, and the resulting state.
 #[derive(Debug, Deserialize)]
 pub struct Applied {
     cache: u64,
@@ -65,13 +65,13 @@ pub struct Folds {
     caches: BTreeMap<(NodeName, u64), Cache>,
     /// The first state that was seen, by code, latest forgetting, key and version.
     states: BTreeMap<(Code, Position, Key, Version), ObservedFold>,
-    /// The hosts that run a former release.
-    former: BTreeSet<NodeName>,
+    /// The hosts that run a previous release.
+    old_release_hosts: BTreeSet<NodeName>,
     applied: u64,
     compared: u64,
 }
 
-/// Only the states of one code are comparable: another language or release has other digests.
+/// Identifies the code of a fold. Only states of the same code are comparable: other languages and releases have other digests.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Code {
     program: ServiceName,
@@ -97,17 +97,17 @@ struct ObservedFold {
 }
 
 impl Folds {
-    /// Says which release the caches belong to that a host begins from now on.
+    /// Sets the release of the caches that `host` creates from now on.
     pub fn set_release(&mut self, host: &NodeName, is_former: bool) {
         if is_former {
-            self.former.insert(host.clone());
+            self.old_release_hosts.insert(host.clone());
         } else {
-            self.former.remove(host);
+            self.old_release_hosts.remove(host);
         }
     }
 
-    /// Takes a report of a host of a program. Reports are not in the trace, so one that breaks a promise is returned as the
-    /// record for the step of `now`.
+    /// Checks a report from a host of a program. Reports are not in the trace, so one that breaks a promise is returned as a
+    /// record for the step of `now`, together with the violation.
     pub fn see(
         &mut self,
         known: &Known,
@@ -117,18 +117,18 @@ impl Folds {
         report: Report,
     ) -> Option<(What, Violation)> {
         let incarnation = report.cache();
-        let place = (host.clone(), incarnation);
+        let cache_id = (host.clone(), incarnation);
         let record = |what| Record { step: now.step, at: now.at, node: host.clone(), what };
         let (record, verdict) = match report {
             Report::Begun { service, instance, types, .. } => {
-                let (is_former, log) = (self.former.contains(host), known.replacements());
+                let (is_former, log) = (self.old_release_hosts.contains(host), known.replacements());
                 let code =
                     Code { program: program.clone(), service, types: types.into_iter().collect(), is_former, log };
-                self.caches.insert(place, Cache { code, instance, versions: NoDuplicateProcessing::default() });
+                self.caches.insert(cache_id, Cache { code, instance, versions: NoDuplicateProcessing::default() });
                 return None;
             }
             Report::Dropped { key, .. } => {
-                let Cache { code, instance, versions } = self.caches.get_mut(&place).expect("has begun");
+                let Cache { code, instance, versions } = self.caches.get_mut(&cache_id).expect("has begun");
                 if key.is_none() && known.shared_with(host).is_none() {
                     code.log = known.replacements();
                 }
@@ -138,14 +138,14 @@ impl Folds {
                 (record, verdict)
             }
             Report::Applied(fold) => {
-                let Cache { code, instance, versions } = self.caches.get_mut(&place).expect("has begun");
+                let Cache { code, instance, versions } = self.caches.get_mut(&cache_id).expect("has begun");
                 // A host has several connections, so only the cache can tell that it has noticed a restore.
                 if code.log != known.replacements() || known.shared_with(host).is_some() {
                     return None;
                 }
-                let (code, record) = (code.clone(), record(fold.recorded(&code.service, instance)));
+                let (code, record) = (code.clone(), record(fold.to_record(&code.service, instance)));
                 self.applied += 1;
-                let verdict = versions.applied(known, &record, Some(&code.types));
+                let verdict = versions.check_applied(known, &record, Some(&code.types));
                 let verdict = verdict.and_then(|()| self.compare(known.log(), code, &record, fold));
                 (record, verdict)
             }
@@ -154,7 +154,7 @@ impl Folds {
         verdict.err().map(|violation| (record.what, Violation { steps: Vec::new(), ..*violation }))
     }
 
-    /// The promises that were in a position to fail.
+    /// The promises that were checked at least once.
     pub fn judged(&self) -> impl Iterator<Item = Judged> {
         let all = [(no_duplicate_processing::PROMISE, self.applied), (rebuild_equals_live::PROMISE, self.compared)];
         all.into_iter().filter(|(_, checks)| *checks > 0).map(|(Promise { name, sentence, source }, checks)| Judged {
@@ -167,7 +167,7 @@ impl Folds {
     }
 
     fn compare(&mut self, log: &Log, code: Code, record: &Record, fold: Applied) -> Verdict {
-        // An instance that has yet to hear of a forgetting may already have read stand-ins, on another connection.
+        // An instance that does not know of a forgetting yet may already have read placeholders on another connection.
         if fold.forgetting < latest_forgetting(log) {
             return Ok(());
         }
@@ -184,11 +184,11 @@ impl Folds {
         if first.fold.digest == now.fold.digest {
             return Ok(());
         }
-        let [is, was] = where_they_differ([&now.fold.state, &first.fold.state]);
+        let [is, was] = excerpts([&now.fold.state, &first.fold.state]);
         let describe = |state: &str, ObservedFold { host, at, fold }: &ObservedFold| {
-            // Texts are cut, and may end before the difference.
+            // The texts are truncated, and may end before the difference.
             let digest = if is == was { format!(" with the digest {:016x}", fold.digest) } else { String::new() };
-            // Within quotation marks, a state makes no other kind of failure.
+            // Quoted text does not affect the kind of a failure, so different states give the same kind.
             let state = state.trim_matches('"').replace('"', "'");
             format!("\"{state}{digest}\" at {host} ({:?}, {at})", fold.how)
         };
@@ -205,7 +205,7 @@ impl Folds {
 }
 
 impl Applied {
-    fn recorded(&self, service: &ServiceName, instance: &InstanceName) -> What {
+    fn to_record(&self, service: &ServiceName, instance: &InstanceName) -> What {
         let Self { cache, position, version, after, how, digest, .. } = *self;
         let (service, instance, key) = (service.clone(), instance.clone(), self.key.clone());
         What::Applied { service, instance, incarnation: cache, code: 0, key, position, version, after, digest, how }

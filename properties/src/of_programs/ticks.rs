@@ -1,8 +1,8 @@
-//! A timer at intervals whose ticks always fail. Only strict campaigns demand this; others warn of each failure.
+//! Finds a periodic job whose ticks always fail. That fails only a strict campaign; other campaigns warn of each failure.
 //!
-//! A program may fail for a while because of what it calls. So a timer breaks the promise only if it has reported an error or a
-//! refusal that no fault excuses, and none of its ticks has taken effect. An instance keeps the first
-//! tick that succeeds after a failure, even if that does nothing.
+//! A program may fail for a while because of what it calls. So a timer breaks the promise only if it has reported an error or
+//! a refusal that no fault excuses, and none of its ticks has taken effect. An instance records the first tick that succeeds
+//! after a failure, even if that tick does nothing.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use dacapo_core::{
     trace::{Record, What},
 };
 
-use super::RECOVERS_US;
+use super::RECOVERY_TIME_US;
 use crate::{
     kinds::Kinds,
     property::{Moment, Promise, Property, Verdict},
@@ -25,7 +25,7 @@ const PROMISE: Promise = Promise {
     source: "docs/guides/python-and-typescript.md",
 };
 
-/// The properties of a scenario, and this one if the campaign is strict.
+/// Returns the properties of a scenario, with this one added if the campaign is strict.
 pub fn added_to(mut properties: Vec<Box<dyn Property>>, is_strict: bool) -> Vec<Box<dyn Property>> {
     if is_strict {
         properties.push(Box::<TicksSucceed>::default());
@@ -37,34 +37,33 @@ pub fn added_to(mut properties: Vec<Box<dyn Property>>, is_strict: bool) -> Vec<
 struct TicksSucceed {
     /// Failures before this time may come from a fault.
     excused_until: Option<Timestamp>,
-    /// The timers of which the log tells, by service and name.
-    failed: BTreeMap<(Source, String), TickStatus>,
+    /// The timers that appear in the log, by service and name.
+    statuses: BTreeMap<(Source, String), TickStatus>,
     checks: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum TickStatus {
     Excused,
-    Since(Moment, Cause),
-    /// A tick has succeeded, before or after.
-    NotAlways,
+    FailingSince(Moment, Cause),
+    HasSucceeded,
 }
 
 impl TicksSucceed {
-    fn note(&mut self, record: &Record, event: &Event) {
+    fn record_event(&mut self, record: &Record, event: &Event) {
         if event.event_type.as_str() == tick::FAILED
             && let Ok(TickFailed { timer, cause: cause @ (Cause::Error | Cause::Refused), .. }) = event.data.to()
         {
             self.checks += 1;
-            let failed = self.failed.entry((event.source.clone(), timer)).or_insert(TickStatus::Excused);
+            let failed = self.statuses.entry((event.source.clone(), timer)).or_insert(TickStatus::Excused);
             if matches!(failed, TickStatus::Excused) && self.excused_until.is_none_or(|until| record.at >= until) {
-                *failed = TickStatus::Since(record.into(), cause);
+                *failed = TickStatus::FailingSince(record.into(), cause);
             }
         } else if let Some(request) = Answered::of(event).and_then(|answered| answered.request)
             && let Some(timer) = request.route.strip_prefix("timer ")
         {
             self.checks += 1;
-            self.failed.insert((event.source.clone(), timer.to_owned()), TickStatus::NotAlways);
+            self.statuses.insert((event.source.clone(), timer.to_owned()), TickStatus::HasSucceeded);
         }
     }
 }
@@ -90,17 +89,17 @@ impl Property for TicksSucceed {
         match &record.what {
             What::FaultBegun { .. } => self.excused_until = Some(Timestamp(u64::MAX)),
             What::Healed { .. } => {
-                self.excused_until = self.excused_until.map(|_| Timestamp(record.at.0 + RECOVERS_US));
+                self.excused_until = self.excused_until.map(|_| Timestamp(record.at.0 + RECOVERY_TIME_US));
             }
-            What::CommitDurable { commit } => commit.events.iter().for_each(|event| self.note(record, event)),
+            What::CommitDurable { commit } => commit.events.iter().for_each(|event| self.record_event(record, event)),
             _ => {}
         }
         Ok(())
     }
 
     fn finish(&mut self) -> Verdict {
-        for ((service, timer), failed) in &self.failed {
-            if let TickStatus::Since(report, cause) = failed {
+        for ((service, timer), failed) in &self.statuses {
+            if let TickStatus::FailingSince(report, cause) = failed {
                 let message =
                     format!("a tick of the timer {timer} of {service} {}, and none has succeeded since", cause.words());
                 return PROMISE.broken_at_end(message, &[*report]);

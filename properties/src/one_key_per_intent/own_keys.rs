@@ -1,9 +1,9 @@
 //! The idempotency keys that services set themselves. They are judged from the first restore of a run on.
 //!
-//! * **One key, two requests.** An outside gets a known key with another method, path or body. It would refuse the request, or
-//!   repeat the response to the first. Headers do not count, nor does the spelling of JSON.
-//! * **One intent, two keys.** A step runs again, and asks under a new key for what has succeeded under another. The intent is
-//!   the step's lineage and the request, apart from where that quotes its key.
+//! * **One key, two requests.** An external service gets a known key with another method, path or body. It would refuse the
+//!   request, or repeat the response to the first. Headers and the formatting of JSON are ignored.
+//! * **One intent, two keys.** A step runs again, and requests under a new key what has succeeded under another. An *intent*
+//!   is the step's lineage and the request, without any copies of its key.
 //!
 //! So a handler may ask again under one key, or under a new one after a response: that is another step. A step may also ask for
 //! the same thing under several keys. Reads are not judged, and `PUT` and `DELETE` may change their keys, since HTTP lets them be repeated.
@@ -22,7 +22,7 @@ use serde_json::Value;
 use super::{Lineage, OutsideView, PLACE, PROMISE};
 use crate::property::{Moment, Verdict};
 
-/// A message quotes so many characters of a body.
+/// A message quotes at most this many characters of a body.
 const BODY_CHARS_MAX: usize = 200;
 
 /// The digest of a step's lineage and a request.
@@ -34,41 +34,41 @@ pub(super) struct OwnKeys {
     /// The intent for which a call was first sent, or is about to be.
     intents: BTreeMap<OutsideView, Intent>,
     /// The idempotency keys that each intent has asked for since the last restore.
-    asked: BTreeSet<(Intent, String)>,
-    /// What each outside has first got under an idempotency key.
-    first_uses: BTreeMap<(ServiceName, String), Use>,
+    requested_keys: BTreeSet<(Intent, String)>,
+    /// The first request that each external service has received under each idempotency key.
+    first_uses: BTreeMap<(ServiceName, String), KeyUse>,
     /// The call with which an intent has first succeeded.
-    successes: BTreeMap<Intent, Use>,
-    /// The calls that outsides have got.
+    successes: BTreeMap<Intent, KeyUse>,
+    /// The calls that external services have received.
     seen: BTreeSet<OutsideView>,
     pub(super) checks: u64,
 }
 
-/// A request that an outside has got.
+/// A request that an external service has received.
 #[derive(Debug, Clone)]
-struct Use {
+struct KeyUse {
     key: Key,
     request: CallRequest,
     when: Moment,
 }
 
 impl OwnKeys {
-    pub(super) fn note_restore(&mut self) {
+    pub(super) fn record_restore(&mut self) {
         self.is_restored = true;
-        self.asked.clear();
+        self.requested_keys.clear();
     }
 
-    /// Looks at a committed event. `kind` covers its source, type and key, and the lineage of its cause.
-    pub(super) fn note_event(&mut self, event: &Event, kind: Lineage) {
+    /// Records a committed event. `kind` is a digest of its source, type and key, and of the lineage of its cause.
+    pub(super) fn record_event(&mut self, event: &Event, kind: Lineage) {
         let Some(request) = request_with_own_key(event) else { return };
         let without_key = |text: &str| text.replace(&request.idempotency_key, "");
         let intent = digest_of(kind, &(&request.method, without_key(&request.path), without_key(&request.body)));
         let view = OutsideView::of(&event.key, &request);
-        // A call that a restore has lost unsent gives its key no meaning.
+        // If a restore loses a call before it is sent, the same key may later be used for another intent.
         if !self.seen.contains(&view) {
             self.intents.insert(view, intent);
         }
-        self.asked.insert((intent, request.idempotency_key));
+        self.requested_keys.insert((intent, request.idempotency_key));
     }
 
     pub(super) fn judge(&mut self, record: &Record, called: &Called) -> Verdict {
@@ -76,7 +76,7 @@ impl OwnKeys {
         let view = OutsideView::of(key, request);
         let Some(&intent) = self.intents.get(&view) else { return Ok(()) };
         let is_new = self.seen.insert(view);
-        let this = Use { key: key.clone(), request: request.clone(), when: record.into() };
+        let this = KeyUse { key: key.clone(), request: request.clone(), when: record.into() };
         if matches!(served, Served::Answered(200..300, _)) {
             self.successes.entry(intent).or_insert_with(|| this.clone());
         }
@@ -87,7 +87,7 @@ impl OwnKeys {
         }
         self.checks += 1;
         let (flaw, when) = if !is_same_request(&first.request, request) {
-            (format!("which was that of another request, {}", first.words()), first.when)
+            (format!("which was that of another request, {}", first.describe()), first.when)
         } else if is_new && let Some(former) = self.success_under_lost_key(intent, request) {
             (format!("and has got the same call under {}", former.request.idempotency_key), former.when)
         } else {
@@ -96,24 +96,24 @@ impl OwnKeys {
         let message = format!(
             "{outside} gets {} under the service's own key {}, {flaw}; a restore must not change key or request, so take \
              neither from a counter, a clock or a random number",
-            this.words(),
+            this.describe(),
             request.idempotency_key
         );
         PROMISE.broken(record, message, &[when])
     }
 
-    /// The success of an intent, if the step that has run again asks for this request in its place.
-    fn success_under_lost_key(&self, intent: Intent, request: &CallRequest) -> Option<&Use> {
+    /// Returns the earlier success of an intent, if the step has run again and makes `request` in place of that call.
+    fn success_under_lost_key(&self, intent: Intent, request: &CallRequest) -> Option<&KeyUse> {
         if matches!(request.method.as_str(), "PUT" | "DELETE") {
             return None;
         }
-        let is_asked = |it: &CallRequest| self.asked.contains(&(intent, it.idempotency_key.clone()));
+        let is_asked = |it: &CallRequest| self.requested_keys.contains(&(intent, it.idempotency_key.clone()));
         self.successes.get(&intent).filter(|former| is_asked(request) && !is_asked(&former.request))
     }
 }
 
-impl Use {
-    fn words(&self) -> String {
+impl KeyUse {
+    fn describe(&self) -> String {
         let CallRequest { method, path, body, .. } = &self.request;
         let body: String = body.chars().take(BODY_CHARS_MAX).collect();
         let request = format!("{method} {path} {body}");
@@ -121,7 +121,7 @@ impl Use {
     }
 }
 
-/// None if the event is no call, only reads, or has a default key.
+/// Returns the request of a call, or `None` if the event is no call, only reads, or has a default key.
 fn request_with_own_key(event: &Event) -> Option<CallRequest> {
     if !event.event_type.as_str().starts_with(CALL_REQUESTED) || event.attributes.get(PLACE).is_some() {
         return None;
@@ -175,9 +175,9 @@ mod tests {
                     served: Served::Answered(status, String::new()),
                     mishap: None,
                 };
-                run.node("billing.bank-0", What::Called { called: Box::new(called) });
+                run.push("billing.bank-0", What::Called { called: Box::new(called) });
             }
-            run.node("bus", What::LogReplaced { as_of: 0, position: Position::ZERO });
+            run.push("bus", What::LogReplaced { as_of: 0, position: Position::ZERO });
         }
         let mut promise = OneKeyPerIntent::with_own_keys();
         run.records().iter().try_for_each(|record| promise.follow(record)).err().map(|violation| violation.message)
