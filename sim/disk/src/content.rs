@@ -1,25 +1,25 @@
 //! The bytes of a simulated file: what processes see, and what remains after a power cut.
 //!
 //! Writes since the last sync are kept in order, with the bytes that they replaced. A sync forgets them; a power cut
-//! undoes them, except for those that had reached the disk. After a failed sync, the system treats pages as written
-//! that are not; these are kept with their content on the disk until they are written again.
+//! undoes them, except for those that had reached the disk. After a failed sync, the system treats some pages as written
+//! although they are not. These *stale* pages are kept with the bytes that the disk holds, until they are written again.
 
 use std::{collections::BTreeMap, ops::Range};
 
-/// What a disk replaces whole.
+/// The size of a sector, the unit that a disk writes as a whole.
 pub const SECTOR: usize = 512;
 
-/// What the system's cache keeps track of.
+/// The size of a page in the operating system's page cache.
 const PAGE: usize = 4_096;
 
 /// What a power cut leaves of an operation that was not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Left {
-    /// It had reached the platter.
+    /// The operation had reached the disk.
     Written,
-    /// It had not.
+    /// The operation had not reached the disk.
     Lost,
-    /// Each of its sectors has a fate of its own.
+    /// Each of the write's sectors has its own outcome.
     Torn,
 }
 
@@ -36,11 +36,11 @@ pub enum SectorLeft {
     NoiseWithin(u64),
 }
 
-/// Says what a power cut leaves. Operations of a file are counted from the last sync.
+/// Decides what a power cut leaves. A file's operations are numbered from its last sync.
 pub trait Fate {
-    /// Of an operation; only writes can be torn.
+    /// Decides the outcome of an operation. Only writes can be torn.
     fn operation(&mut self, index: usize, is_write: bool) -> Left;
-    /// Of a sector of a torn write.
+    /// Decides the outcome of one sector of a torn write.
     fn sector(&mut self, index: usize, sector: usize) -> SectorLeft;
 }
 
@@ -51,7 +51,7 @@ enum Kind {
     Resize,
 }
 
-/// Something that was not synced.
+/// A write or resize that has not been synced.
 #[derive(Debug, Clone, Copy)]
 struct Operation {
     kind: Kind,
@@ -68,14 +68,14 @@ pub struct Content {
     view: Vec<u8>,
     operations: Vec<Operation>,
     replaced: Vec<u8>,
-    /// Operations that are no longer kept.
-    forgotten: usize,
-    /// Pages that the system believes to be written and that are not, with what the platter holds.
+    /// How many earlier operations have been removed from `operations`.
+    dropped_count: usize,
+    /// The pages that the system wrongly believes to be written, by page number, with the bytes that the disk holds.
     stale: BTreeMap<usize, Vec<u8>>,
 }
 
 impl Content {
-    /// A file that is on the platter as it is seen.
+    /// Creates a file whose bytes are all on the disk.
     pub fn durable(view: Vec<u8>) -> Self {
         Self { view, ..Self::default() }
     }
@@ -85,12 +85,12 @@ impl Content {
         &self.view
     }
 
-    /// How many there are.
+    /// The file's size in bytes.
     pub fn size(&self) -> usize {
         self.view.len()
     }
 
-    /// Reads as far as the file goes; how much that was.
+    /// Reads at most to the end of the file, and returns the number of bytes read.
     pub fn read(&self, buffer: &mut [u8], offset: usize) -> usize {
         let Some(rest) = self.view.get(offset..) else { return 0 };
         let count = rest.len().min(buffer.len());
@@ -98,14 +98,14 @@ impl Content {
         count
     }
 
-    /// Writes bytes; what is between them and the file's end becomes zeros.
+    /// Writes `data` at `offset`. A gap after the file's end is filled with zeros.
     pub fn write(&mut self, offset: usize, data: &[u8]) {
         let size_before = self.view.len();
         let end = offset + data.len();
-        let (start, whole_end) = if self.stale.is_empty() { (offset, end) } else { self.refresh(offset..end) };
+        let (start, whole_end) = if self.stale.is_empty() { (offset, end) } else { self.widen(offset..end) };
         let replaced_at = self.replaced.len();
         if start < size_before {
-            self.keep(start, whole_end.min(size_before));
+            self.save_replaced(start, whole_end.min(size_before));
         }
         if end <= size_before {
             self.view[offset..end].copy_from_slice(data);
@@ -120,8 +120,8 @@ impl Content {
         self.operations.push(Operation { kind: Kind::Write, start, end: whole_end.max(end), size_before, replaced_at });
     }
 
-    /// Remembers the platter's bytes of a range that is about to change: the view's, except where they are stale.
-    fn keep(&mut self, start: usize, end: usize) {
+    /// Saves the disk's bytes of a range that is about to change. They equal those of `view`, except in stale pages.
+    fn save_replaced(&mut self, start: usize, end: usize) {
         let at = self.replaced.len();
         self.replaced.extend_from_slice(&self.view[start..end]);
         while let Some((page, bytes)) = self.stale.range(start / PAGE..end.div_ceil(PAGE)).next() {
@@ -132,16 +132,16 @@ impl Content {
         }
     }
 
-    /// A write to a page that is stale makes the system write the whole page: the range grows to where such pages begin
-    /// and end. Pages that are not stale are written as far as they change.
-    fn refresh(&self, range: Range<usize>) -> (usize, usize) {
+    /// Widens a written range to the boundaries of the stale pages at its ends, because the system writes such a page whole.
+    /// Of other pages, only the bytes that change are written.
+    fn widen(&self, range: Range<usize>) -> (usize, usize) {
         let (first, last) = (range.start / PAGE, range.end.saturating_sub(1) / PAGE);
         let start = if self.stale.contains_key(&first) { first * PAGE } else { range.start };
         let end = if self.stale.contains_key(&last) { (last + 1) * PAGE } else { range.end };
         (start, end.min(self.view.len()).max(range.end))
     }
 
-    /// Cuts the file off, or fills it up with zeros.
+    /// Truncates the file, or extends it with zeros.
     pub fn resize(&mut self, size: usize) {
         let size_before = self.view.len();
         if size == size_before {
@@ -169,35 +169,35 @@ impl Content {
         self.view[..before.len()].copy_from_slice(&before);
     }
 
-    /// Everything so far is on the platter, except what the system believes to be there already.
+    /// Makes all operations so far durable. Stale pages stay stale, because the system believes them to be written.
     pub fn sync(&mut self) {
-        self.forgotten += self.operations.len();
+        self.dropped_count += self.operations.len();
         self.operations.clear();
         self.replaced.clear();
     }
 
-    /// How much has been done to the file, for [`Self::sync_until`].
+    /// The number of all operations on the file so far, for [`Self::sync_until`].
     pub fn operations(&self) -> usize {
-        self.forgotten + self.operations.len()
+        self.dropped_count + self.operations.len()
     }
 
-    /// As [`Self::sync`], for what had been done when [`Self::operations`] said this: a sync takes time, and others go on
-    /// writing.
+    /// Like [`Self::sync`], but only for the operations done when [`Self::operations`] returned this number.
+    /// A sync takes time, during which others go on writing.
     pub fn sync_until(&mut self, operations: usize) {
-        let count = operations.saturating_sub(self.forgotten);
+        let count = operations.saturating_sub(self.dropped_count);
         let Some(first) = self.operations.get(count).map(|operation| operation.replaced_at) else { return self.sync() };
-        self.forgotten += count;
+        self.dropped_count += count;
         self.operations.drain(..count);
         self.replaced.drain(..first);
         self.operations.iter_mut().for_each(|operation| operation.replaced_at -= first);
     }
 
-    /// The sync failed: some operations reached the platter, the others never will by themselves, and the system has
-    /// forgotten which.
+    /// Simulates a failed sync. `reached` says, by index, which operations reached the disk. The others never will unless
+    /// they are written again, and the system has forgotten which they are.
     pub fn sync_failed(&mut self, mut reached: impl FnMut(usize) -> bool) {
         let view = self.view.clone();
-        let operations = self.take_back();
-        let mut given_up = Vec::new();
+        let operations = self.undo_all();
+        let mut lost_pages = Vec::new();
         for (index, (operation, new)) in operations.iter().enumerate() {
             if operation.kind == Kind::Resize || reached(index) {
                 self.redo(operation, new);
@@ -206,22 +206,22 @@ impl Content {
                 if self.view.len() < operation.end {
                     self.view.resize(operation.end, 0);
                 }
-                given_up.push(operation.start / PAGE..operation.end.div_ceil(PAGE));
+                lost_pages.push(operation.start / PAGE..operation.end.div_ceil(PAGE));
             }
         }
-        let mut platter = std::mem::replace(&mut self.view, view);
-        platter.resize(self.view.len(), 0);
-        for page in given_up.into_iter().flatten() {
+        let mut on_disk = std::mem::replace(&mut self.view, view);
+        on_disk.resize(self.view.len(), 0);
+        for page in lost_pages.into_iter().flatten() {
             let range = page * PAGE..((page + 1) * PAGE).min(self.view.len());
-            if range.start < range.end && platter[range.clone()] != self.view[range.clone()] {
-                self.stale.entry(page).or_insert_with(|| platter[range].to_vec());
+            if range.start < range.end && on_disk[range.clone()] != self.view[range.clone()] {
+                self.stale.entry(page).or_insert_with(|| on_disk[range].to_vec());
             }
         }
     }
 
-    /// The power is gone: what was not synced is kept, lost or torn.
+    /// Simulates a power cut: each operation that was not synced is kept, lost or torn.
     pub fn cut(&mut self, fate: &mut dyn Fate) {
-        let operations = self.take_back();
+        let operations = self.undo_all();
         for (index, (operation, new)) in operations.iter().enumerate() {
             match fate.operation(index, operation.kind == Kind::Write) {
                 Left::Written => self.redo(operation, new),
@@ -238,9 +238,9 @@ impl Content {
         }
     }
 
-    /// Takes all operations back; each with the bytes that it had written.
-    fn take_back(&mut self) -> Vec<(Operation, Vec<u8>)> {
-        let mut taken = Vec::with_capacity(self.operations.len());
+    /// Undoes all unsynced operations. Returns them, oldest first, each with the bytes that it had written.
+    fn undo_all(&mut self) -> Vec<(Operation, Vec<u8>)> {
+        let mut undone = Vec::with_capacity(self.operations.len());
         while let Some(operation) = self.operations.pop() {
             let replaced = &self.replaced[operation.replaced_at..];
             let new = match operation.kind {
@@ -250,11 +250,11 @@ impl Content {
             self.view.resize(operation.size_before, 0);
             self.view[operation.start.min(operation.size_before)..][..replaced.len()].copy_from_slice(replaced);
             self.replaced.truncate(operation.replaced_at);
-            taken.push((operation, new));
+            undone.push((operation, new));
         }
-        taken.reverse();
-        self.forgotten += taken.len();
-        taken
+        undone.reverse();
+        self.dropped_count += undone.len();
+        undone
     }
 
     fn redo(&mut self, operation: &Operation, new: &[u8]) {
@@ -267,13 +267,13 @@ impl Content {
         }
     }
 
-    /// Sectors are whole: noise may take the bytes beside the write with it.
-    fn tear(&mut self, operation: &Operation, new: &[u8], mut left: impl FnMut(usize) -> SectorLeft) {
+    /// Applies a torn write, sector by sector. Noise may also destroy the bytes of a sector that the write did not cover.
+    fn tear(&mut self, operation: &Operation, new: &[u8], mut outcome: impl FnMut(usize) -> SectorLeft) {
         for sector in operation.start / SECTOR..operation.end.div_ceil(SECTOR) {
             let whole = sector * SECTOR..(sector + 1) * SECTOR;
             let (start, end) = (whole.start.max(operation.start), whole.end.min(operation.end));
-            let left = left(sector);
-            match left {
+            let outcome = outcome(sector);
+            match outcome {
                 SectorLeft::Old => {}
                 SectorLeft::New => {
                     if self.view.len() < end {
@@ -286,28 +286,28 @@ impl Content {
                         self.view.resize(end, 0);
                     }
                     let whole = whole.start..whole.end.min(self.view.len());
-                    let is_within = matches!(left, SectorLeft::NoiseWithin(_));
-                    fill(&mut self.view[if is_within { start..end } else { whole }], seed);
+                    let is_within = matches!(outcome, SectorLeft::NoiseWithin(_));
+                    fill_with_noise(&mut self.view[if is_within { start..end } else { whole }], seed);
                 }
             }
         }
     }
 
-    /// Changes bits at rest: the view and the platter alike.
+    /// Simulates bit rot: flips the bits of `mask` in the byte at `at`, both in the view and on the disk.
     pub fn rot(&mut self, at: usize, mask: u8) {
         if let Some(byte) = self.view.get_mut(at) {
             *byte ^= mask;
         }
     }
 
-    /// Whether anything would be at stake if the power went now.
+    /// Whether a power cut at this moment would lose nothing.
     pub fn is_synced(&self) -> bool {
         self.operations.is_empty() && self.stale.is_empty()
     }
 }
 
-/// Noise: a run of splitmix64.
-fn fill(bytes: &mut [u8], mut seed: u64) {
+/// Fills `bytes` with noise from splitmix64.
+fn fill_with_noise(bytes: &mut [u8], mut seed: u64) {
     for chunk in bytes.chunks_mut(8) {
         seed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

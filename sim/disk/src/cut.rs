@@ -1,4 +1,4 @@
-//! What a power cut leaves of what was not synced: drawn by the cut's number, the file and the operation.
+//! Draws what a power cut leaves of unsynced operations. Each draw depends on the cut's number, the file and the operation.
 
 use std::hash::Hash;
 
@@ -6,9 +6,9 @@ use dacapo_core::digest::digest_of;
 
 use crate::content::{Fate, Left, SectorLeft};
 
-/// Where random numbers come from. They depend on the concern and an identity, never on a counter.
+/// A source of random numbers. Each depends on a `concern` (what it is for) and an `identity`, never on a counter.
 pub trait Draws {
-    /// A number.
+    /// Draws a uniform 64-bit number.
     fn number<I: Hash + ?Sized>(&self, concern: &str, identity: &I) -> u64;
 
     /// Uniform in `low..=high`.
@@ -23,7 +23,7 @@ pub trait Draws {
     }
 }
 
-/// A seed.
+/// A seed is such a source.
 impl Draws for u64 {
     fn number<I: Hash + ?Sized>(&self, concern: &str, identity: &I) -> u64 {
         digest_of(digest_of(*self, concern), identity)
@@ -33,9 +33,9 @@ impl Draws for u64 {
 /// What a power cut leaves of what was not synced, in thousandths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cut {
-    /// Writes that had reached the platter.
+    /// The share of writes that had reached the disk.
     pub written_permille: u32,
-    /// Writes of which some sectors had; the rest is lost.
+    /// The share of writes of which only some sectors had reached the disk. All other writes are lost.
     pub torn_permille: u32,
     /// Changes of the directory that are lost.
     pub entries_lost_permille: u32,
@@ -48,14 +48,14 @@ impl Default for Cut {
     }
 }
 
-/// The fate of a file's operations.
+/// A `Fate` that draws the outcomes of one file's operations at random.
 #[derive(Debug)]
 pub struct Drawn<'a, D> {
     /// Where numbers come from.
     pub draws: &'a D,
     /// The number of the cut, and the file's.
     pub identity: (u64, u32),
-    /// What it leaves.
+    /// The probabilities of the outcomes.
     pub cut: Cut,
     /// Whether a torn sector keeps the bytes beside those that were written. `SQLite` takes that for granted on every
     /// disk of which it knows nothing (`SQLITE_IOCAP_POWERSAFE_OVERWRITE`).
@@ -85,7 +85,7 @@ impl<D: Draws> Fate for Drawn<'_, D> {
     }
 }
 
-/// Another fate, but each sector of a torn write is old or new, never noise.
+/// Wraps a `Fate` so that each sector of a torn write is old or new, never noise.
 #[derive(Debug)]
 pub struct WholeSectors<F>(pub F);
 

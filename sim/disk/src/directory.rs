@@ -5,20 +5,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A file, whatever it is called.
+/// Identifies a file independently of its names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Inode(
     /// Its number.
     pub u32,
 );
 
+/// A change of one name that has not been synced.
 #[derive(Debug, Clone)]
 struct Change {
     name: String,
     before: Option<Inode>,
     after: Option<Inode>,
-    /// It has the fate of the one before it.
-    is_together: bool,
+    /// A power cut keeps or loses this change together with the previous one.
+    is_joined: bool,
 }
 
 /// The names on a disk.
@@ -39,38 +40,38 @@ impl Directory {
         self.entries.iter().map(|(name, inode)| (name.as_str(), *inode))
     }
 
-    /// The names that begin like this, in order, each without that beginning.
+    /// The names that start with the prefix `begin`, in order, each without that prefix.
     pub fn names_after(&self, begin: String) -> impl Iterator<Item = (&str, Inode)> {
         let entries = self.entries.range(begin.clone()..);
         entries.map_while(move |(name, inode)| Some((name.strip_prefix(&begin)?, *inode)))
     }
 
-    /// The name means this file from now on.
+    /// Makes `name` refer to this file.
     pub fn create(&mut self, name: &str, inode: Inode) {
         let before = self.entries.insert(name.to_owned(), inode);
-        self.changes.push(Change { name: name.to_owned(), before, after: Some(inode), is_together: false });
+        self.changes.push(Change { name: name.to_owned(), before, after: Some(inode), is_joined: false });
     }
 
-    /// Whether there was such a name.
+    /// Removes a name, and returns whether it existed.
     pub fn delete(&mut self, name: &str) -> bool {
         let Some(before) = self.entries.remove(name) else { return false };
-        self.changes.push(Change { name: name.to_owned(), before: Some(before), after: None, is_together: false });
+        self.changes.push(Change { name: name.to_owned(), before: Some(before), after: None, is_joined: false });
         true
     }
 
-    /// The last two changes reach the platter together or not at all, as when a file is renamed.
+    /// Makes the last two changes reach the disk together or not at all, as when a file is renamed.
     pub fn join(&mut self) {
         if let [.., _, last] = self.changes.as_mut_slice() {
-            last.is_together = true;
+            last.is_joined = true;
         }
     }
 
-    /// Some names are on the platter as they are, and with them all changes that led to that.
+    /// Makes the names that `is_synced` selects durable, together with all changes that led to their present state.
     pub fn sync_those(&mut self, is_synced: impl Fn(&str) -> bool) {
         let mut names = BTreeSet::new();
         let mut end = self.changes.len();
         while end > 0 {
-            let start = self.changes[..end].iter().rposition(|change| !change.is_together).unwrap_or(0);
+            let start = self.changes[..end].iter().rposition(|change| !change.is_joined).unwrap_or(0);
             let group = &self.changes[start..end];
             if group.iter().any(|change| is_synced(&change.name) || names.contains(&change.name)) {
                 names.extend(self.changes.drain(start..end).map(|change| change.name));
@@ -79,21 +80,20 @@ impl Directory {
         }
     }
 
-    /// All names are on the platter as they are.
+    /// Makes all names durable.
     pub fn sync(&mut self) {
         self.changes.clear();
     }
 
-    /// The power is gone: `kept` says of each change that was not synced, by its number and name, whether it had
-    /// reached the platter.
+    /// Simulates a power cut. `kept` gets the index and name of each unsynced change, and says whether it had reached the disk.
     pub fn cut(&mut self, mut kept: impl FnMut(usize, &str) -> bool) {
         let changes = std::mem::take(&mut self.changes);
         for Change { name, before, .. } in changes.iter().rev() {
             self.set(name, *before);
         }
         let mut is_kept = false;
-        for (index, Change { name, after, is_together, .. }) in changes.iter().enumerate() {
-            is_kept = if *is_together { is_kept } else { kept(index, name) };
+        for (index, Change { name, after, is_joined, .. }) in changes.iter().enumerate() {
+            is_kept = if *is_joined { is_kept } else { kept(index, name) };
             if is_kept {
                 self.set(name, *after);
             }
@@ -107,7 +107,7 @@ impl Directory {
         }
     }
 
-    /// Whether any name is not on the platter as it is.
+    /// Whether any change of a name has not been synced.
     pub fn is_changed(&self) -> bool {
         !self.changes.is_empty()
     }
