@@ -16,11 +16,11 @@ use crate::{
     report::Violated,
 };
 
-/// So many further kinds of violations are told of each invariant.
+/// At most this many further kinds of violation are reported for each invariant.
 const KINDS_MAX: usize = 3;
 
-/// The messages of these properties name a host and its error, which tells findings apart without a fault.
-const NAMING_AN_ERROR: [&str; 4] = ["no_panic", "keeps_running", "starts_again", "handlers_do_not_fail"];
+/// The messages of these properties name a host and its error. That identifies a finding, so no fault needs to be named.
+const ERROR_PROPERTIES: [&str; 4] = ["no_panic", "keeps_running", "starts_again", "handlers_do_not_fail"];
 
 /// A finding that does not fail a campaign. A run that it cuts short is counted, and has not passed. The report of a
 /// failure prints the acceptance that fits it.
@@ -35,7 +35,7 @@ const NAMING_AN_ERROR: [&str; 4] = ["no_panic", "keeps_running", "starts_again",
 pub struct Acceptance {
     /// The name of the violated property.
     pub property: String,
-    /// All of the first two lines of its message. `*` stands for a part of one word, `**` for any text.
+    /// A pattern for the message's first two lines, in full. `*` stands for a part of one word, `**` for any text.
     pub message: String,
     /// The [faults that it needs](Self::after()).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,14 +62,14 @@ impl Acceptance {
         self
     }
 
-    /// Accepts them only after faults of a kind, such as `power-cut` or `power-cut of db`. The plan is then run once more
-    /// without those faults, and what that run violates is a finding of its own.
+    /// Accepts the violations only after faults of a kind, such as `power-cut` or `power-cut of db`. The plan is then run
+    /// once more without those faults, and what that run violates is a finding of its own.
     #[must_use]
     pub fn after(self, faults: &str) -> Self {
         Self { after: Some(faults.to_owned()), ..self }
     }
 
-    /// Returns it, or says what is wrong with it.
+    /// Validates the acceptance. Returns it, or a message that says what is wrong with it.
     #[doc(hidden)]
     pub fn checked(self) -> Result<Self, String> {
         if self.property.is_empty() || !self.message.contains(char::is_alphanumeric) {
@@ -88,15 +88,15 @@ impl Acceptance {
         Ok(self)
     }
 
-    /// The one that covers a finding of trials and no other, still without a reason.
+    /// Returns the acceptance that covers exactly this finding of trials, with an empty reason.
     #[doc(hidden)]
     pub fn of_finding(identity: &Identity) -> Option<Self> {
         let message = any_message_of(identity.route.as_ref()?);
         Some(Self { differs: identity.differs(), ..Self::new(&identity.property, &message, "") })
     }
 
-    /// The one that fits a violation in this plan, still without a reason. Unless the plan is shrunk, its fault is a guess.
-    /// There is none for a promise of the bus, which only a bug of Dacapo breaks.
+    /// Suggests an acceptance, with an empty reason, for a violation in this plan. Unless the plan is shrunk, its fault is a
+    /// guess. Returns `None` for a promise of the bus, which only a bug in Dacapo can violate.
     #[doc(hidden)]
     pub fn suggested(violated: &Violated, plan: &Plan, is_shrunk: bool) -> Option<Self> {
         if PROMISES.iter().any(|promise| promise.name == violated.property) {
@@ -105,19 +105,20 @@ impl Acceptance {
         if violated.property == ENDS_AS_IN_BASELINE.0 {
             return acceptance_of(plan);
         }
-        if let Some(own) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
-            return Some(own);
+        if let Some(of_trial) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
+            return Some(of_trial);
         }
-        let line = |fault: &Fault| violated.faults.iter().find(|line| line.fault == fault.id);
+        let report_line = |fault: &Fault| violated.faults.iter().find(|report_line| report_line.fault == fault.id);
+        // Ranks the faults by how likely each is to be the cause.
         let likelihood = |fault: &&Fault| {
             let kills = fault.what.hosts().iter().any(|host| fault.what.takes_down(host));
             let restarts = matches!(fault.what, Harm::Leave { .. } | Harm::RollingRestart { .. });
-            (line(fault).map(|line| line.needed), cuts_power(fault), kills, restarts)
+            (report_line(fault).map(|report_line| report_line.needed), cuts_power(fault), kills, restarts)
         };
         let needs_none = violated.without_faults == Some(true)
-            || (!is_shrunk && NAMING_AN_ERROR.contains(&violated.property.as_str()));
-        let begun = plan.faults.iter().filter(|fault| !needs_none && (is_shrunk || line(fault).is_some()));
-        let after = begun.max_by_key(likelihood).map(|fault| {
+            || (!is_shrunk && ERROR_PROPERTIES.contains(&violated.property.as_str()));
+        let candidates = plan.faults.iter().filter(|fault| !needs_none && (is_shrunk || report_line(fault).is_some()));
+        let after = candidates.max_by_key(likelihood).map(|fault| {
             let is_crash = !matches!(fault.what, Harm::PowerCut { .. });
             let kind = if is_crash && cuts_power(fault) { Family::PowerCut } else { fault.family };
             match fault.what.hosts()[..] {
@@ -128,7 +129,7 @@ impl Acceptance {
         Some(Self { after, ..Self::new(&violated.property, &pattern::of(&violated.message), "") })
     }
 
-    /// One line that is both JSON and YAML.
+    /// Formats the acceptance as one line that is both JSON and YAML.
     #[doc(hidden)]
     pub fn to_json(&self) -> String {
         let [property, message, reason] =
@@ -141,14 +142,14 @@ impl Acceptance {
         format!(r#"{{ "property": {property}, "message": {message}{after}{differs}, "reason": {reason} }}"#)
     }
 
-    /// The call that adds it to a simulation.
+    /// Formats the Rust call that adds this acceptance to a simulation.
     pub(crate) fn to_rust(&self) -> String {
         let after = self.after.as_ref().map(|faults| format!(".after({faults:?})")).unwrap_or_default();
         let differs = self.differs.iter().map(|place| format!(".differs({place:?})")).collect::<Vec<_>>().concat();
         format!(".accept(Acceptance::new({:?}, {:?}, {:?}){after}{differs})", self.property, self.message, self.reason)
     }
 
-    /// Whether a violation in this plan looks like it. Only a further run shows whether its faults are the cause.
+    /// Whether a violation in this plan matches. Only a further run shows whether the named faults are its cause.
     #[doc(hidden)]
     pub fn fits(&self, plan: &Plan, property: &str, message: &str) -> bool {
         self.property == property && self.covers(plan, &Occurrence::new(plan, property, message, None))
@@ -165,32 +166,32 @@ impl Acceptance {
             && (self.after.is_none() || !self.faults_in(plan).is_empty())
     }
 
-    /// The ids of the faults that it names.
+    /// Returns the ids of the plan's faults that `after` names.
     pub(crate) fn faults_in(&self, plan: &Plan) -> Vec<u32> {
         let Some((kind, name)) = self.cause() else { return Vec::new() };
         let is_named = |fault: &&Fault| {
-            let hits =
+            let targets =
                 |name| fault.what.hosts().iter().any(|it| [it.as_str(), service_of(it.as_str())].contains(&name));
             (fault.family.name() == kind || (kind == Family::PowerCut.name() && cuts_power(fault)))
-                && name.is_none_or(hits)
+                && name.is_none_or(targets)
         };
         plan.faults.iter().filter(is_named).map(|fault| fault.id).collect()
     }
 
-    /// The kind of its faults, and their service or host.
+    /// Splits `after` into the kind of fault and, if it names one, the service or host.
     fn cause(&self) -> Option<(&str, Option<&str>)> {
         let after = self.after.as_deref()?;
         Some(after.split_once(" of ").map_or((after, None), |(kind, name)| (kind, Some(name))))
     }
 }
 
-/// The seeds that accepted findings have cut short.
+/// The seeds that accepted findings have cut short, each with the acceptance that applied.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct CutShort(pub(crate) Vec<(u64, Acceptance)>);
 
 impl CutShort {
-    /// How many they are.
+    /// The number of such seeds.
     pub fn seeds(&self) -> u64 {
         self.0.len() as u64
     }
@@ -209,7 +210,7 @@ impl CutShort {
         self.sentences_about("seed")
     }
 
-    /// A sentence for each finding, with this word for a run.
+    /// A sentence for each finding, in which `run` is the word for a run, such as "seed".
     pub fn sentences_about(&self, run: &str) -> Vec<String> {
         let sentence = |(Acceptance { property, reason, .. }, seeds): (&Acceptance, Vec<u64>)| match seeds[..] {
             [seed] => format!("{property} stopped {run} {seed}: {reason}"),
@@ -219,7 +220,7 @@ impl CutShort {
     }
 }
 
-/// The message that accepts the findings of a route. Many trials find the same, each in other words.
+/// The message pattern that accepts any finding of a route. Many trials show one finding, each in different words.
 fn any_message_of(route: &str) -> String {
     format!("{route} was **")
 }
@@ -231,12 +232,12 @@ fn cuts_power(fault: &Fault) -> bool {
     )
 }
 
-/// `db` of `db-0`.
+/// Returns the service of a host, such as `db` for `db-0`.
 fn service_of(host: &str) -> &str {
     host.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok()).map_or(host, |(service, _)| service)
 }
 
-/// The acceptance for the finding of a plan, still without a reason.
+/// Returns the acceptance, with an empty reason, for a plan that violates `ends_as_in_baseline`.
 pub(crate) fn acceptance_of(plan: &Plan) -> Option<Acceptance> {
     Some(Acceptance::new(ENDS_AS_IN_BASELINE.0, &format!("{}; **", readable(&plan.details().ending?.what)), ""))
 }

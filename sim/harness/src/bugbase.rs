@@ -1,8 +1,8 @@
-//! The saved failures ("bugs"), in a directory of JSON files.
+//! The *bug base*: a directory of JSON files, each of which holds one saved failure (a "bug").
 //!
 //! Each file contains the violated property, the original plan, the smallest plan that fails the same way, and where
 //! they come from. Two failures are the same bug if they violate the same property in the same way, and the smallest plan
-//! of the first still fails; then the second one is only counted. Those of trials are the same if they have the same
+//! of the first still fails; then the second one is only counted. Failures of trials are the same bug if they have the same
 //! route and property, and differ at the same place. Bugs are never deleted automatically: a fixed one is
 //! promoted to a regression.
 
@@ -35,13 +35,13 @@ use crate::{
 };
 
 /// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`; from version 3 on its plans
-/// may have details. It rises with that of plans.
+/// may have details. It is raised whenever the version of plans is.
 pub const VERSION: u32 = 6;
 
 /// How a bug's id begins, so that nobody takes it for a seed.
 const ID_PREFIX: &str = "bug-";
 
-/// Opens the member `provenance` in the file of a bug.
+/// The text that opens the member `provenance` in a bug's file.
 const PROVENANCE: &str = "\n  \"provenance\": {";
 
 /// Where a finding comes from.
@@ -49,7 +49,7 @@ const PROVENANCE: &str = "\n  \"provenance\": {";
 pub struct Provenance {
     /// The commit of the code, or `unknown`.
     pub commit: String,
-    /// Whether the code was as committed; none if nobody knows.
+    /// Whether the code had no uncommitted changes; `None` if that is unknown.
     pub clean: Option<bool>,
     /// The program's version.
     pub version: String,
@@ -57,7 +57,7 @@ pub struct Provenance {
     pub command: String,
 }
 
-/// The smallest plan that breaks the same.
+/// The smallest known plan that fails in the same way.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Small {
     /// Whether it could be smaller.
@@ -66,16 +66,16 @@ pub struct Small {
     pub plan: Plan,
 }
 
-/// What was found.
+/// A failure that is to be added to a bug base.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Finding {
     /// The property that broke.
     pub property: String,
-    /// Its sentence.
+    /// The sentence that states the property.
     pub sentence: String,
-    /// Who did what.
+    /// The violation's message.
     pub message: String,
-    /// What carried the plan out.
+    /// The engine that ran the plan.
     pub engine: Engine,
     /// The plan as it was found.
     pub plan: Plan,
@@ -83,30 +83,30 @@ pub struct Finding {
     pub small: Option<Small>,
     /// Where it comes from.
     pub provenance: Provenance,
-    /// When, as people write it.
+    /// The date of the finding, as readable text.
     pub date: String,
 }
 
-/// A bug of the base.
+/// A bug that is saved in a bug base.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownBug {
     /// [`VERSION`].
     pub version: u32,
-    /// Its name: a short hash of the property and the smallest plan when it was found first. For a trial, its route
-    /// and the fields that differ stand for the plan.
+    /// The bug's id: a short hash of the property and of the smallest plan at the time it was first found. For a trial,
+    /// the route and the fields that differ are hashed instead of the plan.
     pub id: String,
     /// The property that broke.
     pub property: String,
-    /// Its sentence.
+    /// The sentence that states the property.
     pub sentence: String,
-    /// Who did what.
+    /// The violation's message.
     pub message: String,
     /// The scenario.
     pub scenario: String,
     /// The seed.
     pub seed: u64,
-    /// What carried the plan out.
+    /// The engine that ran the plan.
     pub engine: Engine,
     /// How often it was found.
     pub count: u64,
@@ -134,20 +134,20 @@ impl KnownBug {
         self.recurs(&self.occurrence(None), scenario, plan, &Occurrence::new(plan, property, message, None))
     }
 
-    /// Whether a later violation in a plan is this bug, which was [saved so](BugBase::occurrence).
+    /// Whether the violation `later`, in `plan`, is this bug again. `saved` comes from [`BugBase::occurrence`].
     #[doc(hidden)]
     pub fn recurs(&self, saved: &Occurrence, scenario: &dyn Scenario, plan: &Plan, later: &Occurrence) -> bool {
         let is_comparable = saved.finding.is_some() || (self.scenario == plan.scenario && self.plan.bug == plan.bug);
         is_comparable && saved.is_like(later, scenario, [&self.plan, plan])
     }
 
-    /// What it is known by, according to its message.
+    /// The bug's identity, derived from its message.
     #[doc(hidden)]
     pub fn identity(&self) -> Identity {
         self.occurrence(None).identity
     }
 
-    /// Replaces the images of its plans.
+    /// Replaces the pinned container images in the bug's plans.
     #[doc(hidden)]
     pub fn pin_images(&mut self, images: &BTreeMap<String, ImagePin>) {
         self.plan.pin_images(images);
@@ -160,13 +160,13 @@ impl KnownBug {
         Occurrence::new(&self.plan, &self.property, &self.message, finding)
     }
 
-    /// This bug with the plan that shows it today. An edit may have moved the steps of its former plans.
+    /// Returns this bug with a plan that still shows it. A change of the code may have moved the steps of its earlier plans.
     fn with_plan(self, plan: Plan, message: &str, provenance: Provenance) -> Self {
         let (scenario, seed) = (plan.scenario.clone(), plan.seed);
         Self { scenario, seed, plan, small: None, message: message.to_owned(), provenance, ..self }
     }
 
-    fn is(&self, finding: &Finding) -> bool {
+    fn matches(&self, finding: &Finding) -> bool {
         let own = [Some(&self.plan), self.small.as_ref().map(|small| &small.plan)];
         let found = [Some(&finding.plan), finding.small.as_ref().map(|small| &small.plan)];
         self.property == finding.property
@@ -174,20 +174,20 @@ impl KnownBug {
             && own.iter().flatten().any(|own| found.iter().flatten().any(|found| own.is_like(found)))
     }
 
-    /// Its name as a file.
+    /// The name of the bug's file.
     fn file_name(&self) -> String {
         format!("{}-{}.json", self.property, self.id)
     }
 }
 
-/// What became of a finding.
+/// The result of adding a finding to a bug base.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Added {
     /// The bug.
     pub bug: KnownBug,
     /// Its file.
     pub path: PathBuf,
-    /// It was not known before.
+    /// Whether the bug was not known before.
     pub is_new: bool,
 }
 
@@ -197,14 +197,14 @@ pub enum BugBaseError {
     /// The file system refuses.
     #[error("cannot {doing} {}: {source}; choose another directory with --bugs", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed: `read` or `write`.
         doing: &'static str,
-        /// With which file.
+        /// The file or directory.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// No bug's JSON.
+    /// A file is not the JSON of a bug.
     #[error("{} is not a saved bug: {reason}; remove it from the directory", path.display())]
     Malformed {
         /// The file.
@@ -212,7 +212,7 @@ pub enum BugBaseError {
         /// What is wrong.
         reason: String,
     },
-    /// Of another version.
+    /// A file has a version that this program cannot read.
     #[error(
         "{} has version {found}, but this program reads versions up to {VERSION}; use the program that wrote it, or move \
          the file out of the directory",
@@ -232,15 +232,15 @@ pub enum BugBaseError {
         /// The base.
         base: PathBuf,
     },
-    /// Several bugs begin like this.
+    /// The ids of several bugs start with this text.
     #[error("{id:?} is ambiguous: it may be {}; write more of the id", candidates.join(" or "))]
     Ambiguous {
         /// What was asked for.
         id: String,
-        /// What it may be.
+        /// The ids that match.
         candidates: Vec<String>,
     },
-    /// Its plan cannot be read.
+    /// A bug's plan cannot be read.
     #[error(transparent)]
     Plan(#[from] PlanError),
 }
@@ -254,9 +254,9 @@ pub struct BugBase {
 /// What is in a bug base.
 #[derive(Debug, Default)]
 pub struct Contents {
-    /// The bugs, the first found first.
+    /// The bugs, oldest first.
     pub bugs: Vec<KnownBug>,
-    /// Files that are none.
+    /// An error for each file that is not a readable bug.
     pub unreadable: Vec<BugBaseError>,
 }
 
@@ -266,7 +266,7 @@ impl BugBase {
         Self { directory: directory.into() }
     }
 
-    /// Where a bug's file is. Somebody may have renamed it.
+    /// Returns the path of a bug's file, even if that file has been renamed.
     pub fn path(&self, bug: &KnownBug) -> PathBuf {
         let usual = self.directory.join(bug.file_name());
         if usual.exists() {
@@ -276,13 +276,13 @@ impl BugBase {
         files.into_iter().find(|path| read(path).is_ok_and(|other| other.id == bug.id)).unwrap_or(usual)
     }
 
-    /// The violation of one of its bugs, with the finding in that bug's file.
+    /// Returns the violation of a bug of this base, with the trial's finding if the bug's file holds one.
     #[doc(hidden)]
     pub fn occurrence(&self, bug: &KnownBug) -> Occurrence {
         bug.occurrence(if bug.plan.has_trial() { finding::saved_in(&self.path(bug)) } else { None })
     }
 
-    /// Everything that is there. Of a bug that was copied, the file with the usual name counts.
+    /// Reads all bugs. If several files hold the same bug, the one with the usual name counts.
     pub fn contents(&self) -> Result<Contents, BugBaseError> {
         let mut contents = Contents::default();
         for path in self.files()? {
@@ -299,7 +299,7 @@ impl BugBase {
         Ok(contents)
     }
 
-    /// The files of bugs, by name.
+    /// Lists the directory's JSON files, sorted by name.
     fn files(&self) -> Result<Vec<PathBuf>, BugBaseError> {
         let io = |source| BugBaseError::Io { doing: "read", path: self.directory.clone(), source };
         let entries = match fs::read_dir(&self.directory) {
@@ -315,7 +315,7 @@ impl BugBase {
         Ok(paths)
     }
 
-    /// The bug of this id; its beginning is enough if no other begins like that.
+    /// Returns the bug with this id. A prefix of the id is enough if it is unambiguous.
     pub fn get(&self, id: &str) -> Result<KnownBug, BugBaseError> {
         let bugs = self.contents()?.bugs;
         let mut found: Vec<KnownBug> =
@@ -332,24 +332,23 @@ impl BugBase {
 
     /// Whether this failure is in the base, and is shrunk.
     pub fn is_known(&self, property: &str, engine: Engine, plan: &Plan) -> Result<bool, BugBaseError> {
-        let is = |bug: &KnownBug| {
+        let is_same = |bug: &KnownBug| {
             bug.property == property
                 && bug.engine == engine
                 && bug.small.as_ref().is_some_and(|small| bug.plan.is_like(plan) || small.plan.is_like(plan))
         };
-        Ok(self.contents()?.bugs.iter().any(is))
+        Ok(self.contents()?.bugs.iter().any(is_same))
     }
 
-    /// Adds a finding, or counts it if its plan is known to fail like this. What a second finding knows better (a
-    /// smaller plan) is kept.
+    /// Adds a finding, or counts it if its plan is known to fail like this. If a second finding has a smaller plan, that is kept.
     pub fn add(&self, finding: Finding) -> Result<Added, BugBaseError> {
-        match self.contents()?.bugs.into_iter().find(|bug| bug.is(&finding)) {
+        match self.contents()?.bugs.into_iter().find(|bug| bug.matches(&finding)) {
             Some(bug) => self.count(bug, finding.date, finding.small),
             None => self.add_new(finding),
         }
     }
 
-    /// Counts one more finding of a known bug; perhaps it has a smaller plan.
+    /// Counts one more finding of a known bug, and keeps `small` if that is a smaller plan.
     pub fn count(&self, mut bug: KnownBug, date: String, small: Option<Small>) -> Result<Added, BugBaseError> {
         bug.count += 1;
         bug.last_seen = date;
@@ -357,26 +356,26 @@ impl BugBase {
         self.save(bug)
     }
 
-    /// Adds a finding as a bug of its own, whatever is known.
+    /// Adds a finding as a new bug, even if a similar one is known.
     pub fn add_new(&self, finding: Finding) -> Result<Added, BugBaseError> {
         let occurrence = Occurrence::new(&finding.plan, &finding.property, &finding.message, None);
         self.add_occurrence(finding, &occurrence)
     }
 
     pub(crate) fn add_occurrence(&self, finding: Finding, occurrence: &Occurrence) -> Result<Added, BugBaseError> {
-        let mut bug = of(finding, occurrence);
-        let taken = self.contents()?.bugs;
+        let mut bug = new_bug(finding, occurrence);
+        let existing = self.contents()?.bugs;
         let mut hash = 0;
-        while taken.iter().any(|other| other.id == bug.id) {
-            // The same plan has failed before, through a mistake that was mended since.
+        while existing.iter().any(|other| other.id == bug.id) {
+            // The same plan has failed before, because of another mistake that has been fixed since.
             hash = digest_of(hash, &bug.id);
-            bug.id = id(hash);
+            bug.id = format_id(hash);
         }
         self.save_new(bug, occurrence)
     }
 
-    /// Takes a bug of another base. Of one that is known, the smaller plan and the higher count are kept, so that
-    /// taking it twice changes nothing.
+    /// Imports a bug from another base. If it is known already, the smaller plan and the higher count are kept, so that
+    /// importing it twice changes nothing.
     pub fn adopt(&self, other: KnownBug) -> Result<Added, BugBaseError> {
         let occurrence = other.occurrence(None);
         self.adopt_with(other, &occurrence)
@@ -385,7 +384,7 @@ impl BugBase {
     /// Like [`adopt`](Self::adopt), with what the [other base](Self::occurrence) has saved of its violation.
     #[doc(hidden)]
     pub fn adopt_with(&self, other: KnownBug, occurrence: &Occurrence) -> Result<Added, BugBaseError> {
-        // Both become the name of a file.
+        // The id and the property become part of a file name.
         if !is_id(&other.id) || other.property.contains(['/', '\\']) {
             let reason = "its id or its property is not valid".to_owned();
             return Err(BugBaseError::Malformed { path: other.file_name().into(), reason });
@@ -414,24 +413,23 @@ impl BugBase {
 
     fn save(&self, bug: KnownBug) -> Result<Added, BugBaseError> {
         let path = self.path(&bug);
-        self.write(&path, &bug)?;
+        self.rewrite(&path, &bug)?;
         Ok(Added { bug, path, is_new: false })
     }
 
     /// Keeps a smaller plan of a bug.
     pub fn keep_small(&self, mut bug: KnownBug, small: Small) -> Result<PathBuf, BugBaseError> {
-        // Shrinking that goes on from an unfinished plan may only have lowered it.
-        let former = bug
-            .small
-            .take()
-            .filter(|former| former.minimality == Minimality::Minimal || items(&former.plan) < items(&small.plan));
-        bug.small = smaller(former, Some(small));
+        // Shrinking that resumed from an unfinished plan may only have lowered its values, so an equal size replaces that plan.
+        let previous = bug.small.take().filter(|previous| {
+            previous.minimality == Minimality::Minimal || plan_size(&previous.plan) < plan_size(&small.plan)
+        });
+        bug.small = smaller(previous, Some(small));
         let path = self.path(&bug);
-        self.write(&path, &bug)?;
+        self.rewrite(&path, &bug)?;
         Ok(path)
     }
 
-    /// Gives a bug the plan that shows it today, with what that was found with.
+    /// Replaces a bug's plan with that of the current violation `now`, and saves the inputs with which it was found.
     #[doc(hidden)]
     pub fn renew(
         &self,
@@ -459,7 +457,7 @@ impl BugBase {
         Ok(bug)
     }
 
-    /// Saves what a bug was found with, if it is new.
+    /// Saves the inputs with which a bug was found, if the bug is new.
     #[doc(hidden)]
     pub fn keep_inputs(&self, added: &Added, inputs: &Inputs) -> Result<(), BugBaseError> {
         if added.is_new { self.write_with(&added.path, &added.bug, Some(inputs)) } else { Ok(()) }
@@ -471,10 +469,11 @@ impl BugBase {
         self.write_with(file, &read(file)?, Some(inputs))
     }
 
-    fn write(&self, path: &Path, bug: &KnownBug) -> Result<(), BugBaseError> {
+    fn rewrite(&self, path: &Path, bug: &KnownBug) -> Result<(), BugBaseError> {
         self.write_with(path, bug, Inputs::saved_in(path).as_ref())
     }
 
+    /// Writes a bug's file with these inputs, and keeps the trial's finding that the file holds.
     fn write_with(&self, path: &Path, bug: &KnownBug, inputs: Option<&Inputs>) -> Result<(), BugBaseError> {
         self.write_all(path, bug, inputs, finding::saved_in(path).as_ref())
     }
@@ -495,30 +494,30 @@ impl BugBase {
             secrets::keep_out_of_git(path).map_err(io)?;
         }
         let text = Standing::saved_in(path).map(|standing| standing.added_to(&text)).unwrap_or(text);
-        replace(path, &(text + "\n")).map_err(io)
+        write_atomically(path, &(text + "\n")).map_err(io)
     }
 }
 
-/// Writes a file whole or not at all, so that an interrupted campaign leaves no half bug. Two may save the same one at once.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
+/// Writes a file atomically, so that an interrupted campaign leaves no partial bug. Two processes may save one bug at once.
+fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     let unfinished = path.with_extension(format!("json.{}.unfinished", std::process::id()));
     fs::write(&unfinished, text).and_then(|()| fs::rename(&unfinished, path))
 }
 
-fn items(plan: &Plan) -> u64 {
+fn plan_size(plan: &Plan) -> u64 {
     plan.operation_count().saturating_add(plan.faults.len() as u64)
 }
 
 /// The smaller of two plans; of equally small ones, the one that is known to be minimal.
 fn smaller(one: Option<Small>, other: Option<Small>) -> Option<Small> {
-    let size = |small: &Small| (items(&small.plan), small.minimality != Minimality::Minimal);
+    let size = |small: &Small| (plan_size(&small.plan), small.minimality != Minimality::Minimal);
     match (one, other) {
         (Some(one), Some(other)) => Some(if size(&other) < size(&one) { other } else { one }),
         (one, other) => one.or(other),
     }
 }
 
-fn of(finding: Finding, occurrence: &Occurrence) -> KnownBug {
+fn new_bug(finding: Finding, occurrence: &Occurrence) -> KnownBug {
     let smallest = finding.small.as_ref().map_or(&finding.plan, |small| &small.plan);
     let hash = match &occurrence.finding {
         Some(found) => u64::from(found.id) << 32,
@@ -526,7 +525,7 @@ fn of(finding: Finding, occurrence: &Occurrence) -> KnownBug {
     };
     KnownBug {
         version: VERSION,
-        id: id(hash),
+        id: format_id(hash),
         scenario: finding.plan.scenario.clone(),
         seed: finding.plan.seed,
         property: finding.property,
@@ -542,7 +541,7 @@ fn of(finding: Finding, occurrence: &Occurrence) -> KnownBug {
     }
 }
 
-fn id(hash: u64) -> String {
+fn format_id(hash: u64) -> String {
     format!("{ID_PREFIX}{:08x}", hash >> 32)
 }
 

@@ -50,7 +50,7 @@ pub use crate::{
     marks::chances::SEEDS_CONCLUSIVE,
 };
 
-/// The seeds of a campaign that names none: the same in every clone.
+/// The seeds of a campaign that names none. They are the same in every clone of a project.
 pub fn default_seeds(count: usize) -> Vec<u64> {
     (1..=count as u64).collect()
 }
@@ -58,11 +58,11 @@ pub fn default_seeds(count: usize) -> Vec<u64> {
 /// How seeds are explored.
 #[derive(Debug, Clone, Default)]
 pub struct Campaign {
-    /// What plans are drawn from.
+    /// The profile from which plans are drawn.
     pub profile: Profile,
     /// A planted bug.
     pub bug: Option<Bug>,
-    /// What carries the runs out; `run.engine` does not count.
+    /// The engines that execute the runs. `run.engine` is ignored.
     pub engines: Engines,
     /// Runs at once; 0 counts as 1.
     pub jobs: usize,
@@ -74,29 +74,29 @@ pub struct Campaign {
     pub run: RunOptions,
 }
 
-/// One seed is done.
+/// The report that one seed has finished.
 #[derive(Debug)]
 pub struct Progress<'a> {
-    /// How many are done.
+    /// How many seeds have finished.
     pub done: usize,
-    /// Of how many.
+    /// The total number of seeds.
     pub of: usize,
-    /// What came of this one.
+    /// The outcome of this seed.
     pub outcome: &'a Outcome,
     /// How its second run differs, if it was verified and does.
     pub difference: Option<&'a Difference>,
 }
 
-/// What came of a campaign.
+/// The results of a campaign.
 #[derive(Debug, Default)]
 pub struct Report {
     /// Seeds that were run, in the order given.
     pub seeds: Vec<u64>,
-    /// Those that did not pass, in the order of the seeds.
+    /// The runs that did not pass, in the order of the seeds.
     pub failed: Vec<Outcome>,
-    /// Those whose second run differed.
+    /// The differences of the seeds whose second run differed from the first.
     pub differing: Vec<Difference>,
-    /// Runs that lost something to a lying or rotting disk and passed, since it was noticed.
+    /// How many runs lost data to a lying or rotting disk, and passed because the loss was noticed.
     pub noticed: u64,
     /// The seeds' fingerprints, chained in the order of the seeds.
     pub fingerprint: Fingerprint,
@@ -106,9 +106,9 @@ pub struct Report {
     pub events: u64,
     /// Records of all traces.
     pub steps: u64,
-    /// Operations that succeeded, were refused, were skipped.
+    /// How many operations (succeeded, were refused, were skipped).
     pub operations: (u64, u64, u64),
-    /// Faults that began, and that never did, by family.
+    /// For each family, how many faults (began, never began).
     pub faults: BTreeMap<Family, (u64, u64)>,
     /// Each property: sentence and how often it was checked.
     pub checks: BTreeMap<&'static str, (&'static str, u64)>,
@@ -116,9 +116,9 @@ pub struct Report {
     pub sometimes: BTreeMap<(&'static str, &'static str), u64>,
     /// Marks that were reached.
     pub reached: Reached,
-    /// Marks that could have been reached and were not; rare ones only if so many runs should have reached them.
+    /// Marks that could have been reached and were not. A rare one is listed only if this many runs should have reached it.
     pub missed: Vec<Mark>,
-    /// It was stopped before all seeds were done.
+    /// Whether the campaign was stopped before all seeds were done.
     pub interrupted: bool,
 }
 
@@ -142,13 +142,13 @@ pub fn explore(
     progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
 ) -> Result<Report, PlanError> {
     let campaign = &Campaign { engines: campaign.engines.for_profile(&campaign.profile), ..campaign.clone() };
-    let one = |seed| {
+    let run_seed = |seed| {
         let plan = Plan { bug: campaign.bug, ..Plan::draw(runner.scenario(), seed, &campaign.profile) };
         let options = RunOptions { engine: campaign.engines.of(seed), ..campaign.run.clone() };
         run_plan(runner, &plan, campaign.verify, Telling::Brief, &options)
     };
     let mut tally = Tally::of(&campaign.profile.name);
-    let runs = threads::run(seeds, campaign, &one, progress, &mut tally)?;
+    let runs = threads::run(seeds, campaign, &run_seed, progress, &mut tally)?;
     let mut missed = tally.marks.missed(&Reach::of(runner.scenario().name(), &campaign.profile, campaign.engines));
     missed.retain(|mark| !tally.chances.excuse(mark.name));
     Ok(Report {

@@ -11,9 +11,9 @@ use dacapo_service::Route;
 /// The hosts of a run, without the extra instances that faults bring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cast {
-    /// Each service with the number of its standing instances, in the scenario's order.
+    /// Each service with the number of its permanent instances, in the scenario's order.
     pub services: Vec<(ServiceName, usize)>,
-    /// Customers are numbered from 0.
+    /// The number of customers. They are numbered from 0.
     pub customers: u32,
 }
 
@@ -32,17 +32,17 @@ pub fn customer(n: u32) -> NodeName {
     NodeName::of(format!("customer-{n}"))
 }
 
-/// The host of the administrator, who comes when all is healed.
+/// The host of the simulated administrator, who acts after all faults have healed.
 pub fn administrator() -> NodeName {
     NodeName::of("administrator")
 }
 
-/// The host of the stranger, who is about where the bus demands tokens.
+/// The host of the stranger, an unauthorised client that takes part only if the bus requires tokens.
 pub fn stranger() -> NodeName {
     NodeName::of("stranger")
 }
 
-/// The host of the operator, who comes while the plan wants a backup, or the disk has filled up.
+/// The host of the simulated operator, who acts when the plan asks for a backup or the disk is full.
 pub fn operator() -> NodeName {
     NodeName::of("operator")
 }
@@ -53,7 +53,7 @@ impl Cast {
         Self { services: scenario.cast(), customers }
     }
 
-    /// The hosts of all standing instances.
+    /// The hosts of all permanent instances.
     pub fn instances(&self) -> Vec<NodeName> {
         self.services.iter().flat_map(|(service, count)| (0..*count).map(move |n| instance(service, n))).collect()
     }
@@ -72,7 +72,7 @@ impl Cast {
     }
 }
 
-/// The routes of each service of a scenario. Those of programs are not known.
+/// Returns the routes of each service of a scenario. The routes of unmodified programs are not known.
 pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
     let routes = |spec: ServiceSpec| (spec.name.clone(), spec.sample().routes());
     scenario.services().into_iter().map(routes).collect()

@@ -8,7 +8,7 @@ use dacapo_core::{Timestamp, hooks::Clock};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OutOfTime;
 
-/// How long a search may take, by this clock.
+/// How long a search may take, and the clock that measures it.
 pub type Budget = (Arc<dyn Clock>, Duration);
 
 /// When to stop.
@@ -19,13 +19,13 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    /// From now on.
+    /// Returns the deadline at which the budget, counted from now, is used up.
     pub(crate) fn within((clock, budget): &Budget) -> Self {
         let us = u64::try_from(budget.as_micros()).unwrap_or(u64::MAX);
         Self { clock: Arc::clone(clock), at: Timestamp(clock.now().monotonic.0.saturating_add(us)) }
     }
 
-    /// Whether there is time for one more run.
+    /// Fails if the deadline has passed.
     pub(crate) fn check(&self) -> Result<(), OutOfTime> {
         if self.clock.now().monotonic >= self.at { Err(OutOfTime) } else { Ok(()) }
     }

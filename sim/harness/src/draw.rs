@@ -43,10 +43,10 @@ impl Stream {
         self.below(1_000) < u64::from(permille)
     }
 
-    /// One of these.
+    /// Picks one of `choices` at random.
     ///
     /// # Panics
-    /// When there is none.
+    /// If `choices` is empty.
     pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
         &choices[self.below(choices.len() as u64) as usize]
     }

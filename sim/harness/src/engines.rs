@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{engine::Engine, fault::Family, plan::Plan, profile::Profile};
 
-/// With all engines every so many-th seed runs on the full stack, which takes about ten times as long as the event
-/// engine: each has its half of a campaign's time.
+/// With all engines, one seed in this many runs on the full stack. That takes about ten times as long as the event
+/// engine, so each of the two gets half of a campaign's time.
 pub const FULL_STACK_EVERY: u64 = 10;
 
-/// With all engines every so many-th seed runs in the crate `turmoil`, which takes twice as long as the full stack. The
-/// first is a quarter of this.
+/// With all engines, one seed in this many runs in the crate `turmoil`, which takes twice as long as the full stack.
+/// The first such seed is a quarter of this number.
 pub const TURMOIL_EVERY: u64 = 100;
 
 /// The engines of a campaign.
@@ -50,20 +50,20 @@ impl Engines {
         }
     }
 
-    /// Those that run a campaign of this profile, if these were asked for. A cluster needs the full stack.
+    /// The engines that run a campaign of this profile if `self` was asked for. A cluster needs the full stack.
     #[must_use]
     pub fn for_profile(self, profile: &Profile) -> Self {
         if profile.is_of_cluster() && self != Self::Turmoil { Self::Stack } else { self }
     }
 
-    /// Whether faults of this family do anything in a campaign with these.
+    /// Whether at least one of these engines can simulate faults of this family.
     pub fn can_do(self, family: Family) -> bool {
         [Engine::Event, Engine::Stack, Engine::Turmoil]
             .into_iter()
             .any(|engine| self.holds(engine) && engine.can_do(family))
     }
 
-    /// Whether a campaign with these can run this one.
+    /// Whether these engines include `engine`.
     pub const fn holds(self, engine: Engine) -> bool {
         match self {
             Self::Both => true,
@@ -74,7 +74,7 @@ impl Engines {
     }
 }
 
-/// That engine alone.
+/// Selects only that engine.
 impl From<Engine> for Engines {
     fn from(engine: Engine) -> Self {
         match engine {

@@ -16,10 +16,10 @@ pub use deadlines::Waits;
 pub use family::Family;
 pub use trigger::Trigger;
 
-/// Something bad that happens.
+/// One fault of a plan: what goes wrong, when, and for how long.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fault {
-    /// Its identity in the plan, kept when others are taken out.
+    /// Its id in the plan, which stays the same when other faults are removed.
     pub id: u32,
     /// Which family it was drawn for.
     pub family: Family,
@@ -60,7 +60,7 @@ fn seconds(us: u64) -> String {
     dacapo_core::Timestamp(us).to_string()
 }
 
-/// What happens while a fault lasts.
+/// What happens while a fault lasts. In the variants, "the end" is the end of the fault.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -80,7 +80,7 @@ pub enum Harm {
         /// Microseconds, one way.
         extra_us: u64,
     },
-    /// Nothing passes between the sets, in either direction; what is under way is lost.
+    /// Nothing passes between the sets, in either direction; data in flight is lost.
     Partition {
         /// One side.
         a: Vec<NodeName>,
@@ -89,9 +89,9 @@ pub enum Harm {
     },
     /// Nothing passes from one set to the other; the way back is open.
     PartitionOneWay {
-        /// Who is not heard.
+        /// The senders, whose data is lost.
         from: Vec<NodeName>,
-        /// Who does not hear.
+        /// The hosts that receive nothing from them.
         to: Vec<NodeName>,
     },
     /// Nothing passes to or from the host.
@@ -99,7 +99,7 @@ pub enum Harm {
         /// The host.
         host: NodeName,
     },
-    /// What two hosts send each other waits, and arrives at once at the end.
+    /// What two hosts send each other is held back, and arrives all at once at the end.
     Hold {
         /// One host.
         a: NodeName,
@@ -117,14 +117,14 @@ pub enum Harm {
     Refuse {
         /// The host.
         host: NodeName,
-        /// They hang instead of being refused.
+        /// If true, connection attempts hang instead of being refused.
         hang: bool,
     },
     /// The host dies and is started again at the end.
     Crash {
         /// The host.
         host: NodeName,
-        /// Its peers hear nothing of it (a power cut); else its connections are closed (a killed process).
+        /// If true, its peers are not notified (a power cut); otherwise its connections are closed (a killed process).
         silent: bool,
     },
     /// The host dies, lives for a while, and dies again, until the end.
@@ -136,17 +136,17 @@ pub enum Harm {
         /// How long it lives each time, in microseconds.
         up_us: u64,
     },
-    /// The host stands still.
+    /// The host is frozen.
     Pause {
         /// The host.
         host: NodeName,
     },
-    /// An instance dies, and its next incarnation plays the whole past before it takes deliveries.
+    /// An instance dies, and its next incarnation replays the whole log before it takes deliveries.
     StateDestroyed {
         /// The host.
         host: NodeName,
     },
-    /// Several instances die, and each one's next incarnation plays the whole past before it takes deliveries.
+    /// Several instances die, and each one's next incarnation replays the whole log before it takes deliveries.
     StatesDestroyed {
         /// Their hosts.
         hosts: Vec<NodeName>,
@@ -193,7 +193,7 @@ pub enum Harm {
         /// Which share of them, in thousandths.
         share_permille: u32,
     },
-    /// Completions that an instance sends wait, and what is behind them too.
+    /// Completions that an instance sends are delayed, and so is what it sends after them.
     CompletionLate {
         /// The instance's host.
         host: NodeName,
@@ -202,11 +202,11 @@ pub enum Harm {
         /// For how long, in microseconds.
         delay_us: u64,
     },
-    /// Some commits fail with an error of the medium, after which nobody knows what became of them.
+    /// Some commits fail with an I/O error, which leaves their outcome unknown.
     StoreFails {
         /// Which share of them, in thousandths.
         share_permille: u32,
-        /// They are made all the same; else they are not.
+        /// Whether those commits are applied despite the error.
         applied: bool,
     },
     /// Each call of the store takes longer.
@@ -230,7 +230,7 @@ pub enum Harm {
         /// Which share of them, in thousandths.
         share_permille: u32,
     },
-    /// Syncs do nothing and say that they have.
+    /// Syncs report success without doing anything.
     FsyncLies {
         /// Which share of them, in thousandths.
         share_permille: u32,
@@ -242,26 +242,26 @@ pub enum Harm {
     },
     /// Files cannot grow any more.
     DiskFull {
-        /// What room there is still, in bytes.
+        /// How much space is still free, in bytes.
         room_bytes: u64,
     },
-    /// Bits change at rest, once.
+    /// Bits of stored data flip, once.
     BitRot {
         /// How many.
         bits: u32,
     },
     /// Writes and syncs take longer.
     SlowDisk {
-        /// Each write by so many microseconds.
+        /// The extra time of each write, in microseconds.
         write_us: u64,
-        /// Each sync by so many microseconds.
+        /// The extra time of each sync, in microseconds.
         sync_us: u64,
         /// Which share of the syncs stalls, in thousandths.
         stalls_permille: u32,
         /// For how long, in microseconds.
         stall_us: u64,
     },
-    /// Packets between two hosts are lost and sent again after a wait that doubles; what is behind them waits too.
+    /// Packets between two hosts are lost, and retransmitted after a wait that doubles. Later packets wait too.
     PacketLoss {
         /// One host.
         a: NodeName,
@@ -270,25 +270,24 @@ pub enum Harm {
         /// Which share is lost each time it is sent, in thousandths.
         share_permille: u32,
     },
-    /// An attempt of a customer reaches another instance too, whose answer nobody hears.
+    /// A customer's attempt also reaches another instance, whose response is discarded.
     DuplicateAttempt {
         /// Which share of the attempts, in thousandths.
         share_permille: u32,
     },
-    /// All connections between two hosts end at one of them. The other hears nothing of it, and what it sends is
-    /// swallowed. Among programs that is so while the fault lasts; afterwards the answer is a reset.
+    /// All connections between two hosts end at one of them. The other is not notified, and what it sends is dropped.
+    /// Among unmodified programs this holds while the fault lasts; afterwards the sender gets a reset.
     HalfOpen {
-        /// Who believes that they live.
+        /// The host that believes the connections to be open.
         unaware: NodeName,
-        /// Where they end.
+        /// The host at which they end.
         other: NodeName,
     },
-    /// What travels on a link waits: first on the first link, a while later on the second too, and so on; they are let
-    /// go in reverse.
+    /// Links are stalled one after the other, with a pause in between, and then released in reverse order.
     Swizzle {
         /// The links, in the order in which they are stalled.
         links: Vec<(NodeName, NodeName)>,
-        /// From one to the next, in microseconds.
+        /// The time from one link to the next, in microseconds.
         step_us: u64,
     },
     /// The host does not read what is sent to it; it sends, and its timers run.
@@ -296,20 +295,20 @@ pub enum Harm {
         /// The host.
         host: NodeName,
     },
-    /// The host's clocks run too fast or too slow. What they have gained or lost they keep.
+    /// The host's clocks run too fast or too slow. They keep the offset that results.
     ClockDrift {
         /// The host.
         host: NodeName,
-        /// Microseconds a second.
+        /// The drift, in microseconds per second.
         ppm: i64,
     },
-    /// The host's clocks jump. They stay where they are, also when all is healed.
+    /// The host's clocks jump. They do not jump back, even after all faults have healed.
     ClockStep {
         /// The host.
         host: NodeName,
-        /// The wall clock, by so many microseconds.
+        /// The jump of the wall clock, in microseconds.
         wall_us: i64,
-        /// The monotonic clock, which can only jump ahead, as that of a machine that was put to sleep.
+        /// The jump of the monotonic clock, which can only go forward, as on a machine that was put to sleep.
         monotonic_us: u64,
     },
     /// The hosts are asked to end and started again, one after the other.
@@ -324,14 +323,14 @@ pub enum Harm {
     RollingUpdate {
         /// The hosts.
         hosts: Vec<NodeName>,
-        /// They are killed; else they are asked to end.
+        /// If true, the hosts are killed; otherwise they are asked to end.
         killed: bool,
     },
     /// The hosts die at once and are started again at the end.
     CrashSeveral {
         /// The hosts.
         hosts: Vec<NodeName>,
-        /// Their peers hear nothing of it.
+        /// Whether they die without their peers being notified.
         silent: bool,
     },
     /// Completions that an instance sends are sent twice.
@@ -345,20 +344,20 @@ pub enum Harm {
     Hostile {},
     /// An operator makes a backup of the store. Faults concern the backup's files, not the store's.
     Backup {
-        /// How much space there is for it, in bytes; none: enough.
+        /// The space for the backup, in bytes; `None` means enough.
         room_bytes: Option<u64>,
         /// Which share of its syncs fails, in thousandths.
         syncs_fail_permille: u32,
         /// Which share of the reads meanwhile fails, in thousandths.
         reads_fail_permille: u32,
     },
-    /// An operator makes a backup when the fault begins, or as soon as that is possible. It replaces the store when the
-    /// fault ends, with the bus down and everything else at work. What became durable meanwhile is gone.
+    /// An operator makes a backup when the fault begins, or as soon as possible. At the end the backup replaces the store,
+    /// while the bus is down and everything else runs. What became durable in between is lost.
     Restore {
-        /// So long before, the bus is asked to end, in microseconds; 0: it is killed.
+        /// How long before the restore the bus is asked to end, in microseconds. With 0 it is killed.
         asked_us: u64,
     },
-    /// The host looks up names of other hosts slowly, or in vain.
+    /// The host's name lookups are slow, or fail.
     Lookup {
         /// The host.
         host: NodeName,
@@ -376,7 +375,7 @@ pub enum Harm {
     OutsideFails {
         /// Which share of the attempts, in thousandths.
         share_permille: u32,
-        /// They are carried out all the same; else they are not.
+        /// Whether the calls take effect despite the error.
         applied: bool,
     },
     /// Calls to other systems are carried out, and their answers are lost.
@@ -389,7 +388,7 @@ pub enum Harm {
         /// Which share of the attempts, in thousandths.
         share_permille: u32,
     },
-    /// Nothing but that the whole run has [several buses](crate::cluster).
+    /// Does nothing itself. It makes the whole run have [several buses](crate::cluster).
     Cluster {},
     /// Writes reach the database late.
     WritesLate {
@@ -409,7 +408,7 @@ pub enum Harm {
     ReplicaLags {},
     /// The synchronous replica gets nothing, and the waits for it are cancelled.
     WaitCancelled {
-        /// The writer gets success with a warning; else its connection breaks.
+        /// If true, the writer gets success with a warning; otherwise its connection breaks.
         warned: bool,
     },
     /// The synchronous replica gets nothing. Meanwhile the primary crashes and starts again.
@@ -423,16 +422,16 @@ pub enum Harm {
     Failover {
         /// When the primary is gone, in microseconds from the fault's beginning.
         after_us: u64,
-        /// Calls hang; else they fail.
+        /// If true, calls hang; otherwise they fail.
         silent: bool,
-        /// So long after the end, some buses still reach the former primary, in microseconds.
+        /// For how long after the end some buses still reach the former primary, in microseconds.
         lingers_us: u64,
         /// By how many microseconds the replica's clock is ahead.
         clock_us: i64,
     },
     /// The primary does not wait for its replica.
     AsynchronousReplica {},
-    /// At the end a replica is promoted that has got nothing since the beginning.
+    /// At the end a replica is promoted that has received nothing since the fault began.
     LossyFailover {
         /// When the primary is gone, in microseconds from the fault's beginning.
         after_us: u64,
@@ -443,7 +442,7 @@ pub enum Harm {
         share_permille: u32,
         /// How long the work goes on after the attempt has ended, in microseconds.
         extra_us: u64,
-        /// A 504 ends the attempt at once; else its timeout does.
+        /// If true, a 504 ends the attempt at once; otherwise its timeout does.
         #[serde(default)]
         gateway_timeout: bool,
         /// What repeats get in place of 409.
@@ -460,7 +459,7 @@ pub enum Harm {
     OutsideErrorStored {
         /// Which share of the calls, in thousandths.
         share_permille: u32,
-        /// They are carried out all the same; else they are not.
+        /// Whether the calls take effect despite the error.
         applied: bool,
         /// What they get in place of 500.
         status: Option<u16>,
@@ -470,15 +469,15 @@ pub enum Harm {
         /// Which share of the calls, in thousandths.
         share_permille: u32,
     },
-    /// A backup follows the bus, on a disk of its own. Between two such faults its follower is away.
+    /// A backup follows the bus, on a disk of its own. Between two such faults the follower does not run.
     Follower {
         /// In which share of its steps the follower is killed or loses power, in thousandths.
         crashes_permille: u32,
     },
-    /// From its trigger on, it looks for an event whose workflow has a timer, or for a call. That waits, while all wall
-    /// clocks jump to the timer or to the call's deadline.
+    /// From its trigger on, the fault looks for an event whose workflow has a timer, or for a call. It holds that back,
+    /// while all wall clocks jump to the timer or to the call's deadline.
     DeadlinePasses {
-        /// What waits.
+        /// What is held back.
         waits: Waits,
         /// At which share of the events it can begin, in thousandths.
         share_permille: u32,
@@ -487,19 +486,19 @@ pub enum Harm {
         /// How many deadlines of the workflow pass, at most.
         deadlines: u32,
     },
-    /// From its trigger on, it looks for a request whose workflow has a timer. All wall clocks jump, so that the timer
-    /// fires before the request arrives.
+    /// From its trigger on, the fault looks for a request whose workflow has a timer. All wall clocks jump, so that the
+    /// timer fires before the request arrives.
     TimerFirst {
         /// At which share of the requests it can begin, in thousandths.
         share_permille: u32,
         /// How long the request or the timer's event waits after that, in microseconds.
         lag_us: u64,
-        /// The request waits, so that the timer's event is handled first; else that event waits.
+        /// If true, the request waits, so that the timer's event is handled first; otherwise that event waits.
         handled: bool,
     },
     /// An operator pauses a service or a courier, and resumes it at the end.
     ServicePaused {
-        /// Without a name, it is one of those that have registered.
+        /// The service to pause. With `None`, it is one of those that have registered.
         service: Option<ServiceName>,
     },
     /// The first attempt of a call is carried out, and the body of its 2xx breaks off.
@@ -507,7 +506,7 @@ pub enum Harm {
         /// Which share of the calls, in thousandths.
         share_permille: u32,
     },
-    /// An administrator forgets some of the persons whom the log has values of.
+    /// An administrator has the bus forget some of the persons whose data is in the log.
     PersonForgotten {},
 }
 
@@ -516,12 +515,12 @@ impl Harm {
         if let Self::Follower { crashes_permille } = self { Some(*crashes_permille) } else { None }
     }
 
-    /// Whether it may take away what no store can do without.
+    /// Whether it may destroy data in a way that no store can survive.
     pub fn is_destructive(&self) -> bool {
         matches!(self, Self::FsyncLies { .. } | Self::BitRot { .. })
     }
 
-    /// Whether a host is down while it lasts.
+    /// Whether the host `name` is down while the fault lasts.
     pub fn takes_down(&self, name: &NodeName) -> bool {
         match self {
             Self::Crash { host, .. }

@@ -1,18 +1,18 @@
 //! What makes two violations one finding. This is the whole policy.
 //!
-//! A finding of trials is known by its route, its property, and the *places* that differ from baselines, such as
+//! A finding of trials is identified by its route, its property, and the *places* that differ from baselines, such as
 //! `likes of GET /stats`, `total of table orders` or `calls of POST /charges to bank`. Seeds, steps, values, words and
 //! secrets have no part in it.
 //!
 //! * Two violations are **one finding** if they have route, property and any place in common.
 //! * An acceptance **covers** a violation only if it names each wrong value. One value may show at several places.
-//! * A read may have been **renamed**. Once a trial no longer sends it, the same field of another response takes its place.
-//!   An acceptance follows only a field with a name, since every response has a body and a status.
+//! * A read may have been **renamed**. If a trial no longer sends it, the same field of another response stands in for it.
+//!   An acceptance follows such a rename only for a named field, since every response has a body and a status.
 //!
 //! Other violations are told apart by the shapes of their messages (`kinds`).
 //!
-//! The [`Finding`] itself is plain data of the core. `occurrence` keeps it beside its violation, and `released` reads it from
-//! the words of earlier releases. `hiding` tells whether a trial with one finding can clear another.
+//! The [`Finding`] itself is plain data of the core. `occurrence` keeps it beside its violation, and `released` parses it
+//! from the messages of earlier releases. `hiding` decides whether a trial with one finding can clear another.
 
 mod hiding;
 pub(crate) mod kinds;
@@ -38,10 +38,10 @@ use crate::{
     report::Violated,
 };
 
-/// Stands for the properties that are not of trials.
+/// The entry in `BY_HARM` for all properties that do not belong to trials.
 const OTHERS: &str = "";
 
-/// The worst first: data that is lost or wrong, then a service that fails, then a single request that does.
+/// Properties by severity, worst first: lost or wrong data, then a failing service, then a single failing request.
 const BY_HARM: [&str; 23] = [
     "confirmed_is_done",
     "all_or_nothing",
@@ -68,14 +68,14 @@ const BY_HARM: [&str; 23] = [
     "call_times_out",
 ];
 
-/// What a finding is known by.
+/// The parts of a violation that identify its finding.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Identity {
     /// The violated property.
     pub property: String,
-    /// The route whose work was held or struck; none unless a comparison with calm runs has found it.
+    /// The route whose request was held or interrupted. `None` unless a comparison with calm runs has found the violation.
     pub route: Option<String>,
     /// Each wrong value, with the places that show it.
     values: Vec<Vec<Place>>,
@@ -108,12 +108,12 @@ pub enum State {
 }
 
 impl Identity {
-    /// That of a violation in this plan, if only its message is known. An [`Occurrence`] has that of a finding.
+    /// The identity of a violation in this plan, if only its message is known. An [`Occurrence`] has the identity of a finding.
     pub fn of(plan: &Plan, property: &str, message: &str) -> Self {
         Occurrence::new(plan, property, message, None).identity
     }
 
-    /// That of a violation in its own plan, by its message.
+    /// The identity of a violation in its own plan, derived from its message.
     pub fn of_violated(Violated { plan, property, message, .. }: &Violated) -> Self {
         match Plan::from_json(plan) {
             Ok(plan) => Self::of(&plan, property, message),
@@ -129,13 +129,13 @@ impl Identity {
 
     /// Whether a later violation in a trial is the same finding.
     pub fn is_like(&self, later: &Self) -> bool {
-        let is_unplaced = self.values.is_empty() || later.values.is_empty();
+        let lacks_places = self.values.is_empty() || later.values.is_empty();
         self.route.is_some()
             && (&self.route, &self.property) == (&later.route, &later.property)
-            && (is_unplaced || self.shares_place(later))
+            && (lacks_places || self.shares_place(later))
     }
 
-    /// Whether a later violation differs at one of its places.
+    /// Whether a later violation differs at one of this finding's places.
     pub fn shares_place(&self, later: &Self) -> bool {
         self.locations().any(|own| later.values.iter().any(|value| later.shows_at(value, own)))
     }
@@ -153,7 +153,7 @@ impl Identity {
         self.values.dedup();
     }
 
-    /// A wrong value of its own that trials with these visible places cannot see.
+    /// Returns a place of one of this finding's wrong values that trials with these visible places cannot see.
     pub fn unseen(&self, visible: &BTreeSet<Place>) -> Option<String> {
         if let Some(field) = &self.quoted {
             let name = Name::new(field);
@@ -164,7 +164,7 @@ impl Identity {
         Some(self.values.iter().find(|value| !is_seen(value))?.first()?.0.to_string())
     }
 
-    /// The worst finding has the least. A wrong call to a provider comes first, since no repair of data takes it back.
+    /// A sort key that puts the worst finding first. A wrong call to a provider leads, since no repair of data undoes it.
     pub fn rank(&self) -> (bool, usize) {
         let position = |name: &str| BY_HARM.iter().position(|other| *other == name);
         let others = position(OTHERS).unwrap_or_default();
@@ -198,7 +198,7 @@ impl Identity {
         self.values.iter().flatten().map(|place| &place.0)
     }
 
-    /// Whether one of its values shows at a place that was named earlier.
+    /// Whether `value` shows at the place `earlier`, or at the same field of another response if that read is no longer sent.
     fn shows_at(&self, value: &[Place], earlier: &Location) -> bool {
         value.iter().any(|Place(own)| own.is(earlier) || may_replace(own, earlier) && !self.sends_read_of(earlier))
     }
@@ -207,7 +207,7 @@ impl Identity {
         location.request().is_some_and(|route| self.sent.iter().any(|sent| route.is(&Name::new(sent))))
     }
 
-    /// Whether one of its locations is visible, also under the new name of its read.
+    /// Whether the location `own` is visible, possibly under the new name of its read.
     fn can_see(&self, own: &Location, visible: &BTreeSet<Place>) -> bool {
         let visible = || visible.iter().map(|place| &place.0);
         if visible().any(|location| location.is(own)) {
@@ -262,7 +262,7 @@ impl From<Location> for Place {
 }
 
 impl State {
-    /// As reports name it.
+    /// The state's name in reports.
     pub const fn word(self) -> &'static str {
         match self {
             Self::New => "new",
@@ -280,7 +280,7 @@ pub fn is_same(scenario: &dyn Scenario, earlier: &Violated, later: &Violated) ->
     earlier.occurrence(&one, None).is_like(&later.occurrence(&other, None), scenario, [&one, &other])
 }
 
-/// Whether both are the same field, in responses.
+/// Whether both locations are the same field, or both the status, of responses. Their routes may differ.
 fn may_replace(one: &Location, other: &Location) -> bool {
     match (one, other) {
         (Location::Response { field, .. }, Location::Response { field: other, .. }) => field.is(other),

@@ -1,5 +1,5 @@
-//! Telling a run that hangs. An endless loop in a handler says nothing, and whoever ends the process takes the seed with
-//! it; so a thread looks at all runs, and writes to stderr what does not go on.
+//! Reports runs that hang. An endless loop in a handler prints nothing, and the seed is lost when the process is killed.
+//! So a watchdog thread checks all runs, and writes to stderr which of them makes no progress.
 
 use std::{
     io::Write as _,
@@ -10,32 +10,32 @@ use std::{
 
 use dacapo_core::underway::{self, Underway};
 
-/// How often it looks.
-const EVERY: Duration = Duration::from_secs(1);
+/// How often the watchdog checks the runs.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A call of a service is told after so many seconds: before a test runner loses its patience.
+/// A call into a service is reported after this many seconds, which is before a test runner times out.
 const CALL_SECONDS: u32 = 3;
 
-/// A run that stands still elsewhere is told after so many: judging a long one at its end takes a while.
+/// A run that is stuck elsewhere is reported after this many seconds. Judging a long run at its end takes a while.
 const RUN_SECONDS: u32 = 20;
 
 static WATCHING: Once = Once::new();
 
-/// Begins to watch this process, if nobody does.
+/// Starts the watchdog thread, unless it is running already.
 pub fn watch() {
     WATCHING.call_once(|| {
-        // Without it a run that hangs is silent, and everything else the same.
-        let _ = thread::Builder::new().name("dacapo-hangs".to_owned()).spawn(look);
+        // An error is ignored: without the thread, a run that hangs is only not reported.
+        let _ = thread::Builder::new().name("dacapo-hangs".to_owned()).spawn(run_watchdog);
     });
 }
 
-fn look() {
+fn run_watchdog() {
     // Each run, its step, and for how many seconds it has been there.
     let mut seen: Vec<(Weak<Underway>, u64, u32)> = Vec::new();
     loop {
         let before = std::mem::take(&mut seen);
         #[expect(clippy::disallowed_methods, reason = "it is the real time that is watched")]
-        thread::sleep(EVERY);
+        thread::sleep(POLL_INTERVAL);
         for run in underway::all() {
             let (step, at) = run.step();
             let same = before.iter().find(|(other, then, _)| other.as_ptr() == Arc::as_ptr(&run) && *then == step);
@@ -45,7 +45,7 @@ fn look() {
                 None => (seconds == RUN_SECONDS).then(|| "a property or the simulator has not returned".to_owned()),
             };
             if let Some(what) = what {
-                // Past the capture of tests, which a killed process never prints.
+                // Writes to stderr directly, because a killed test process never prints its captured output.
                 let _ = writeln!(
                     std::io::stderr(),
                     "seed {} hangs after step {step} ({at}): {what} for {seconds} s",

@@ -1,4 +1,4 @@
-//! What each program of a run has written, as plain files beside the picture of a failure.
+//! Extracts each program's output from a trace, as plain log files to be saved beside the picture of a failure.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -10,11 +10,11 @@ use dacapo_core::{
 
 use crate::engine::phases::simulator;
 
-/// For each host that has written anything, the ending of its file, such as `db-0.log`, and the text. A line begins with
-/// its time and step, at which a replay can hold.
+/// Returns (suffix of the file name, text) for each host that has written anything. A suffix is `db-0.log`, for example.
+/// Each line starts with its time and its step, at which a replay can stop.
 pub fn files(records: &[Record]) -> Vec<(String, String)> {
-    let said = records.iter().filter(|record| matches!(record.what, What::Said { .. }));
-    let mut logs: BTreeMap<_, _> = said.map(|record| (&record.node, String::new())).collect();
+    let output = records.iter().filter(|record| matches!(record.what, What::Said { .. }));
+    let mut logs: BTreeMap<_, _> = output.map(|record| (&record.node, String::new())).collect();
     for record in records {
         let Some(log) = logs.get_mut(&record.node) else { continue };
         let text = match &record.what {
@@ -23,7 +23,7 @@ pub fn files(records: &[Record]) -> Vec<(String, String)> {
             What::Started { .. } | What::Stopped { .. } => format!("-- {}", narrate::line(record).text),
             _ => continue,
         };
-        // A text takes whatever is written.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(log, "{:>8} {:>6}  {text}", record.at.to_string(), record.step);
     }
     logs.into_iter().map(|(host, log)| (format!("{host}.log"), log)).collect()

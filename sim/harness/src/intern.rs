@@ -1,11 +1,11 @@
-//! Names that are known only when a campaign runs.
+//! Interns names that are known only at run time, but must be `&'static str`.
 
 use std::{
     collections::BTreeSet,
     sync::{Mutex, PoisonError},
 };
 
-/// A text that lives as long as the process, as names of scenarios and promises do. A process sees few of them.
+/// Returns a copy of `text` that is never freed, for names of scenarios and promises. A process sees only a few of them.
 pub fn intern(text: &str) -> &'static str {
     static TEXTS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);

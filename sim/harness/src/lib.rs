@@ -1,11 +1,11 @@
-//! What judges simulated runs, without the engines that carry them out.
+//! Plans and judges simulated runs. The engines that execute them are not in this crate.
 //!
-//! A run executes a plan: the operations of customers and the faults, generated from a seed. Whoever can carry plans
-//! out implements [`Runner`], and gets campaigns, verification, shrinking, blame, saved failures and checks for tests.
+//! A run executes a plan: the operations of customers and the faults, generated from a seed. Anything that can execute
+//! plans implements [`Runner`], and gets campaigns, verification, shrinking, blame, saved failures and checks for tests.
 //! The crate `dacapo-sim` does so with services on the bus, and exports all of this under its own name.
 //!
 //! An engine records what happens in a [`Recorder`](recorder::Recorder), which passes the records to the properties. At
-//! the end it hands back what it [carried](engine::Carried), and [`Outcome::judged`] makes a verdict of it.
+//! the end it returns a [`Carried`](engine::Carried), from which [`Outcome::judged`] derives the verdict.
 //!
 //! The modules form layers, listed from the top down. A module names only its own layer and those below; `tools/tidy`
 //! checks that. Some items are defined below the module that exports them. `report::early` belongs to the campaigns.
@@ -28,8 +28,8 @@
 //! | | [`neighbours`](mod@neighbours) | the same plan with other timings |
 //! | | [`blame`](mod@blame) | the step at which a failure became inevitable |
 //! | stories | [`explain`](mod@explain) | what led to a violation, in sentences |
-//! | | [`recording`] | what a recorded run says of itself |
-//! | runs | [`run`](mod@run) | who carries plans out; one run and its outcome |
+//! | | [`recording`] | describing a recorded run: its plan, faults and violation |
+//! | runs | [`run`](mod@run) | the trait for executing plans; one run and its outcome |
 //! | | [`engine`] | which engines there are, and what they have in common |
 //! | | [`engines`] | which engine a campaign uses for a seed |
 //! | | `outside` | simulated external services |
@@ -49,7 +49,7 @@
 //! | basics | [`cast`] | the names of hosts |
 //! | | [`draw`] | random numbers |
 //! | | [`seed`] | parsing seeds |
-//! | | [`hangs`] | telling a run that does not go on |
+//! | | [`hangs`] | detecting and reporting a run that makes no progress |
 
 mod acceptance;
 pub mod actions;

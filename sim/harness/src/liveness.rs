@@ -1,4 +1,4 @@
-//! When a run without further faults must be complete, and whether it is.
+//! Computes how soon after its last fault a run must be complete, and tracks whether it is.
 //!
 //! This is decided from the log, as the store reported it: every event is completed, skipped, in a parked lane, or
 //! behind a parked event of its lane. Processes are not asked.
@@ -19,18 +19,18 @@ use serde::Deserialize;
 
 use crate::{engine::waiting_timers::WaitingTimers, plan::Settings};
 
-/// How long after the healing everything must be done, in microseconds:
+/// How long after all faults have healed everything must be done, in microseconds. It is the sum of:
 ///
-/// * `connect`: an attempt to connect that began before the healing and whose packets were swallowed;
-/// * `notice`: twice the heartbeat deadline until both ends of a dead connection know it, the grace, the longest wait
-///   before a reconnect and the restart of a process, three times over, since a bus and an instance may each go through
-///   it and a customer behind them once more;
+/// * `connect`: a connection attempt that began before the healing and whose packets were dropped;
+/// * `notice`: twice the heartbeat deadline (until both ends of a dead connection know it), the grace period, the longest
+///   wait before a reconnect and the restart of a process. It counts three times, since a bus, an instance and then a
+///   customer may each go through it;
 /// * `deadline`: a delivery that a dead owner held, a request that a dead instance held and the customer's longest
 ///   wait, three attempts each;
 /// * `failures`: for each possible failure of an event its back-off and a delivery deadline;
 /// * `backlog`: for each event or operation that is not done, eight hops over the slowest link and two commits and reads.
 ///
-/// A bound that is too large only makes a hanging run longer; one that is too small accuses the innocent.
+/// A bound that is too large only makes a hanging run longer; one that is too small fails correct code.
 pub fn bound_us(settings: &Settings, backlog: u64) -> u64 {
     let limits = &settings.limits;
     let us = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
@@ -45,44 +45,47 @@ pub fn bound_us(settings: &Settings, backlog: u64) -> u64 {
         .sum::<u64>()
         + us(limits.delivery_deadline);
     let hop = settings.latency_us.1.max(settings.tick_us) + settings.tick_us;
-    let each = hop * 8 + (settings.commit_us.1 + settings.read_us.1 + settings.tick_us) * 2;
-    us(CONNECT_DEADLINE) + notice * 3 + deadline * 3 + failures + backlog * each
+    let per_item = hop * 8 + (settings.commit_us.1 + settings.read_us.1 + settings.tick_us) * 2;
+    us(CONNECT_DEADLINE) + notice * 3 + deadline * 3 + failures + backlog * per_item
 }
 
-/// What the log says about who still has to do what.
+/// Tracks, from the log, which events each service still has to handle.
 #[derive(Debug, Clone, Default)]
 pub struct LogProgress {
     position: Position,
     events: Vec<(EventType, Key)>,
-    services: BTreeMap<ServiceName, Work>,
+    services: BTreeMap<ServiceName, ServiceWork>,
     may_be_skipped: BTreeSet<(ServiceName, EventType)>,
     obsolete: Vec<(ServiceName, EventType)>,
     /// The services whose update takes `retry_parked` away.
     pub(crate) stop_probing: BTreeSet<ServiceName>,
-    /// The bound has been extended for the lanes that are parked now.
+    /// Whether the time bound has already been extended for the lanes that are currently parked.
     awaits_probes: bool,
     pub(crate) timers: WaitingTimers,
-    /// Only in a run that forgets some.
+    /// The persons in the log. It is set only in a run in which some are forgotten.
     pub(crate) persons: Option<crate::engine::forgettings::Persons>,
 }
 
+/// The progress of one service.
 #[derive(Debug, Clone, Default)]
-struct Work {
+struct ServiceWork {
+    /// The event types that the service takes, each with the position after which it does.
     types: BTreeMap<EventType, Position>,
+    /// The events that the service has yet to complete, with their keys.
     open: BTreeMap<Position, Key>,
     parked: BTreeSet<Key>,
     /// The keys whose last `$Parked` says that the bus retries them.
     probed: BTreeSet<Key>,
     is_paused: bool,
-    ended: BTreeSet<Position>,
+    completed: BTreeSet<Position>,
 }
 
-impl Work {
+impl ServiceWork {
     fn takes(&self, event_type: &EventType, position: Position) -> bool {
         self.types.get(event_type).is_some_and(|since| position > *since)
     }
 
-    fn undone(&self) -> impl Iterator<Item = (&Position, &Key)> {
+    fn pending(&self) -> impl Iterator<Item = (&Position, &Key)> {
         self.open.iter().filter(|(_, key)| !self.parked.contains(*key))
     }
 }
@@ -94,30 +97,30 @@ pub struct ParkedLane {
     pub service: ServiceName,
     /// Its key.
     pub key: Key,
-    /// Its first event that is not done, if an administrator may pass that over.
+    /// The lane's first event that is not done, if an administrator may skip it.
     pub skippable: Option<Position>,
 }
 
 impl LogProgress {
-    /// Of an empty log; these may be passed over.
+    /// The progress of an empty log. An administrator may skip events of these (service, type) pairs.
     pub fn new(may_be_skipped: Vec<(ServiceName, EventType)>) -> Self {
         Self { may_be_skipped: may_be_skipped.into_iter().collect(), ..Self::default() }
     }
 
-    /// This progress, where these types are to be given up in the end.
+    /// Sets the obsolete (service, type) pairs, which the services must give up by the end of the run.
     #[must_use]
     pub fn giving_up(self, obsolete: Vec<(ServiceName, EventType)>) -> Self {
         Self { obsolete, ..self }
     }
 
-    /// Those of them that their services still take.
+    /// The obsolete types that their services still take.
     pub fn to_give_up(&self) -> impl Iterator<Item = &(ServiceName, EventType)> {
         self.obsolete
             .iter()
             .filter(|(service, it)| self.services.get(service).is_some_and(|work| work.types.contains_key(it)))
     }
 
-    /// Takes a durable commit.
+    /// Updates the progress with a durable commit.
     pub fn observe(&mut self, commit: &Commit) {
         for event in &commit.events {
             self.add(event);
@@ -128,11 +131,11 @@ impl LogProgress {
         for record in &commit.services {
             let work = self.services.entry(record.name.clone()).or_default();
             work.types = record.types.iter().map(|taken| (taken.event_type.clone(), taken.since)).collect();
-            // Types may have been added with a past: look at the whole log again.
+            // A new type may apply to past events, so the whole log is scanned again.
             work.open.clear();
             for (index, (event_type, key)) in self.events.iter().enumerate() {
                 let position = Position(index as u64 + 1);
-                if work.takes(event_type, position) && !work.ended.contains(&position) {
+                if work.takes(event_type, position) && !work.completed.contains(&position) {
                     work.open.insert(position, key.clone());
                 }
             }
@@ -140,7 +143,7 @@ impl LogProgress {
         for completion in &commit.completions {
             let work = self.services.entry(completion.service.clone()).or_default();
             work.open.remove(&completion.position);
-            work.ended.insert(completion.position);
+            work.completed.insert(completion.position);
         }
         for change in &commit.lanes {
             match change {
@@ -178,7 +181,7 @@ impl LogProgress {
         }
     }
 
-    /// What the store would say of these persons; none unless the run forgets some.
+    /// The keys that the store would report as affected for these persons. `None` unless the run forgets persons.
     #[doc(hidden)]
     pub fn keys_about(&self, persons: &[Key]) -> Option<dacapo_core::personal::AffectedKeys> {
         Some(self.persons.as_ref()?.keys_about(persons, self.position))
@@ -194,7 +197,7 @@ impl LogProgress {
         self.services.get(service).is_some_and(|work| work.probed.contains(key)) && !self.stop_probing.contains(service)
     }
 
-    /// Whether lanes wait for probes, and have not been given their time yet.
+    /// Returns true, once, when parked lanes wait for probes and the time bound has not yet been extended for them.
     pub(crate) fn begin_to_await_probes(&mut self) -> bool {
         self.parked().iter().any(|lane| self.is_probed(lane)) && !std::mem::replace(&mut self.awaits_probes, true)
     }
@@ -224,12 +227,12 @@ impl LogProgress {
 
     /// How many (service, event) pairs are not done.
     pub fn backlog(&self) -> u64 {
-        self.services.values().map(|work| work.undone().count() as u64).sum()
+        self.services.values().map(|work| work.pending().count() as u64).sum()
     }
 
     /// The lanes that are parked.
     pub fn parked(&self) -> Vec<ParkedLane> {
-        let of = |(service, work): (&ServiceName, &Work)| -> Vec<ParkedLane> {
+        let lanes_of = |(service, work): (&ServiceName, &ServiceWork)| -> Vec<ParkedLane> {
             let lane = |key: &Key| ParkedLane {
                 service: service.clone(),
                 key: key.clone(),
@@ -237,10 +240,10 @@ impl LogProgress {
             };
             work.parked.iter().map(lane).collect()
         };
-        self.services.iter().flat_map(of).collect()
+        self.services.iter().flat_map(lanes_of).collect()
     }
 
-    fn skippable(&self, service: &ServiceName, work: &Work, key: &Key) -> Option<Position> {
+    fn skippable(&self, service: &ServiceName, work: &ServiceWork, key: &Key) -> Option<Position> {
         let (first, _) = work.open.iter().find(|(_, of)| *of == key)?;
         let (event_type, _) = self.events.get(usize::try_from(first.0.checked_sub(1)?).ok()?)?;
         self.may_be_skipped.contains(&(service.clone(), event_type.clone())).then_some(*first)
@@ -257,7 +260,7 @@ impl LogProgress {
     /// What is not done, in a sentence, for at most `count` items.
     pub fn describe_undone(&self, count: usize) -> String {
         let undone = self.services.iter().flat_map(|(service, work)| {
-            work.undone().map(move |(position, key)| format!("{service} has not ended event {position} of {key}"))
+            work.pending().map(move |(position, key)| format!("{service} has not ended event {position} of {key}"))
         });
         let mut sentences: Vec<String> = undone.take(count).collect();
         let parked = self.parked();

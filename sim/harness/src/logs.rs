@@ -1,5 +1,5 @@
-//! What handlers and invariants log. A campaign shows none of it: thousands of runs say the same. Whoever looks at one run gets its
-//! lines once, each with its time in the run and its host.
+//! Captures what handlers and invariants log. A campaign shows none of it, because thousands of runs log the same lines.
+//! When a single run is inspected, its lines are shown once, each with its time in the run and its host.
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
@@ -22,26 +22,26 @@ use tracing::{
 };
 
 thread_local! {
-    /// What the next run logs; none if nobody wants it.
-    static WANTED: RefCell<Option<Logged>> = const { RefCell::new(None) };
-    /// The record that invariants look at.
+    /// Collects the log of the next run; `None` if it is not wanted.
+    static CAPTURE: RefCell<Option<Logged>> = const { RefCell::new(None) };
+    /// The step and time of the record that the invariants are judging.
     static JUDGED: Cell<(u64, Timestamp)> = const { Cell::new((0, Timestamp::ZERO)) };
-    /// What that run has logged, once it is over.
-    static GIVEN: RefCell<Option<Logged>> = const { RefCell::new(None) };
+    /// The captured log, once its run is over.
+    static FINISHED: RefCell<Option<Logged>> = const { RefCell::new(None) };
 }
 
-/// What a run said beside its trace.
+/// What a run logged apart from its trace.
 #[derive(Debug, Default)]
 pub struct Logged {
     /// The lines of handlers, each with the step before it.
     pub lines: Vec<StoryLine>,
-    /// Of the first panic, if `RUST_BACKTRACE` asks for it.
+    /// The backtrace of the first panic, if `RUST_BACKTRACE` asks for it.
     pub backtrace: Option<String>,
 }
 
 impl Logged {
-    /// The lines in their places among these records; a record comes with its own line. Without `all`, only those
-    /// records are taken in which programs wrote something.
+    /// Merges the logged lines with the lines of `records`, by step. A record's line comes with that record.
+    /// Unless `all` is set, only records of a program's output are included.
     pub fn among<'a>(&self, records: &'a [Record], all: bool) -> Vec<(StoryLine, Option<&'a Record>)> {
         let records = records.iter().filter(|record| all || matches!(record.what, What::Said { .. }));
         let mut lines: Vec<_> = records.map(|record| (narrate::line(record), Some(record))).collect();
@@ -51,17 +51,17 @@ impl Logged {
     }
 }
 
-/// Runs this, and hands back what was logged in the first run that it makes on this thread.
+/// Calls `run`, and returns its result with the log of the first simulated run that it makes on this thread.
 pub fn logged<T>(run: impl FnOnce() -> T) -> (T, Logged) {
-    WANTED.set(Some(Logged::default()));
+    CAPTURE.set(Some(Logged::default()));
     let returned = run();
-    WANTED.set(None);
-    (returned, GIVEN.take().unwrap_or_default())
+    CAPTURE.set(None);
+    (returned, FINISHED.take().unwrap_or_default())
 }
 
-/// Something panics on this thread. Backtraces are slow and differ from call to call, so they are no part of a run.
+/// Captures the first panic's backtrace. Backtraces are slow and differ from call to call, so they are not part of a run.
 pub(crate) fn panicked() {
-    WANTED.with_borrow_mut(|wanted| {
+    CAPTURE.with_borrow_mut(|wanted| {
         if let Some(Logged { backtrace: first @ None, .. }) = wanted {
             let backtrace = Backtrace::capture();
             *first = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string());
@@ -69,69 +69,69 @@ pub(crate) fn panicked() {
     });
 }
 
-/// A run, from its begin to its end: whoever is interested knows what it does, and where its logs belong.
+/// A guard for the duration of a run. It registers the run as in progress, and captures or discards its logs.
 pub struct Noted {
-    keeps: bool,
+    is_capturing: bool,
     _logs: DefaultGuard,
     _begun: Begun,
 }
 
-/// The run of this seed begins on this thread.
+/// Marks the start of this seed's run on this thread.
 pub fn begin(seed: u64) -> Noted {
-    let keeps = WANTED.with(|wanted| wanted.borrow().is_some());
-    let logs = if keeps { set_default(Lines::OfHandlers) } else { set_default(NoSubscriber::default()) };
-    Noted { keeps, _logs: logs, _begun: underway::begin(seed) }
+    let is_capturing = CAPTURE.with(|wanted| wanted.borrow().is_some());
+    let logs = if is_capturing { set_default(LineCollector::OfHandlers) } else { set_default(NoSubscriber::default()) };
+    Noted { is_capturing, _logs: logs, _begun: underway::begin(seed) }
 }
 
 impl Drop for Noted {
     fn drop(&mut self) {
-        if self.keeps {
-            GIVEN.set(WANTED.take());
+        if self.is_capturing {
+            FINISHED.set(CAPTURE.take());
         }
     }
 }
 
 /// Keeps what the invariants of one run print, if its lines are wanted.
 #[derive(Default)]
-pub(crate) struct OfInvariants(Option<Dispatch>);
+pub(crate) struct InvariantLog(Option<Dispatch>);
 
-impl OfInvariants {
+impl InvariantLog {
     pub(crate) fn if_wanted() -> Self {
-        Self(WANTED.with_borrow(Option::is_some).then(|| Dispatch::new(Lines::OfInvariants)))
+        Self(CAPTURE.with_borrow(Option::is_some).then(|| Dispatch::new(LineCollector::OfInvariants)))
     }
 
-    pub(crate) fn reach(&self, step: u64, at: Timestamp) {
+    pub(crate) fn set_position(&self, step: u64, at: Timestamp) {
         if self.0.is_some() {
             JUDGED.set((step, at));
         }
     }
 
-    pub(crate) fn during<T>(&self, judge: impl FnOnce() -> T) -> T {
+    pub(crate) fn capture<T>(&self, judge: impl FnOnce() -> T) -> T {
         match &self.0 {
             Some(lines) => dispatcher::with_default(lines, judge),
             None => judge(),
         }
     }
 
-    /// A run of programs has no [`Noted`] that would hand the lines over.
+    /// Hands the captured lines over. A run of programs has no [`Noted`] that would do so.
     pub(crate) fn end(self) {
         if self.0.is_some()
             && underway::here().is_none()
-            && let Some(logged) = WANTED.take()
+            && let Some(logged) = CAPTURE.take()
         {
-            GIVEN.set(Some(logged));
+            FINISHED.set(Some(logged));
         }
     }
 }
 
-/// Keeps the lines of users' code. What the server and the clients log is in the trace.
-enum Lines {
+/// A `tracing` subscriber that captures the lines of users' code. What the server and the clients log is in the trace.
+enum LineCollector {
     OfHandlers,
     OfInvariants,
 }
 
-impl Lines {
-    /// Who writes now, after which step, and when.
+impl LineCollector {
+    /// Returns who is logging, with the current step and time.
     fn writer(&self) -> Option<(String, (u64, Timestamp))> {
         if matches!(self, Self::OfInvariants) {
             return Some(("invariant".to_owned(), JUDGED.get()));
@@ -141,7 +141,7 @@ impl Lines {
     }
 }
 
-impl Subscriber for Lines {
+impl Subscriber for LineCollector {
     fn enabled(&self, _: &Metadata<'_>) -> bool {
         true
     }
@@ -159,7 +159,7 @@ impl Subscriber for Lines {
         let mut text = Text(event.metadata().level().to_string());
         event.record(&mut text);
         let line = StoryLine { step, at_us: at.0, node, text: readable(&text.0).to_string() };
-        WANTED.with(|wanted| {
+        CAPTURE.with(|wanted| {
             if let Some(Logged { lines, .. }) = &mut *wanted.borrow_mut() {
                 lines.push(line);
             }
@@ -171,15 +171,15 @@ impl Subscriber for Lines {
     fn exit(&self, _: &span::Id) {}
 }
 
-/// `INFO sold seat=7`
+/// Formats a log event, such as `INFO sold seat=7`.
 struct Text(String);
 
 impl Visit for Text {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        // A text takes whatever is written.
+        // Writing to a `String` cannot fail.
         let _ = match field.name() {
             "message" => write!(self.0, " {value:?}"),
-            // The line of a script names its file.
+            // A script's line already names its file.
             "script" => Ok(()),
             name => write!(self.0, " {name}={value:?}"),
         };

@@ -1,4 +1,4 @@
-//! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
+//! Workloads in Lua: converts their requests to a plan's operations, and responses to the values that scripts see.
 
 mod actions;
 mod end_inputs;
@@ -33,25 +33,25 @@ pub fn operations(
     services: &[&ServiceName],
     customers: u32,
 ) -> Result<Vec<Operation>, String> {
-    let id = |place: u64| (first_id - 1).saturating_add(place);
-    let operation = |(place, asked): (u64, Asked)| {
+    let id = |number: u64| (first_id - 1).saturating_add(number);
+    let operation = |(number, asked): (u64, Asked)| {
         let Asked { customer, at, service, method, path, body, after } = asked;
         let Some(service) = services.iter().find(|known| known.as_str() == service) else {
             let known: BTreeSet<&str> = services.iter().map(|known| known.as_str()).collect();
             let known: Vec<&str> = known.into_iter().collect();
             return Err(format!(
-                "request {place} asks {service:?}, which does not exist; the services are: {}",
+                "request {number} asks {service:?}, which does not exist; the services are: {}",
                 known.join(", ")
             ));
         };
         if customer >= customers {
             return Err(format!(
-                "request {place} has the customer {customer}; customers are numbered from 0 to {}",
+                "request {number} has the customer {customer}; customers are numbered from 0 to {}",
                 customers - 1
             ));
         }
         if !path.starts_with('/') {
-            return Err(format!("the path {:?} of request {place} does not begin with a slash", details::text(&path)));
+            return Err(format!("the path {:?} of request {number} does not begin with a slash", details::text(&path)));
         }
         let body = match body {
             Value::Null => String::new(),
@@ -59,7 +59,7 @@ pub fn operations(
             body => body.to_string(),
         };
         Ok(Operation {
-            id: id(place),
+            id: id(number),
             customer,
             at_us: (at.clamp(0.0, 1e6) * 1e6) as u64,
             after: after.into_iter().map(id).collect(),
@@ -72,15 +72,15 @@ pub fn operations(
     (1..).zip(asked).map(operation).collect()
 }
 
-/// What customers ask in the end, after these operations: the list that the function of `bus:inspect` returns, and then the GETs
-/// that have rules.
+/// Returns the final reads that follow the operations `asked`: first the list that the function of `bus:inspect`
+/// returns, then the GETs that have rules.
 #[doc(hidden)]
 pub fn inspections(
     workload: &dacapo_service::lua::LuaWorkload,
     asked: &[Operation],
     services: &[&ServiceName],
 ) -> Result<Vec<Operation>, String> {
-    /// A smaller plan may have fewer customers than a request names; it is then another's.
+    /// A shrunk plan may have fewer customers than a request names. Another customer then sends that request.
     const CUSTOMERS_MAX: u32 = 100;
     let request = |operation: &Operation| {
         json!({
@@ -94,23 +94,23 @@ pub fn inspections(
             "body": value_of(&operation.body),
         })
     };
-    let (looks, earlier): (Vec<_>, Vec<_>) =
+    let (final_ops, earlier): (Vec<_>, Vec<_>) =
         workload.inspect_after(&asked.iter().map(request).collect())?.into_iter().unzip();
-    let mut looks = operations(looks, INSPECTIONS_FROM, services, CUSTOMERS_MAX)?;
-    // A place names a request of this list if that could ever be sent, and otherwise one of the workload.
-    let own = sendable(&looks);
-    for (look, earlier) in looks.iter_mut().zip(earlier) {
-        let places = look.after.iter().map(|id| if own.contains(id) { *id } else { id - (INSPECTIONS_FROM - 1) });
-        look.after = earlier.into_iter().chain(places).collect();
+    let mut final_ops = operations(final_ops, INSPECTIONS_FROM, services, CUSTOMERS_MAX)?;
+    // A number in `after` refers to a request of this list if that one can ever be sent, otherwise to one of the workload.
+    let own = sendable(&final_ops);
+    for (read, earlier) in final_ops.iter_mut().zip(earlier) {
+        let ids = read.after.iter().map(|id| if own.contains(id) { *id } else { id - (INSPECTIONS_FROM - 1) });
+        read.after = earlier.into_iter().chain(ids).collect();
     }
     let actions = || actions::read(workload.actions()?, services).ok();
     let (reads, first_id) =
-        (final_reads(&workload.declarations(), asked, actions), INSPECTIONS_FROM + looks.len() as u64);
-    looks.extend((first_id..).zip(reads).map(|(id, read)| read.numbered(id)));
-    Ok(looks)
+        (final_reads(&workload.declarations(), asked, actions), INSPECTIONS_FROM + final_ops.len() as u64);
+    final_ops.extend((first_id..).zip(reads).map(|(id, read)| read.numbered(id)));
+    Ok(final_ops)
 }
 
-/// The operations that wait neither in a circle nor for one that is not among these.
+/// Returns the ids of the operations that wait neither in a cycle nor for an operation that is not in the list.
 fn sendable(operations: &[Operation]) -> BTreeSet<u64> {
     let mut ids = BTreeSet::new();
     loop {
@@ -126,13 +126,13 @@ fn sendable(operations: &[Operation]) -> BTreeSet<u64> {
     }
 }
 
-/// What is said of a function of a workload that fails only for some seeds.
+/// The error message for a workload's function that fails only for some seeds.
 #[doc(hidden)]
 pub fn fails(function: &str, why: &str) -> String {
     format!("the function of {function} fails for this seed: {why}; correct the workload")
 }
 
-/// What is JSON as its value, and what is not as a text.
+/// Parses a body as JSON, or returns it as a string if it is not JSON.
 pub fn value_of(body: &str) -> Value {
     dacapo_service::invariants::body_value(body)
 }

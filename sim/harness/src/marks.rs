@@ -20,7 +20,7 @@ pub use self::{
 };
 use crate::{engine::Engine, engines::Engines, fault::Family, profile::Profile};
 
-/// What a run must have for a mark to be in reach.
+/// What a run must have for a mark to be reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     /// Nothing: every campaign should reach it.
@@ -31,7 +31,7 @@ pub enum Needs {
     Rare(&'static [Family]),
     /// Something that no run does.
     OutOfReach(&'static str),
-    /// This engine, and one of these families of faults; of none: nothing else. [`Engine::Stack`] means the full stack,
+    /// This engine, and one of these families of faults unless the list is empty. [`Engine::Stack`] means the full stack,
     /// wherever it runs.
     On(Engine, &'static [Family]),
     /// This scenario, and one of these families of faults.
@@ -43,15 +43,15 @@ pub enum Needs {
 pub struct Reach {
     /// The families of faults that its plans may hold.
     pub families: BTreeSet<Family>,
-    /// What its plans are carried out by.
+    /// The engines that run its plans.
     pub engines: Engines,
     /// Its scenario.
     pub scenario: String,
-    /// So many seeds; none: as many as it takes.
+    /// The number of seeds; `None` means unlimited.
     pub seeds: Option<u64>,
 }
 
-/// From so many seeds on, marks that are rarely reached are in reach. Whether they were to be expected, [`Chances`] says.
+/// From this many seeds on, rare marks count as reachable. [`Chances`] says whether they were to be expected.
 pub const SEEDS_FOR_RARE: u64 = 1_000;
 
 impl Reach {
@@ -71,9 +71,9 @@ impl Reach {
             Needs::OneOf(needed) => one_of(needed),
             Needs::Rare(needed) => self.seeds.is_none_or(|seeds| seeds >= SEEDS_FOR_RARE) && one_of(needed),
             Needs::On(engine, needed) => {
-                let is_there =
+                let is_match =
                     |it: Engine| self.engines.holds(it) && (it == Engine::Event) == (engine == Engine::Event);
-                [Engine::Event, Engine::Stack, Engine::Turmoil].into_iter().any(is_there) && one_of(needed)
+                [Engine::Event, Engine::Stack, Engine::Turmoil].into_iter().any(is_match) && one_of(needed)
             }
             Needs::In(scenario, needed) => self.scenario == scenario && one_of(needed),
             Needs::OutOfReach(_) => false,
@@ -81,12 +81,12 @@ impl Reach {
     }
 }
 
-/// A place that a campaign should reach.
+/// A situation that a campaign should reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
     /// Its name.
     pub name: &'static str,
-    /// What could be broken without anyone noticing.
+    /// The bug that could go unnoticed if the mark is never reached.
     pub risk: &'static str,
     /// What it needs.
     pub needs: Needs,
@@ -122,11 +122,11 @@ pub const SLOW_READER_CUT: &str = "slow reader cut off";
 pub const BACKUP_MADE: &str = "backup made";
 /// Recorded by the engine when a follower has made its backup current after a crash.
 pub const FOLLOWER_WENT_ON: &str = "follower went on";
-/// Recorded by the engine when a backup met trouble, and was none.
+/// Recorded by the engine when a backup ran into an error and was not produced.
 pub const BACKUP_FAILED: &str = "backup failed";
 /// Recorded by the engine when the machine died in the midst of a backup.
 pub const BACKUP_CUT: &str = "backup cut short";
-/// Recorded by the engine when a backup lay there after a power cut.
+/// Recorded by the engine when a backup still existed after a power cut.
 pub const BACKUP_SURVIVED: &str = "backup survived a power cut";
 
 /// Recorded by the engine when a bus found everything that a file of a former schema held.
@@ -136,17 +136,17 @@ pub const MIGRATION_CUT: &str = "migration cut short";
 /// Recorded by the engine when the log was read while the disk was full.
 pub const READ_WHILE_FULL: &str = "read while the disk was full";
 
-/// Recorded by the engine when nobody was let in by a token that does not count.
+/// Recorded by the engine when a client with an invalid token was refused.
 pub const TURNED_AWAY_AT_THE_DOOR: &str = "turned away at the door";
 /// Recorded by the full stack when a stranger was told that it had sent an invalid frame or request.
 pub const NONSENSE_REFUSED: &str = "nonsense refused";
-/// Recorded by the full stack when a stranger who said half of something was cut off.
+/// Recorded by the full stack when a stranger who sent an incomplete message was disconnected.
 pub const DAWDLER_CUT: &str = "dawdler cut off";
 
 /// Recorded by the engine when the store refused what is damaged.
 pub const DAMAGE_REFUSED: &str = "damage refused";
-/// Recorded by the engine when a recovered store was not what had been made durable. Only where a disk may lose
-/// something; it is what the harness knows, not what anybody noticed.
+/// Recorded by the engine when a recovered store differs from what had been made durable. That happens only where a
+/// disk may lose data. The mark says what the harness knows, not what the system has noticed.
 pub const DISK_LOST: &str = "disk lost something";
 /// Recorded by the engine when a recovered store answered otherwise than what had been made durable, and not only with
 /// a log that was too short.
@@ -241,7 +241,7 @@ const ENGINE: &[Mark] = &[
     },
 ];
 
-/// Marks that a stranger leaves.
+/// Marks that a hostile client causes.
 const HOSTILE: &[Mark] = &[
     Mark {
         name: TURNED_AWAY_AT_THE_DOOR,
@@ -260,7 +260,7 @@ const HOSTILE: &[Mark] = &[
     },
 ];
 
-/// Marks of faults that only some engine can do: campaigns of others leave their families out of reach.
+/// Marks of faults that only some engines can simulate. In campaigns of other engines their families are unreachable.
 const NETWORK: &[Mark] = &[
     Mark {
         name: PARCEL_LOST,
@@ -284,6 +284,7 @@ const NETWORK: &[Mark] = &[
     },
 ];
 
+/// The faults that end the bus's process.
 const BUS_ENDS: &[Family] = &[
     Family::CrashBus,
     Family::CrashAtPoint,
@@ -296,7 +297,7 @@ const BUS_ENDS: &[Family] = &[
     Family::FsyncFails,
 ];
 
-/// Whatever separates an owner from the bus while it holds a delivery, or takes its answer away.
+/// The faults that separate an instance from the bus while it holds a delivery, or that lose its answer.
 const SEPARATIONS: &[Family] = &[
     Family::CrashBus,
     Family::CrashInstance,
@@ -317,6 +318,7 @@ const SEPARATIONS: &[Family] = &[
     Family::FsyncFails,
 ];
 
+/// The faults after which an instance may go on with a delivery that the bus has taken from it.
 const ZOMBIES: &[Family] =
     &[Family::Pause, Family::Hold, Family::CompletionLate, Family::CompletionLost, Family::PartitionOneWay];
 
@@ -328,18 +330,18 @@ pub fn marks() -> Vec<Mark> {
     named.chain(ENGINE.iter().chain(HOSTILE).chain(NETWORK).chain(cluster::ALL).copied()).collect()
 }
 
-/// Counts what was reached.
+/// Counts how often each mark was reached.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(transparent)]
 pub struct Reached {
     counts: BTreeMap<String, u64>,
-    /// What the invariants say of one run. The released `Outcome` has no other room for it.
+    /// The invariants' judgement of one run. It is here because the published `Outcome` has no other room for it.
     #[serde(skip)]
     pub(crate) invariants: Box<crate::invariants::Judgement>,
 }
 
 impl Reached {
-    /// Changes the messages of the run's further violations, as to mask secrets.
+    /// Rewrites the messages of the run's further violations, for example to mask secrets.
     #[doc(hidden)]
     pub fn rewrite_violations(&mut self, rewrite: &dyn Fn(&str) -> String) {
         for violation in &mut self.invariants.others {
@@ -347,21 +349,21 @@ impl Reached {
         }
     }
 
-    /// Looks at one record: marks may be records.
+    /// Counts the record if it is a mark.
     pub(crate) fn observe(&mut self, record: &Record) {
         if let What::Mark { name } = &record.what {
-            self.count_in(name, 1);
+            self.increment(name, 1);
         }
     }
 
-    /// Takes the situations that a property counted.
-    pub(crate) fn take(&mut self, judged: &[Judged]) {
+    /// Adds the situations that the properties counted.
+    pub(crate) fn add_situations(&mut self, judged: &[Judged]) {
         for (name, count) in judged.iter().flat_map(|judged| &judged.sometimes) {
-            self.count_in(name, *count);
+            self.increment(name, *count);
         }
     }
 
-    pub(crate) fn count_in(&mut self, name: &str, count: u64) {
+    pub(crate) fn increment(&mut self, name: &str, count: u64) {
         match self.counts.get_mut(name) {
             Some(counted) => *counted += count,
             None => drop(self.counts.insert(name.to_owned(), count)),
@@ -371,7 +373,7 @@ impl Reached {
     /// Adds another run's counts.
     pub fn add(&mut self, other: &Self) {
         for (name, count) in &other.counts {
-            self.count_in(name, *count);
+            self.increment(name, *count);
         }
     }
 
@@ -380,7 +382,7 @@ impl Reached {
         self.counts.get(name).copied().unwrap_or_default()
     }
 
-    /// Name and count of every mark that was met at least by name, by name.
+    /// The name and count of every mark that has an entry, even a count of 0, sorted by name.
     pub fn counts(&self) -> impl Iterator<Item = (&str, u64)> {
         self.counts.iter().map(|(name, count)| (name.as_str(), *count))
     }
@@ -409,7 +411,7 @@ mod tests {
         assert!(!names(&reached, &[Family::PoisonEvent], "seats").contains(&"skipped"));
         assert!(names(&reached, &[], "bank").contains(&"conflict"));
         assert!(!names(&reached, Family::ALL, "bank").contains(&"completion_rejected"));
-        reached.count_in("conflict", 1);
+        reached.increment("conflict", 1);
         assert!(!names(&reached, &[], "bank").contains(&"conflict"));
     }
 

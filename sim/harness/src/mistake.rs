@@ -1,12 +1,12 @@
-//! A function of a script that fails says nothing about the system under test: its run is unusable, and not violated.
+//! A script's function that fails says nothing about the system under test. Its run is unusable, but is no violation.
 
 use crate::{plan::PlanError, run::Outcome};
 
-/// Stands in the place of a property's name. A property has no other way to end a run than a violation.
+/// A pseudo-property that marks such a mistake. It is needed because a property can end a run only by a violation.
 pub(crate) const MISTAKE: &str = "mistake_in_the_script";
 
 impl Outcome {
-    /// The outcome, unless a mistake in a script has ended its run.
+    /// Returns the outcome, or an error if a mistake in a script has ended the run.
     #[doc(hidden)]
     pub fn unless_mistaken(self) -> Result<Self, PlanError> {
         match self.violation {

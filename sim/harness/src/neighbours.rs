@@ -1,5 +1,5 @@
-//! Plans that differ from another in their timing only. A plan that has failed and passes now may have lost its timing,
-//! and not its mistake: whatever changes the number of messages moves everything after it.
+//! The *neighbours* of a plan differ from it only in their timing. A plan that has stopped failing may merely miss the
+//! bug's timing, while the bug remains: any change in the number of messages moves everything after it.
 
 use crate::{
     engine::Engine,
@@ -9,20 +9,20 @@ use crate::{
     run::{Outcome, RunOptions, Runner},
 };
 
-/// Runs with the same items, whose latencies are drawn anew.
+/// How many neighbours have the same operations and faults, with newly drawn latencies.
 const REDRAWN: u64 = 20;
 
-/// How far each item is moved, in microseconds.
-const MOVED_US: [i64; 6] = [-100_000, -10_000, -1_000, 1_000, 10_000, 100_000];
+/// The offsets by which each operation or fault is moved, in microseconds.
+const OFFSETS_US: [i64; 6] = [-100_000, -10_000, -1_000, 1_000, 10_000, 100_000];
 
-/// So many are enough for plans that are not small.
+/// At most this many neighbours are generated, which is enough for large plans.
 const NEIGHBOURS_MAX: usize = 80;
 
 /// The plan with other latencies, and with one operation or fault a little earlier or later.
 pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
-    let redrawn = (1..=REDRAWN).map(|more| Plan { seed: plan.seed.wrapping_add(more), ..plan.clone() });
+    let redrawn = (1..=REDRAWN).map(|offset| Plan { seed: plan.seed.wrapping_add(offset), ..plan.clone() });
     let items = plan.operations.len() + plan.faults.len();
-    let moved = MOVED_US.into_iter().flat_map(move |by| (0..items).map(move |item| (item, by)));
+    let moved = OFFSETS_US.into_iter().flat_map(move |by| (0..items).map(move |item| (item, by)));
     let moved = moved.filter_map(|(item, by)| {
         let mut plan = plan.clone();
         let operations = plan.operations.len();
@@ -38,19 +38,19 @@ pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
     });
     let trial = plan.details().trial;
     let usual = redrawn.chain(moved).take(if trial.is_some() { 0 } else { NEIGHBOURS_MAX });
-    usual.chain(trial.map(|trial| of_trial(plan, trial)).unwrap_or_default())
+    usual.chain(trial.map(|trial| trial_neighbours(plan, trial)).unwrap_or_default())
 }
 
-/// A race with each timing, or a strike at the calls around its own.
-fn of_trial(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
+/// The neighbours of a trial: a race with each schedule, or a crash at each of the three calls before and after its own.
+fn trial_neighbours(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
     match trial.aim.take() {
         // A change may have renamed the step that was held.
         Some(Aim::Hold(hold)) if trial.tried.len() == 2 && !hold.is_in_background => {}
-        // No timing brings about what the other aims do.
+        // No timing can reproduce what the other aims do.
         Some(_) => return Vec::new(),
         None => {}
     }
-    let timed = |nth| {
+    let with_schedule = |nth| {
         let (mut plan, mut details) = (plan.clone(), plan.details());
         (details.linux, details.trial) = (Some(trial.schedule(nth)), Some(trial.clone()));
         plan.set_details(&details);
@@ -63,19 +63,19 @@ fn of_trial(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
         Some(plan)
     };
     if plan.faults.is_empty() {
-        (0..Trial::SCHEDULES).map(timed).collect()
+        (0..Trial::SCHEDULES).map(with_schedule).collect()
     } else {
         [1, -1, 2, -2, 3, -3].into_iter().filter_map(moved).collect()
     }
 }
 
-/// What other timings of a plan show.
+/// The result of running the neighbours of a plan.
 #[doc(hidden)]
 #[derive(Debug)]
 pub enum Nearby {
-    /// None of so many fails.
+    /// This many neighbours ran, and none failed.
     Passes(usize),
-    /// This one does.
+    /// This neighbour fails.
     Fails {
         plan: Box<Plan>,
         outcome: Box<Outcome>,
@@ -87,11 +87,11 @@ pub enum Nearby {
 impl Nearby {
     /// Runs the neighbours of a plan until one violates this property; without a name, any property.
     pub fn of(runner: &dyn Runner, plan: &Plan, engine_of: &dyn Fn(&Plan) -> Engine, property: Option<&str>) -> Self {
-        // Lines of the code may have moved, so that any violation of the property counts.
+        // Lines of the code may have moved, so any violation of the property counts.
         Self::matching(runner, plan, engine_of, &|now| property.is_none_or(|property| property == now.property))
     }
 
-    /// Runs them until one has a violation that counts.
+    /// Runs the neighbours of a plan until one has a violation for which `counts` returns true.
     pub fn matching(
         runner: &dyn Runner,
         plan: &Plan,
@@ -111,7 +111,7 @@ impl Nearby {
         let mut tried = 0;
         for plan in neighbours {
             let options = RunOptions { engine: engine_of(&plan), ..RunOptions::default() };
-            // What cannot be carried out says nothing.
+            // A neighbour that cannot be run proves nothing.
             let Ok((outcome, now)) = Occurrence::in_run(runner, &plan, &options) else { continue };
             tried += 1;
             if let Some(Occurrence { message, .. }) = now.filter(|now| counts(&now.identity)) {

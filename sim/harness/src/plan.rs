@@ -57,11 +57,11 @@ use crate::{
     swarm,
 };
 
-/// The version of the plan's JSON form. Older plans run as they did: the version tells on which
+/// The version of the plan's JSON form. Older plans keep their behaviour: the version decides the
 /// [engine](crate::Engines::of_plan), whether [programs are waited for](Plan::ready_within), and how the simulator behaves.
 pub const VERSION: u32 = 6;
 
-/// Schemas that a store had before the present one, numbered from 1: a run may begin with a file of each.
+/// The number of a store's earlier schemas, which are numbered from 1. A run may begin with a file of any of them.
 pub const FORMER_SCHEMAS: i32 = 5;
 
 /// Which store is under the bus.
@@ -77,37 +77,37 @@ pub enum StoreKind {
     Disk,
 }
 
-/// What must come of a run.
+/// What a run must achieve to pass.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Expects {
     /// Every property holds to the end.
     #[default]
     Survival,
-    /// A fault may take away what no store can do without. If it does, somebody must notice: the store refuses, or
+    /// A fault may destroy data in a way that no store survives. If it does, that must be noticed: the store refuses, or
     /// `shown_is_durable` is seen broken at a recovery. Liveness is waived. A run in which nothing was lost passes too.
     Detection,
 }
 
-/// How many instances of each service are left when all is healed.
+/// How many instances of each service are left after all faults have healed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Survivors {
-    /// All standing ones.
+    /// All permanent instances.
     #[default]
     All,
-    /// One: the others stay away.
+    /// One instance; the others stay down.
     One,
 }
 
-/// In so many runs the bus demands tokens.
+/// The share of runs in which the bus requires tokens.
 const GUARDED_PERMILLE: u32 = 125;
 
-/// In so many runs with a hostile client the bus demands tokens.
+/// The share of runs with a hostile client in which the bus requires tokens.
 const GUARDED_FOR_STRANGER_PERMILLE: u32 = 400;
 
-/// In so many runs on a disk the store's file is of a former schema.
-const OLDER_PERMILLE: u32 = 300;
+/// The share of runs on a disk that begin with a store of an earlier schema.
+const OLD_SCHEMA_PERMILLE: u32 = 300;
 
 /// Everything about a run that is neither an operation nor a fault. Times are in microseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -117,8 +117,7 @@ pub struct Settings {
     pub customers: u32,
     /// When all faults end.
     pub duration_us: u64,
-    /// The grain of the full stack's network: what is sent takes at least this long and arrives at a whole multiple of
-    /// it.
+    /// The time resolution of the full stack's network: what is sent takes at least this long, and arrives at a multiple of it.
     pub tick_us: u64,
     /// A link's latency is drawn for each pair of hosts from this range.
     pub latency_us: (u64, u64),
@@ -150,12 +149,12 @@ pub struct Settings {
     pub retry_us: u64,
     /// How long a process that ended by itself stays down.
     pub restart_us: (u64, u64),
-    /// Who is left when all is healed.
+    /// Which instances are left after all faults have healed.
     pub survivors: Survivors,
     /// Whether the bus demands tokens.
     #[serde(default)]
     pub guarded: bool,
-    /// The run begins with a file of this former schema, in which something is. Of a store on a disk alone.
+    /// The run begins with a non-empty store of this earlier schema. It applies only to a store on a disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub older: Option<i32>,
 }
@@ -175,8 +174,8 @@ impl Settings {
         }
     }
 
-    /// Settings that no run needs to be told of: every size at its default, no rebuilds at the start, all instances
-    /// left at the end, and times without a spread. What is shrunk goes towards these.
+    /// The neutral settings, which a report need not mention: every size at its default, no rebuilds at the start, all
+    /// instances left at the end, and times without a spread. Shrinking moves towards these.
     pub fn plain() -> Self {
         Self {
             latency_us: (1_000, 1_000),
@@ -230,7 +229,7 @@ impl Settings {
             guarded: false,
             older: None,
         };
-        // What came later is drawn last, so that it shifts nothing.
+        // Settings that were added later are drawn last, so that they shift no earlier draw.
         settings.limits.publishes_waiting_max = *stream.pick(&[8_192, 8_192, 1, 3]);
         settings.limits.disconnects_max = *stream.pick(&[40, 40, 2]);
         settings.limits.send_queue_bytes_max = *stream.pick(&[16 << 20, 64 << 10]);
@@ -246,8 +245,8 @@ impl Settings {
         }
     }
 
-    /// These settings with room for everything: each size that is drawn is at its default, and what is done every so often is
-    /// done less often, since the run is longer.
+    /// Returns these settings with room for everything: each drawn size is at its default, and periodic work is done less
+    /// often, since the run is longer.
     fn roomy(self) -> Self {
         let limits = Self::limits();
         Self {
@@ -264,8 +263,8 @@ impl Settings {
         }
     }
 
-    /// These settings with caches that hold next to nothing of what a day brings, and what is done every so often done as
-    /// seldom as in production.
+    /// Returns these settings with caches that hold almost nothing of a day's data, and with periodic work as rare as in
+    /// production.
     fn tight(self) -> Self {
         let limits = Limits {
             heartbeat_deadline: Limits::default().heartbeat_deadline,
@@ -279,10 +278,10 @@ impl Settings {
     }
 }
 
-/// Which former schema the store of a run has, if one.
+/// Draws the earlier schema with which a run's store begins, if any. With `is_needed` there always is one.
 fn older_schema(seed: u64, is_needed: bool) -> Option<i32> {
     let mut stream = Stream::new(seed, "older store");
-    (stream.chance(OLDER_PERMILLE) || is_needed).then(|| stream.between(1, FORMER_SCHEMAS as u64) as i32)
+    (stream.chance(OLD_SCHEMA_PERMILLE) || is_needed).then(|| stream.between(1, FORMER_SCHEMAS as u64) as i32)
 }
 
 /// What customers do and what goes wrong.
@@ -291,12 +290,12 @@ fn older_schema(seed: u64, is_needed: bool) -> Option<i32> {
 pub struct Plan {
     /// [`VERSION`], or a former one.
     pub version: u32,
-    /// What the run's stateless draws depend on; also what the plan was drawn from, if nobody changed it.
+    /// The seed of the run's stateless draws. The plan was also drawn from it, unless it was changed afterwards.
     pub seed: u64,
     /// The scenario's name.
     pub scenario: String,
-    /// The profile's name. Behind it travel the [details](Self::details), if any were set;
-    /// [`profile_name`](Self::profile_name) is without them.
+    /// The profile's name, followed by the encoded [details](Self::details), if any were set.
+    /// [`profile_name`](Self::profile_name) returns the name alone.
     pub profile: String,
     /// Everything else about the run.
     pub settings: Settings,
@@ -317,15 +316,15 @@ pub enum PlanError {
     /// that does not start. The text says why, and what to do.
     #[error("{0}")]
     Malformed(String),
-    /// Of another version.
+    /// The plan has a version that this program cannot read.
     #[error("the plan has version {0}, but this program reads versions up to {VERSION}; use the program that wrote it")]
     Version(u32),
-    /// For another scenario.
+    /// The plan is for another scenario.
     #[error("the plan is for the scenario {found:?}, not for {given:?}; use --scenario {found}")]
     Scenario {
-        /// The plan's.
+        /// The plan's scenario.
         found: String,
-        /// The one at hand.
+        /// The scenario that was given to run it.
         given: String,
     },
     /// Two items share an id.
@@ -347,7 +346,7 @@ pub enum PlanError {
         /// The service or customer.
         name: String,
     },
-    /// A fault strikes a host that the run does not have.
+    /// A fault names a host that the run does not have.
     #[error("fault {fault} names the host {host}, which does not exist in this run; change it, or remove the fault")]
     Host {
         /// The fault.
@@ -358,14 +357,14 @@ pub enum PlanError {
     /// A number is out of range.
     #[error("the setting {setting} = {value} is out of range; use {range}")]
     Setting {
-        /// Which.
+        /// The setting's name.
         setting: &'static str,
         /// Its value.
         value: u64,
         /// What it may be.
         range: &'static str,
     },
-    /// It plants a bug that this program does not carry.
+    /// The plan has a planted bug that this build does not contain.
     #[error(
         "the plan has the planted bug `{0}`, which this build does not contain; build with `--features planted-bugs`"
     )]
@@ -392,7 +391,7 @@ impl Plan {
         let must_migrate = profile.family_permille >= 1_000 && mask.contains_key(&Family::MigrationCutShort);
         settings.older = (on_disk && scenario.past().is_none()).then(|| older_schema(seed, must_migrate)).flatten();
         mask.retain(|family, _| settings.older.is_some() || *family != Family::MigrationCutShort);
-        // A bus that demands tokens is the better place for a stranger.
+        // A hostile client tests more if the bus requires tokens.
         settings.guarded |= mask.contains_key(&Family::HostileClient)
             && Stream::new(seed, "guarded for a stranger").chance(GUARDED_FOR_STRANGER_PERMILLE);
         plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), settings);
@@ -411,7 +410,7 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Draws what the plans of all subjects have: settings and operations. Each subject then draws its own faults.
+    /// Draws the settings and operations, which plans have for every kind of system. The caller then draws the faults.
     #[doc(hidden)]
     pub fn draw_workload(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Self, String> {
         let (mut stream, begun_within_us) = (Stream::new(seed, "workload"), profile.duration_us / 4 * 3);
@@ -440,27 +439,27 @@ impl Plan {
         self.mark_end(scenario);
     }
 
-    /// What must come of it.
+    /// What a run of this plan must achieve to pass.
     pub fn expects(&self) -> Expects {
         if self.faults.iter().any(|fault| fault.what.is_destructive()) { Expects::Detection } else { Expects::Survival }
     }
 
-    /// Whether a stranger will come.
+    /// Whether the plan has a hostile client.
     pub fn wants_stranger(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.what, Harm::Hostile {}))
     }
 
-    /// Whether somebody will look after the store.
+    /// Whether the plan needs an operator, for a backup or a full disk.
     pub fn wants_operator(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.what, Harm::Backup { .. } | Harm::DiskFull { .. }))
     }
 
-    /// How often a backup will be put in the store's place, at the most.
+    /// The most times that a backup will replace the store.
     pub fn restores(&self) -> usize {
         self.faults.iter().filter(|fault| matches!(fault.what, Harm::Restore { .. })).count()
     }
 
-    /// Whether bits of the only copy may change, and a disk that lies is not to blame.
+    /// Whether the plan has bit rot, and no lying sync that could be to blame instead.
     pub fn rots(&self) -> bool {
         let any = |is: fn(&Harm) -> bool| self.faults.iter().any(|fault| is(&fault.what));
         any(|harm| matches!(harm, Harm::BitRot { .. })) && !any(|harm| matches!(harm, Harm::FsyncLies { .. }))
@@ -491,7 +490,7 @@ impl Plan {
         self.with_trial(trial)
     }
 
-    /// Whether both plans say the same, whatever their versions are.
+    /// Whether both plans are equal apart from their versions.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         self == other || Self { version: other.version, ..self.clone() } == *other
     }
@@ -563,7 +562,7 @@ impl Plan {
             let value = u64::from(settings.customers);
             return Err(PlanError::Setting { setting: "customers", value, range: "1 to 100" });
         }
-        // Without these nothing is ever handled, and the run would accuse the services.
+        // If one of these is 0, nothing is ever handled, and the run would wrongly blame the services.
         let missing = [
             ("credit", settings.credit == 0),
             ("states_max", settings.states_max == 0),
@@ -578,19 +577,19 @@ impl Plan {
     fn check_operations(&self, cast: &Cast, may_ask_bus: bool) -> Result<(), PlanError> {
         let mut waits: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
         for operation in &self.operations {
-            let stranger = |name: String| PlanError::Stranger { operation: operation.id, name };
+            let unknown = |name: String| PlanError::Stranger { operation: operation.id, name };
             if waits.insert(operation.id, operation.after.iter().copied().collect()).is_some() {
                 return Err(PlanError::Twice { what: "operation", id: operation.id });
             }
             if operation.customer >= cast.customers {
-                return Err(stranger(format!("customer {}", operation.customer)));
+                return Err(unknown(format!("customer {}", operation.customer)));
             }
             let asks_bus = may_ask_bus && operation.service.as_str() == crate::cast::bus().as_str();
             if !asks_bus && !cast.services.iter().any(|(service, _)| *service == operation.service) {
-                return Err(stranger(format!("the service {}", operation.service)));
+                return Err(unknown(format!("the service {}", operation.service)));
             }
         }
-        // Take away whatever waits for nothing that is still there, until nothing changes; what is left is a circle.
+        // Repeatedly removes the operations that wait for none of the remaining ones. Any that are left wait in a cycle.
         loop {
             let free: Vec<u64> = waits
                 .iter()

@@ -24,10 +24,10 @@ pub struct Strength {
 pub enum Sizes {
     /// Drawn, so that they overflow in some runs; waits are short.
     Drawn,
-    /// They have room for all that a run needs; heartbeats and comparisons of heads are rarer, since the run is longer.
+    /// Large enough for all that a run needs. Heartbeats and comparisons of heads are rarer, since the run is longer.
     Roomy,
-    /// Far too small for what a run needs, so that nothing can grow but what has no limit; heartbeats and comparisons
-    /// of heads are as rare as in production, since the run takes hours.
+    /// Far too small for a run, so that only a structure without a limit can grow. Heartbeats and comparisons of heads
+    /// are as rare as in production, since the run takes hours.
     Tight,
 }
 
@@ -45,8 +45,8 @@ pub struct Profile {
     pub operations: usize,
     /// How long faults may last, in microseconds of the run; operations begin in its first three quarters.
     pub duration_us: u64,
-    /// The grain of the full stack's network, in microseconds: what is sent takes at least one tick and arrives at a
-    /// whole multiple of it.
+    /// The time resolution of the full stack's network, in microseconds: what is sent takes at least one tick, and arrives
+    /// at a multiple of it.
     pub tick_us: u64,
     /// How often a family is on, in thousandths.
     pub family_permille: u32,
@@ -97,7 +97,7 @@ impl Profile {
     }
 
     /// A run of ordinary length under ordinary load, with ordinary sizes and all faults of the swarm: about 500 events
-    /// and 4,000 messages. What speed is measured with; what overflows is for the swarm to find.
+    /// and 4,000 messages. It is for measuring speed. Finding overflows is left to `swarm`.
     pub fn standard() -> Self {
         Self {
             name: "standard".to_owned(),
@@ -109,7 +109,7 @@ impl Profile {
         }
     }
 
-    /// A day in one run, with what goes wrong in a day: whether anything grows that has a limit shows only after long.
+    /// One run of a whole day with a day's faults, since only a long run shows whether something outgrows its limit.
     /// Every family is on, many times over.
     pub fn soak() -> Self {
         let strength = Strength { count_min: 6, count_max: 12 };
@@ -241,12 +241,12 @@ impl Profile {
         Self { disk_permille: 1_000, family_permille: 650, ..Self::only("follower", description, &families) }
     }
 
-    /// Families that are all on, one of which takes away what no store can do without.
+    /// A profile whose families are all on. One of them destroys data in a way that no store can survive.
     fn destructive(name: &str, description: &str, families: &[Family]) -> Self {
         Self { disk_permille: 1_000, family_permille: 1_000, ..Self::only(name, description, families) }
     }
 
-    /// What must come of its runs.
+    /// What its runs must achieve to pass.
     pub fn expects(&self) -> Expects {
         if self.families.keys().any(|family| family.is_destructive()) { Expects::Detection } else { Expects::Survival }
     }

@@ -17,15 +17,15 @@ use dacapo_core::{
 };
 use dacapo_properties::{Judge, Judged, Known, Scenario, Violation};
 
-use crate::{invariants::RunJudge, logs::OfInvariants, marks::Reached, plan::Plan, shapes::Shapes};
+use crate::{invariants::RunJudge, logs::InvariantLog, marks::Reached, plan::Plan, shapes::Shapes};
 
 /// Records between two checkpoints of the fingerprint.
 pub const CHECKPOINT_RECORDS: u64 = 256;
 
-/// Changes records before they are taken: for the harness's own test, which plants a leak and wants it found.
+/// Changes records before they are recorded. The harness's own test uses it to plant a leak that must be found.
 pub type Tamper = Arc<dyn Fn(&mut What) + Send + Sync>;
 
-/// Sees each record as it passes, whatever is kept.
+/// A callback that sees every record, whether or not it is kept.
 pub type Tap = Arc<dyn Fn(&Record) + Send + Sync>;
 
 /// Which records are kept.
@@ -34,20 +34,20 @@ pub enum Keep {
     /// None.
     #[default]
     None,
-    /// The last so many.
+    /// This many of the latest records.
     Last(usize),
-    /// Those after one step, up to and with another.
+    /// The records of the steps in `after + 1..=through`.
     Between {
-        /// Not this one, but what comes after it.
+        /// The step before the first that is kept.
         after: u64,
-        /// The last one.
+        /// The last step that is kept.
         through: u64,
     },
     /// All.
     All,
 }
 
-/// Takes the records of a run.
+/// Receives the records of a run.
 pub struct Recorder {
     step: u64,
     fingerprint: Fingerprint,
@@ -57,7 +57,7 @@ pub struct Recorder {
     until: Option<u64>,
     judge: Judge,
     declared: Option<RunJudge>,
-    prints: OfInvariants,
+    invariant_log: InvariantLog,
     violation: Option<Box<Violation>>,
     reached: Reached,
     faults_begun: BTreeMap<u32, u64>,
@@ -81,7 +81,7 @@ impl Recorder {
             until,
             judge,
             declared: None,
-            prints: OfInvariants::default(),
+            invariant_log: InvariantLog::default(),
             violation: None,
             reached: Reached::default(),
             faults_begun: BTreeMap::new(),
@@ -93,7 +93,7 @@ impl Recorder {
         }
     }
 
-    /// Shows each record to this, too.
+    /// Also passes each record to `tap`.
     #[must_use]
     pub fn tapped_by(self, tap: Option<Tap>) -> Self {
         Self { tap, ..self }
@@ -104,16 +104,16 @@ impl Recorder {
     #[must_use]
     pub fn judging_declarations(self, scenario: &dyn Scenario, plan: &Plan) -> Self {
         let declared = Some(RunJudge::new(scenario.declarations(), scenario, plan));
-        Self { declared, prints: OfInvariants::if_wanted(), ..self }
+        Self { declared, invariant_log: InvariantLog::if_wanted(), ..self }
     }
 
-    /// Makes the fingerprint the same wherever the project lies. Here it lies in this directory.
+    /// Makes the fingerprint independent of the project's location, which is `directory` on this machine.
     #[doc(hidden)]
     pub fn leave_out_directory(&mut self, directory: &std::path::Path) {
         self.directory = Some(directory.display().to_string());
     }
 
-    /// Takes one record, unless the recorder is closed.
+    /// Adds one record, unless the recorder is closed.
     pub fn record(&mut self, at: Timestamp, node: &NodeName, mut what: What) {
         if self.closed {
             return;
@@ -139,8 +139,8 @@ impl Recorder {
         if let What::FaultBegun { fault } = &record.what {
             *self.faults_begun.entry(*fault).or_default() += 1;
         }
-        self.prints.reach(self.step, at);
-        let verdict = self.prints.during(|| {
+        self.invariant_log.set_position(self.step, at);
+        let verdict = self.invariant_log.capture(|| {
             let verdict = self.judge.observe(&record);
             self.declared.as_mut().map_or(Ok(()), |it| it.observe(self.judge.known(), &record)).and(verdict)
         });
@@ -174,10 +174,10 @@ impl Recorder {
         }
     }
 
-    /// Lets the judge look back at the end of a run that was not stopped.
+    /// Runs the final checks of the properties, unless the run was stopped early.
     pub fn finish(&mut self) {
         if !self.closed {
-            let verdict = self.prints.during(|| {
+            let verdict = self.invariant_log.capture(|| {
                 let verdict = self.judge.finish();
                 self.declared.as_mut().map_or(Ok(()), |it| it.finish(self.judge.known())).and(verdict)
             });
@@ -186,7 +186,7 @@ impl Recorder {
         }
     }
 
-    /// Takes a violation that the engine saw, such as a panic.
+    /// Records a violation that the engine saw, such as a panic, and closes the recorder.
     pub fn accuse(&mut self, violation: Violation) {
         if self.violation.is_none() {
             self.violation = Some(Box::new(violation));
@@ -204,7 +204,7 @@ impl Recorder {
         self.step
     }
 
-    /// Which log a node goes by, counted from 0, if that is the present one and not one that a backup has replaced.
+    /// The number, from 0, of the log that a node follows. `None` if a restored backup has replaced that log.
     pub fn log_of(&self, node: &NodeName) -> Option<usize> {
         let known = self.judge.known();
         known.shared_with(node).is_none().then(|| known.replacements())
@@ -221,15 +221,15 @@ impl Recorder {
         self.violation.as_deref()
     }
 
-    /// What is left of it when the run is over.
+    /// Consumes the recorder at the end of the run, and returns its results.
     pub fn into_parts(mut self) -> Recorded {
         let mut judged = self.judge.summary();
         if let Some(declared) = self.declared {
             *self.reached.invariants = declared.conclude(self.judge.reading(), &mut self.violation, &mut judged);
         }
-        self.prints.end();
-        self.reached.take(&judged);
-        self.shapes.take(&self.reached);
+        self.invariant_log.end();
+        self.reached.add_situations(&judged);
+        self.shapes.add_marks(&self.reached);
         Recorded {
             steps: self.step,
             fingerprint: self.fingerprint,
@@ -253,13 +253,13 @@ pub struct Recorded {
     pub fingerprint: Fingerprint,
     /// The fingerprint after every [`CHECKPOINT_RECORDS`] records.
     pub checkpoints: Vec<Fingerprint>,
-    /// What was kept.
+    /// The records that were kept.
     pub records: Vec<Record>,
     /// The first violation.
     pub violation: Option<Box<Violation>>,
-    /// Marks.
+    /// The coverage marks that were reached.
     pub reached: Reached,
-    /// What its state looked like.
+    /// The shapes that the run's state took.
     pub shapes: Shapes,
     /// Each fault that began, and how often.
     pub faults_begun: BTreeMap<u32, u64>,

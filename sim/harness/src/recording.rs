@@ -1,4 +1,4 @@
-//! What a recorded run says of itself: its plan, its faults and its violation, in words.
+//! Describes a recorded run in words: its plan, its faults and its violation.
 
 use dacapo_core::{NodeName, invocation, planted::Bug};
 use dacapo_picture::{
@@ -21,18 +21,18 @@ use crate::{
 /// Runs a plan for its report or its page: with all records, and with the messages and file calls of its programs.
 #[doc(hidden)]
 pub fn run_in_detail(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Outcome, Detail), PlanError> {
-    let (outcome, mut detail) = observed(runner, plan, engine)?;
+    let (outcome, mut detail) = run_observed(runner, plan, engine)?;
     mark_cause(runner, plan, engine, &outcome, &mut detail);
     Ok((outcome, detail))
 }
 
-/// Runs a plan in detail, without a look at its violation.
-pub(crate) fn observed(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Outcome, Detail), PlanError> {
+/// Runs a plan in detail, without explaining its violation.
+pub(crate) fn run_observed(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Outcome, Detail), PlanError> {
     let (outcome, calls) = detailed(runner, plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?;
     Ok((outcome, calls.detail.unwrap_or_default()))
 }
 
-/// Makes a run whose calls have its detail. Services in this process note their invocations meanwhile.
+/// Runs a plan, and returns its calls, which hold the detail. Services in this process record their invocations.
 pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<(Outcome, Calls), PlanError> {
     let mut calls = Calls::detailed();
     let (outcome, mut invocations) = invocation::collecting(|| runner.run_audited(plan, options, &mut calls));
@@ -44,7 +44,7 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
     Ok((outcome?, calls))
 }
 
-/// Marks the actions that the story of a violation tells, and adds what a crash has left undone, the story itself, and the id that has failed.
+/// Marks the actions in a violation's story. Also adds the story itself, the id that failed, and what a crash left undone.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref() else { return };
     let needs = explain::Needs::of(runner, plan, engine, outcome);
@@ -66,7 +66,7 @@ fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outc
     let actions = detail.actions.len();
     explain::add_undone(detail, &outcome.records, || {
         let baseline = (!plan.faults.is_empty()).then(|| Plan { faults: Vec::new(), ..plan.clone() })?;
-        observed(runner, &baseline, engine).ok().map(|(outcome, detail)| (outcome.records, detail))
+        run_observed(runner, &baseline, engine).ok().map(|(outcome, detail)| (outcome.records, detail))
     });
     // What was left undone may complete a pattern.
     if detail.actions.len() > actions {
@@ -74,13 +74,13 @@ fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outc
     }
 }
 
-/// Adds to the violation of a manifest what led to it. The outcome has all records of its run.
+/// Adds the causes of the violation to a manifest. `outcome` must hold all records of its run.
 #[doc(hidden)]
 pub fn explain_in(manifest: &mut Manifest, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) {
     explain_in_detail(manifest, scenario, plan, outcome, Detail::NONE);
 }
 
-/// Adds to the violation of a manifest what led to it, for a run [in detail](run_in_detail).
+/// Adds the causes of the violation to a manifest, for a run [in detail](run_in_detail).
 #[doc(hidden)]
 pub fn explain_in_detail(
     manifest: &mut Manifest,
@@ -146,10 +146,10 @@ fn fault_of(fault: &fault::Fault) -> Fault {
 /// The connections that a fault cuts, with their directions.
 fn cut_by(harm: &Harm) -> Vec<Way> {
     let names = |hosts: &[NodeName]| hosts.iter().map(ToString::to_string).collect();
-    let way = |from: &[NodeName], to: &[NodeName]| Way { from: names(from), to: names(to) };
+    let direction = |from: &[NodeName], to: &[NodeName]| Way { from: names(from), to: names(to) };
     match harm {
-        Harm::Partition { a, b } => vec![way(a, b), way(b, a)],
-        Harm::PartitionOneWay { from, to } => vec![way(from, to)],
+        Harm::Partition { a, b } => vec![direction(a, b), direction(b, a)],
+        Harm::PartitionOneWay { from, to } => vec![direction(from, to)],
         _ => Vec::new(),
     }
 }

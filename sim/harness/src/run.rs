@@ -1,4 +1,4 @@
-//! One run of a plan: who carries it out, and its outcome.
+//! One run of a plan: the trait that executes it, its options and its outcome.
 
 pub(crate) mod calls;
 
@@ -24,15 +24,15 @@ use crate::{
 /// How a run is carried out. Only `engine` and `branch` change what happens in it.
 #[derive(Clone, Default)]
 pub struct RunOptions {
-    /// What carries it out.
+    /// The engine that executes the run.
     pub engine: Engine,
-    /// Draw with another seed from a step on.
+    /// Makes the run draw with another seed from a given step on.
     pub branch: Option<Branch>,
     /// Which records are kept.
     pub keep: Keep,
     /// Stop after this step.
     pub until: Option<u64>,
-    /// Measures the time that the run takes outside of its own.
+    /// A real clock, to measure how long the run takes.
     pub clock: Option<Arc<dyn Clock>>,
     /// Sees each record as it passes.
     pub tap: Option<Tap>,
@@ -49,17 +49,16 @@ impl fmt::Debug for RunOptions {
 
 /// Carries plans out: what campaigns, shrinking, blame and checks need to know of an engine.
 pub trait Runner: Send + Sync {
-    /// What the plans are for.
+    /// The scenario that the plans are for.
     fn scenario(&self) -> &dyn Scenario;
-    /// Draws the plan of a seed, with the faults that its subject can meet. By default that is the bus.
+    /// Draws the plan of a seed, with the faults that the system under test can meet. By default that system is the bus.
     #[doc(hidden)]
     fn draw_plan(&self, seed: u64, profile: &crate::Profile) -> Plan {
         Plan::draw(self.scenario(), seed, profile)
     }
     /// Carries a plan out and judges it.
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError>;
-    /// Like [`run`](Self::run), and tells `calls` of the system calls of programs. A runner that wraps another passes
-    /// it on.
+    /// Like [`run`](Self::run), and reports the system calls of programs to `calls`. A runner that wraps another must forward it.
     #[doc(hidden)]
     fn run_audited(&self, plan: &Plan, options: &RunOptions, _calls: &mut Calls) -> Result<Outcome, PlanError> {
         self.run(plan, options)
@@ -82,7 +81,7 @@ pub enum End {
     Panicked,
     /// Not everything ended within the bound after the healing.
     Stuck,
-    /// It was to be stopped at a step, and was.
+    /// The run was stopped at the step that `RunOptions::until` names.
     Stopped,
 }
 
@@ -93,20 +92,20 @@ pub struct FaultOutcome {
     pub id: u32,
     /// Its family.
     pub family: Family,
-    /// In words.
+    /// The fault in words.
     pub description: String,
     /// How often it began; 0: never.
     pub begun: u64,
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Outcome {
     /// The plan's seed.
     pub seed: u64,
     /// How it ended.
     pub end: End,
-    /// Where the disk may lose something ([`Expects::Detection`]): how it was noticed that it has. The run has passed.
+    /// How a loss of data was noticed, in a run whose disk may lose some ([`Expects::Detection`]). Such a run has passed.
     pub noticed: Option<String>,
     /// The first violation; there is one unless it passed or was stopped.
     pub violation: Option<Box<Violation>>,
@@ -116,11 +115,11 @@ pub struct Outcome {
     pub checkpoints: Vec<Fingerprint>,
     /// How many records there were.
     pub steps: u64,
-    /// The run's time at its end.
+    /// The simulated time at the end of the run.
     pub simulated: Duration,
-    /// The time that it took, if a clock was given.
+    /// The real time that the run took, if a clock was given.
     pub wall: Option<Duration>,
-    /// The end of the log.
+    /// The number of events in the log.
     pub events: u64,
     /// Operations that succeeded.
     pub operations_succeeded: u64,
@@ -132,17 +131,16 @@ pub struct Outcome {
     pub faults: Vec<FaultOutcome>,
     /// The properties, how often each was checked, and what situations it met.
     pub judged: Vec<Judged>,
-    /// Marks.
+    /// The coverage marks that were reached.
     pub reached: Reached,
-    /// What its state looked like.
+    /// The shapes that the run's state took.
     pub shapes: Shapes,
-    /// What was kept, oldest first.
+    /// The records that were kept, oldest first.
     pub records: Vec<Record>,
 }
 
 impl Outcome {
-    /// Judges what an engine hands back of a run of this plan with these options. How long the run took is for whoever
-    /// has measured it to add.
+    /// Judges what an engine returns from a run of this plan with these options. `wall` is left for the caller to set.
     pub fn judged(plan: &Plan, carried: Carried, options: &RunOptions) -> Self {
         let recorded = carried.recorded;
         let detection = (plan.expects() == Expects::Detection).then(|| detect(&recorded, plan.rots(), carried.stuck));
@@ -204,20 +202,20 @@ impl Outcome {
     }
 }
 
-/// What came of a run whose disk may lose something.
+/// The verdict on a run whose disk may lose data.
 enum Detection {
     /// Nothing was lost, or nothing that mattered.
     Nothing,
-    /// Something was, and it was noticed: how.
+    /// Data was lost, and that was noticed. The text says how.
     Noticed(String),
-    /// Something was, and nobody noticed.
+    /// Data was lost, and that was not noticed.
     Unnoticed(Box<Violation>),
     /// Another promise was broken.
     Other,
 }
 
-/// Whether what was lost was noticed. What the harness knows to be lost is a mark; what it takes for noticing is the
-/// store's refusal, or promise 1 seen broken at the recovery that shows the loss. Liveness is waived.
+/// Decides whether lost data was noticed. A mark says that the harness knows of a loss. It counts as noticed if the store
+/// refuses, or if `shown_is_durable` is seen broken at the recovery that shows the loss. Liveness is waived.
 fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
     let reached = |mark| recorded.reached.count(mark) > 0;
     let (lost, refused) = (reached(marks::DISK_LOST), reached(marks::DAMAGE_REFUSED));
@@ -231,7 +229,7 @@ fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
         }))
     };
     match &recorded.violation {
-        // Whatever rots can be refused; a lie that has come true a while later can only be noticed.
+        // A store can always refuse rotten data. The loss from a lying sync shows only later, and can only be noticed.
         _ if rots && reached(marks::DAMAGE_SERVED) => unnoticed("a recovered store served what had rotted"),
         Some(violation) if lost && violation.step > 0 => Detection::Noticed(violation.message.clone()),
         // The end of a run is where liveness is judged.
@@ -242,14 +240,14 @@ fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
     }
 }
 
-/// These options with one more observer of the records.
-pub(crate) fn tapped(options: &RunOptions, see: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
-    let former = options.tap.clone();
+/// Returns these options with one more observer of the records.
+pub(crate) fn tapped(options: &RunOptions, observer: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
+    let previous = options.tap.clone();
     let tap = move |record: &Record| {
-        if let Some(former) = &former {
-            former(record);
+        if let Some(previous) = &previous {
+            previous(record);
         }
-        see(record);
+        observer(record);
     };
     RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }
 }

@@ -1,4 +1,4 @@
-//! Seeds, as people write them.
+//! Parses seeds from text.
 //!
 //! A seed is a 64-bit number. It parses as decimal (`42`), as hexadecimal with a prefix (`0x2a`), or as a full git
 //! commit hash of 40 hexadecimal digits, so that a pipeline can say "a fresh seed for each commit" without arithmetic.

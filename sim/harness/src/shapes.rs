@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::marks::Reached;
 
-/// One feature of a run.
+/// One feature of a run: the name of a mark, queue or cache, and the bucket of its count or size.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Shape(pub String, pub u8);
 
-/// At its limit: above every power of two.
+/// The bucket of a size that is at its limit. It is above every power of two.
 const FULL: u8 = 64;
 
 /// The features of a run, or of a campaign.
@@ -23,26 +23,26 @@ const FULL: u8 = 64;
 pub struct Shapes(BTreeSet<Shape>);
 
 impl Shapes {
-    /// Looks at one record.
+    /// Adds the shapes of a record that reports sizes.
     pub(crate) fn observe(&mut self, record: &Record) {
         let What::Sizes { sizes } = &record.what else { return };
         for (name, size, limit) in sizes {
             let bucket = if size == limit { FULL } else { power(*size) };
-            // Most have been seen before, and need no name of their own.
+            // Most shapes have been seen before. Looking first avoids cloning their names.
             if !self.0.iter().any(|shape| shape.1 == bucket && shape.0 == *name) {
                 self.0.insert(Shape(name.clone(), bucket));
             }
         }
     }
 
-    /// Takes what a run reached.
-    pub(crate) fn take(&mut self, reached: &Reached) {
+    /// Adds a shape for each mark that a run reached.
+    pub(crate) fn add_marks(&mut self, reached: &Reached) {
         self.0.extend(
             reached.counts().filter(|(_, count)| *count > 0).map(|(name, count)| Shape(name.to_owned(), power(count))),
         );
     }
 
-    /// Adds another run's shapes; how many were new.
+    /// Adds another run's shapes, and returns how many were new.
     pub fn add(&mut self, other: &Self) -> usize {
         let before = self.0.len();
         self.0.extend(other.0.iter().cloned());
@@ -60,7 +60,7 @@ impl Shapes {
     }
 }
 
-/// 0, then 1 for 1, 2 for 2 and 3, 3 for 4 to 7, and so on.
+/// The bucket of a number: 0 for 0, 1 for 1, 2 for 2 and 3, 3 for 4 to 7, and so on.
 fn power(n: u64) -> u8 {
     (u64::BITS - n.leading_zeros()) as u8
 }

@@ -17,20 +17,20 @@ use crate::{
 
 const MS: u64 = 1_000;
 
-/// Which families are on, with the number of their faults.
+/// Draws the *mask* of a seed: the families that are on, each with the number of its faults.
 pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
     let mut mask = BTreeMap::new();
     for (family, strength) in &profile.families {
         let mut stream = Stream::new(seed, &format!("mask {family}"));
         let mut on = stream.chance(profile.family_permille);
         let count = stream.between(u64::from(strength.count_min), u64::from(strength.count_max)) as u32;
-        // It makes a run begin again in its midst, which takes from what else can be found.
+        // A restore is made rarer. It sets a run back midway, which leaves less chance to find other bugs.
         if *family == Family::Restore {
             on = on && stream.chance(profile.family_permille) && stream.chance(profile.family_permille);
         }
-        // These begin only where they meet a deadline.
+        // These get a second chance, because their faults begin only if they meet a deadline.
         on |= family.is_of_deadlines() && stream.chance(profile.family_permille);
-        // A profile has these only to see them.
+        // These are always on, because a profile includes them only in order to test them.
         on |= matches!(family, Family::LossyFailover | Family::Follower);
         if on && count > 0 {
             mask.insert(*family, count);
@@ -42,12 +42,12 @@ pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
     mask
 }
 
-/// The faults of a mask. Ids count per family, so that they stay when another family changes.
+/// Draws the faults of a mask. Ids are numbered per family, so that they stay the same when another family changes.
 pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &Settings) -> Vec<Fault> {
     let mut faults = Vec::new();
     let mut extra = 0;
     for (family, count) in mask {
-        let mut drawing = FaultGenerator {
+        let mut generator = FaultGenerator {
             seed,
             stream: Stream::new(seed, &format!("faults {family}")),
             cast,
@@ -55,7 +55,7 @@ pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &S
             extra: &mut extra,
         };
         for n in 0..*count {
-            let (trigger, duration_us, what) = drawing.fault(*family);
+            let (trigger, duration_us, what) = generator.fault(*family);
             faults.push(Fault { id: *family as u32 * 100 + n + 1, family: *family, trigger, duration_us, what });
         }
     }
@@ -67,17 +67,18 @@ struct FaultGenerator<'a> {
     stream: Stream,
     cast: &'a Cast,
     settings: &'a Settings,
-    /// Instances brought so far: their hosts are numbered on from the standing ones.
+    /// How many extra instances faults have added so far. Their hosts are numbered after the permanent ones.
     extra: &'a mut usize,
 }
 
 impl FaultGenerator<'_> {
-    /// Any time but the very beginning and end.
-    fn at(&mut self) -> Trigger {
+    /// Draws a time anywhere in the run but its very beginning and end.
+    fn any_time(&mut self) -> Trigger {
         let duration_us = self.settings.duration_us;
         Trigger::At { us: self.stream.between(duration_us / 50, duration_us / 10 * 9) / MS * MS }
     }
 
+    /// Draws a number of milliseconds in `low..=high`, and returns it in microseconds.
     fn ms(&mut self, low: u64, high: u64) -> u64 {
         self.stream.between(low, high) * MS
     }
@@ -90,12 +91,12 @@ impl FaultGenerator<'_> {
         self.stream.pick(&self.cast.customers()).clone()
     }
 
-    fn any(&mut self) -> NodeName {
-        // The bus is one host of many and the centre of all: half of the faults strike there.
+    fn any_host(&mut self) -> NodeName {
+        // The bus is one host of many, but all depend on it, so half of the faults hit it.
         if self.stream.chance(500) { cast::bus() } else { self.stream.pick(&self.cast.hosts()).clone() }
     }
 
-    /// The bus or an instance.
+    /// Draws the bus or an instance.
     fn process(&mut self) -> NodeName {
         if self.stream.chance(400) { cast::bus() } else { self.instance() }
     }
@@ -106,7 +107,7 @@ impl FaultGenerator<'_> {
         (other, self.instance())
     }
 
-    /// The bus on one side, and some instances and customers on the other.
+    /// Draws the two sides of a partition. The first has the bus, and the second at least one instance or customer.
     fn sides(&mut self) -> (Vec<NodeName>, Vec<NodeName>) {
         let (mut a, mut b) = (vec![cast::bus()], Vec::new());
         let hosts = self.cast.hosts();
@@ -123,14 +124,15 @@ impl FaultGenerator<'_> {
         (a, b)
     }
 
+    /// Draws one fault of a family: its trigger, its duration in microseconds, and its effect.
     fn fault(&mut self, family: Family) -> (Trigger, u64, Harm) {
-        let trigger = self.at();
+        let trigger = self.any_time();
         match family {
             Family::Delay => (trigger, self.ms(200, 3_000), Harm::Delay { extra_us: self.ms(1, 100) }),
             Family::SlowPair => {
                 let (a, b) = self.pair();
-                let whole = Trigger::At { us: 0 };
-                (whole, self.settings.duration_us, Harm::SlowPair { a, b, extra_us: self.ms(5, 100) })
+                let at_start = Trigger::At { us: 0 };
+                (at_start, self.settings.duration_us, Harm::SlowPair { a, b, extra_us: self.ms(5, 100) })
             }
             Family::Partition => {
                 let (a, b) = self.sides();
@@ -141,7 +143,7 @@ impl FaultGenerator<'_> {
                 let (from, to) = if self.stream.chance(500) { (a, b) } else { (b, a) };
                 (trigger, self.ms(200, 2_000), Harm::PartitionOneWay { from, to })
             }
-            Family::Isolate => (trigger, self.ms(200, 2_000), Harm::Isolate { host: self.any() }),
+            Family::Isolate => (trigger, self.ms(200, 2_000), Harm::Isolate { host: self.any_host() }),
             Family::Hold => {
                 let (a, b) = self.pair();
                 (trigger, self.ms(50, 1_500), Harm::Hold { a, b })
@@ -151,7 +153,7 @@ impl FaultGenerator<'_> {
                 (trigger, 0, Harm::Reset { a, b })
             }
             Family::Refuse => {
-                let (host, hang) = (self.any(), self.stream.chance(500));
+                let (host, hang) = (self.any_host(), self.stream.chance(500));
                 (trigger, self.ms(200, 2_000), Harm::Refuse { host, hang })
             }
             Family::CrashBus => {
@@ -177,7 +179,7 @@ impl FaultGenerator<'_> {
             }
             Family::CommitAnswerLost => self.bus_dies_at(points::COMMIT_DURABLE),
             Family::CrashLoop => {
-                let host = self.any();
+                let host = self.any_host();
                 let (down_us, up_us) = (self.ms(20, 400), self.ms(20, 600));
                 (trigger, self.ms(500, 2_500), Harm::CrashLoop { host, down_us, up_us })
             }
@@ -188,8 +190,8 @@ impl FaultGenerator<'_> {
             }
             Family::StateDestroyed => (trigger, self.ms(1, 500), Harm::StateDestroyed { host: self.instance() }),
             Family::ScaleOut => {
-                let (service, standing) = self.stream.pick(&self.cast.services).clone();
-                let host = cast::instance(&service, standing + *self.extra);
+                let (service, permanent) = self.stream.pick(&self.cast.services).clone();
+                let host = cast::instance(&service, permanent + *self.extra);
                 *self.extra += 1;
                 (trigger, self.ms(500, 6_000), Harm::ScaleOut { service, host })
             }
@@ -201,7 +203,7 @@ impl FaultGenerator<'_> {
             Family::ClockOffset => {
                 let size = (self.stream.between(11, 288_000) * MS) as i64;
                 let offset_us = if self.stream.chance(500) { size } else { -size };
-                (trigger, self.ms(200, 6_000), Harm::ClockOffset { host: self.any(), offset_us })
+                (trigger, self.ms(200, 6_000), Harm::ClockOffset { host: self.any_host(), offset_us })
             }
             Family::SlowHandler => {
                 let service = self.stream.pick(&self.cast.services).0.clone();
@@ -310,8 +312,8 @@ impl FaultGenerator<'_> {
                 (trigger, self.ms(1, 1_000), Harm::Crash { host, silent })
             }
             Family::LateService => {
-                let (service, standing) = self.stream.pick(&self.cast.services).clone();
-                let hosts = (0..standing).map(|n| cast::instance(&service, n)).collect();
+                let (service, permanent) = self.stream.pick(&self.cast.services).clone();
+                let hosts = (0..permanent).map(|n| cast::instance(&service, n)).collect();
                 (Trigger::At { us: 0 }, self.ms(200, 3_000), Harm::CrashSeveral { hosts, silent: false })
             }
             Family::BitRot => {
@@ -353,13 +355,13 @@ impl FaultGenerator<'_> {
                 let deadline = self.settings.limits.delivery_deadline.as_millis() as u64;
                 let asleep_us = self.ms(deadline / 2, deadline * 3);
                 let host = self.process();
-                // A bus whose monotonic clock jumps is one that stood still: that is what a pause is.
+                // The bus's monotonic clock never jumps here: that would be a pause, which is a fault of its own.
                 let monotonic_us = if host == cast::bus() || self.stream.chance(500) { 0 } else { asleep_us };
                 (trigger, MS, Harm::ClockStep { host, wall_us, monotonic_us })
             }
             Family::RollingRestart => {
-                let (service, standing) = self.stream.pick(&self.cast.services).clone();
-                let hosts: Vec<NodeName> = (0..standing).map(|n| cast::instance(&service, n)).collect();
+                let (service, permanent) = self.stream.pick(&self.cast.services).clone();
+                let hosts: Vec<NodeName> = (0..permanent).map(|n| cast::instance(&service, n)).collect();
                 let each_us = self.ms(100, 1_200);
                 (trigger, each_us * hosts.len() as u64, Harm::RollingRestart { hosts, each_us })
             }
@@ -410,22 +412,22 @@ impl FaultGenerator<'_> {
                 (trigger, self.outage(), Harm::OutsideSlow { extra_us: self.ms(50, longest_ms) })
             }
             Family::OutsideFails => {
-                let what = Harm::OutsideFails { share_permille: self.of_calls(), applied: self.stream.chance(500) };
+                let what = Harm::OutsideFails { share_permille: self.hit_rate(), applied: self.stream.chance(500) };
                 (trigger, self.outage(), what)
             }
             Family::OutsideAnswerLost => {
-                (trigger, self.outage(), Harm::OutsideAnswerLost { share_permille: self.of_calls() })
+                (trigger, self.outage(), Harm::OutsideAnswerLost { share_permille: self.hit_rate() })
             }
-            Family::OutsideTwice => (trigger, self.outage(), Harm::OutsideTwice { share_permille: self.of_calls() }),
+            Family::OutsideTwice => (trigger, self.outage(), Harm::OutsideTwice { share_permille: self.hit_rate() }),
             Family::OutsideBusy => {
-                let (share_permille, extra_us) = (self.of_calls(), self.ms(300, 5_000));
+                let (share_permille, extra_us) = (self.hit_rate(), self.ms(300, 5_000));
                 // Few runs are long enough for the default timeout of a call.
                 let gateway_timeout = self.stream.chance(500);
                 let (outage, status) = (self.outage(), self.stream.chance(333).then_some(422));
                 (trigger, outage, Harm::OutsideBusy { share_permille, extra_us, gateway_timeout, status })
             }
             Family::OutsideThrottles => {
-                let (share_permille, seconds) = (self.of_calls(), *self.stream.pick(&[0, 1, 2, 60]));
+                let (share_permille, seconds) = (self.hit_rate(), *self.stream.pick(&[0, 1, 2, 60]));
                 (
                     trigger,
                     self.outage(),
@@ -433,11 +435,11 @@ impl FaultGenerator<'_> {
                 )
             }
             Family::OutsideErrorStored => {
-                let (share_permille, applied) = (self.of_calls(), self.stream.chance(500));
+                let (share_permille, applied) = (self.hit_rate(), self.stream.chance(500));
                 let (outage, status) = (self.outage(), self.stream.chance(333).then_some(424));
                 (trigger, outage, Harm::OutsideErrorStored { share_permille, applied, status })
             }
-            Family::OutsideLate => (trigger, self.outage(), Harm::OutsideLate { share_permille: self.of_calls() }),
+            Family::OutsideLate => (trigger, self.outage(), Harm::OutsideLate { share_permille: self.hit_rate() }),
             Family::Cluster
             | Family::LeaderDown
             | Family::LeaderCut
@@ -461,7 +463,7 @@ impl FaultGenerator<'_> {
                 (trigger, self.ms(500, 6_000), Harm::ServicePaused { service: Some(service) })
             }
             Family::OutsideBreaksOff => {
-                (trigger, self.outage(), Harm::OutsideBreaksOff { share_permille: self.of_calls() })
+                (trigger, self.outage(), Harm::OutsideBreaksOff { share_permille: self.hit_rate() })
             }
             Family::PersonForgotten => (trigger, self.ms(200, 600), Harm::PersonForgotten {}),
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
@@ -490,17 +492,17 @@ impl FaultGenerator<'_> {
         }
     }
 
-    /// How long an outside is in trouble. It grows with the run, so that long runs reach long deadlines.
+    /// Draws how long an external service is in trouble. The range grows with the run, so that long runs reach long deadlines.
     fn outage(&mut self) -> u64 {
         self.ms(200, 200 + self.settings.duration_us / MS / 2)
     }
 
-    /// The share of calls that it strikes; often all, since attempts are repeated.
-    fn of_calls(&mut self) -> u32 {
+    /// Draws the share of calls that a fault hits. It is often all of them, since attempts are repeated.
+    fn hit_rate(&mut self) -> u32 {
         *self.stream.pick(&[200, 600, 1_000, 1_000])
     }
 
-    /// In the midst of a write or a sync, most of which belong to commits.
+    /// Draws a trigger in the middle of a disk write or sync. Most of those belong to commits.
     fn at_disk(&mut self) -> Trigger {
         let (point, nth) = if self.stream.chance(700) {
             (points::DISK_WRITE, self.stream.between(1, 4_000))
@@ -518,7 +520,7 @@ impl FaultGenerator<'_> {
     }
 }
 
-/// Of the bus's machine; what it leaves of unsynced writes is what SQLite's own crash tests draw.
+/// A power cut of the bus's machine. Unsynced writes survive with the probabilities of SQLite's own crash tests.
 fn power_cut(entries_lost_permille: u32) -> Harm {
     Harm::PowerCut { host: cast::bus(), written_permille: 375, torn_permille: 250, entries_lost_permille }
 }

@@ -1,4 +1,4 @@
-//! What runs have tested at all. A campaign whose requests reach nothing passes every property.
+//! Tracks what runs have really tested. This matters because a campaign whose requests reach nothing passes every property.
 
 mod actions;
 mod clients;
@@ -50,11 +50,11 @@ pub const DEMANDED_WARNING: &str = "a warning that the test demands";
 pub struct Tested {
     /// Whether any request of the workload succeeded.
     succeeded: bool,
-    /// The first one that did not, with its answer.
+    /// The first request that did not succeed, with its response.
     refused: Option<String>,
-    /// The first one for which there is no route.
+    /// The first request for which there is no route.
     nowhere: Option<String>,
-    /// Each handler, and each route but those that only read: whether it was called.
+    /// For each handler, and each route that does not only read: whether it was called.
     called: BTreeMap<String, bool>,
     /// Whether any request succeeded that changes something.
     #[serde(default)]
@@ -66,13 +66,13 @@ pub struct Tested {
     traffic: Traffic,
     #[serde(default, skip_serializing_if = "Clients::is_empty")]
     clients: Clients,
-    /// Whether any request at the end was sent; none if there were none to send or skip.
+    /// Whether any final read was sent; `None` if there were none to send or skip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     inspected: Option<bool>,
-    /// Where programs have a bus: whether one of them has sent it anything.
+    /// If programs have a bus: whether any of them has sent it anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     uses_bus: Option<bool>,
-    /// The programs that are instances of services: whether they report their folds.
+    /// For each program that is an instance of a service: whether it reports its folds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     reports_folds: BTreeMap<String, bool>,
     #[serde(default, skip_serializing_if = "ParkedKeys::is_empty")]
@@ -99,7 +99,7 @@ pub struct Tested {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub invariants: Coverage,
-    /// What faults have met, if that is known.
+    /// Whether the faults have met any work in progress, if that is known.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposure: Option<Exposure>,
@@ -111,7 +111,7 @@ pub struct Tested {
     pub(crate) expired_session: Option<(u64, String)>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     runs: BTreeMap<Purpose, u64>,
-    /// What may be a mistake in the types of the services.
+    /// Descriptions of probable mistakes in the types of the services.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     doubted_types: BTreeSet<String>,
 }
@@ -160,7 +160,7 @@ impl Tested {
         self.runs.iter().map(|(purpose, runs)| (purpose.words(), *runs))
     }
 
-    /// Says which seed its one run had.
+    /// Labels the findings of a single run with that run's seed.
     pub(crate) fn set_seed(&mut self, seed: u64) {
         self.losers.set_seed(seed);
         self.changed_keys.set_seed(seed);
@@ -175,7 +175,7 @@ impl Tested {
         self.probable_mistakes().into_iter().map(|warning| warning.text).collect()
     }
 
-    /// All that was found and is no violation, but for [parked keys](Self::parked).
+    /// Everything that was found and is not a violation, except [parked keys](Self::parked).
     #[doc(hidden)]
     pub fn warnings(&self) -> Vec<Warning> {
         [self.routes.findings(), self.probable_mistakes()].concat()
@@ -191,7 +191,7 @@ impl Tested {
         let named = |name: &'static str| move |text: String| Warning::new(name, Needs::NEVER, text);
         let mut all = self.warned.warnings(noun);
         all.extend(self.clients.doubts().map(named("unjudged_clients")));
-        all.extend(self.traffic.unfilled().map(named("unfilled_request")));
+        all.extend(self.traffic.unfilled_warnings().map(named("unfilled_request")));
         all.extend(self.losers.sentences(noun).map(named("repeated_conflicts")));
         all.extend(self.seen_in_log.sentences(noun).map(named("ticks_and_calls")));
         all.extend(self.changed_keys.warning(noun));
@@ -208,7 +208,7 @@ impl Tested {
         all
     }
 
-    /// Says what was found that would have failed a strict campaign, if anything.
+    /// Describes what was found that would have failed a strict campaign, if anything.
     #[doc(hidden)]
     pub fn lenient_findings(&self) -> Option<String> {
         let warnings = self.probable_mistakes().into_iter().chain(self.workflows.brief_warnings());
@@ -229,21 +229,21 @@ impl Tested {
         self.reports_folds.iter().filter(|(_, reports)| !**reports).map(|(program, _)| program.as_str()).collect()
     }
 
-    /// What is wrong with the requests, in sentences. More seeds do not help against it.
+    /// Describes why the requests have tested nothing, in sentences. More seeds would not help.
     pub fn in_vain(&self) -> Vec<String> {
         if !self.routes.is_empty() {
-            return Vec::from_iter(self.routes.in_vain());
+            return Vec::from_iter(self.routes.nothing_tested());
         }
         let unused = "no program has sent the bus anything; its address is in the variable DACAPO_BUS";
         let unused = (self.uses_bus == Some(false)).then(|| unused.to_owned());
-        self.nowhere.iter().cloned().chain(self.no_success()).chain(unused).chain(self.clients.in_vain()).collect()
+        self.nowhere.iter().cloned().chain(self.no_success()).chain(unused).chain(self.clients.untested()).collect()
     }
 
     /// The first request for which there is no route, if that is all that is wrong with the requests.
     pub(crate) fn only_unrouted(&self) -> Option<&String> {
         self.nowhere
             .as_ref()
-            .filter(|_| self.succeeded && self.no_success().is_none() && self.clients.in_vain().next().is_none())
+            .filter(|_| self.succeeded && self.no_success().is_none() && self.clients.untested().next().is_none())
     }
 
     fn no_success(&self) -> Option<String> {
@@ -263,12 +263,12 @@ impl Tested {
         self.traffic.requests
     }
 
-    /// Says so if no two requests were ever under way at once.
+    /// Returns a sentence that says so if no two requests were ever in flight at once.
     pub(crate) fn never_overlapped(&self) -> Option<String> {
-        self.traffic.never_overlapped().filter(|_| self.routes.is_empty())
+        self.traffic.no_overlap_warning().filter(|_| self.routes.is_empty())
     }
 
-    /// What invariants and the requests of a workload on a bus have looked for in vain, in sentences.
+    /// Describes what the invariants, and the requests of a workload on a bus, have looked for and never found.
     pub(crate) fn doubts(&self) -> Vec<String> {
         let mut sentences = self.invariants.doubts();
         sentences.extend(self.doubted_types.iter().cloned());
@@ -278,13 +278,13 @@ impl Tested {
         sentences
     }
 
-    /// The routes that have succeeded, but have no rule and have got no lie.
+    /// The routes that have succeeded, but have no rule, and for which no falsified response was tried.
     #[doc(hidden)]
     pub fn untried_routes(&self) -> Vec<String> {
-        self.invariants.untried_among(self.traffic.succeeded())
+        self.invariants.untried_among(self.traffic.succeeded_routes())
     }
 
-    /// The runs that excuses have left unjudged, in sentences.
+    /// Describes the runs that were not judged because an excuse applied.
     pub(crate) fn unjudged(&self) -> impl Iterator<Item = String> {
         self.warned.unjudged()
     }
@@ -294,16 +294,16 @@ impl Tested {
         self.traffic.unmet_assertions()
     }
 
-    /// The hosts that were not ready when the time of a plan began, and the folders that nobody had made, in sentences.
+    /// Describes the hosts that were not ready when a plan's time began, and the folders that nothing had created.
     pub(crate) fn unprepared(&self) -> impl Iterator<Item = String> {
-        self.traffic.not_ready().chain(self.traffic.appeared())
+        self.traffic.not_ready_warnings().chain(self.traffic.folder_warnings())
     }
 
     /// Prints the answers by route and status, and how many requests overlapped.
     #[doc(hidden)]
     pub fn print_answers(&self, out: &dyn Printer) {
         if self.routes.is_empty() {
-            self.traffic.print_answers(out);
+            self.traffic.print_responses(out);
             self.print_reach(out);
         }
     }
@@ -324,7 +324,7 @@ impl Tested {
     /// Prints the incidents. With a width, the refused calls share one line.
     #[doc(hidden)]
     pub fn print_incidents_within(&self, out: &dyn Printer, width: Option<usize>) {
-        // The calm runs of a test are refused the same calls, and pass. Any other refusal leaves its trial undecided.
+        // A test's calm runs pass with the same refused calls. Any other refusal leaves its trial undecided. So neither is printed.
         if self.routes.is_empty() {
             self.traffic.print_refusals(out, width);
         }
@@ -349,7 +349,7 @@ impl Tested {
         let never = self.called.iter().filter(|(_, called)| !**called).map(|(name, _)| name.as_str());
         never_called::sentences(never)
             .into_iter()
-            .chain(self.traffic.waits.always_in_vain())
+            .chain(self.traffic.waits.never_sent_warnings())
             .chain(self.routes.gaps())
             .collect()
     }

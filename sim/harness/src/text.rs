@@ -1,6 +1,6 @@
-//! Lists that fit into a line.
+//! Shortens a list so that it fits into a line.
 
-/// As many items as fit into so many characters, and how many more there are. Only the first is ever clipped.
+/// Joins as many items as fit into `chars_max` characters, and says how many more there are. Only the first is ever clipped.
 pub fn within(chars_max: usize, items: &[impl AsRef<str>]) -> String {
     let items: Vec<&str> = items.iter().map(AsRef::as_ref).collect();
     for shown in (1..=items.len()).rev() {

@@ -1,4 +1,4 @@
-//! A list of actions that was checked, and what each of them needs.
+//! Validates a list of actions, and works out which ids and other actions each of them needs.
 
 use std::{cmp::Reverse, collections::BTreeSet, ops::RangeInclusive};
 
@@ -11,20 +11,21 @@ use super::{
     placeholders::{self, NUMBER, is_name},
 };
 
-/// Among more ids, no two requests would meet.
+/// The allowed sizes of a pool. With more ids, no two requests would use the same one.
 const POOL_SIZES: RangeInclusive<usize> = 1..=1_000;
 
-/// Weights are drawn in hundredths.
+/// The allowed weights. They are drawn in hundredths.
 const WEIGHTS: RangeInclusive<f64> = 0.01..=1_000.0;
 
+/// A validated list of actions.
 pub(super) struct Catalogue<'a> {
     pub(super) actions: &'a Actions,
     bodies: Bodies<'a>,
-    /// The names of ids in a sample of each action.
+    /// For each action, the names of the ids in one sample request.
     pub(super) samples: Vec<Vec<String>>,
 }
 
-/// The body of a request before it has ids, and the names of all ids that the request needs.
+/// A request's body before ids are filled in, and the names of all ids that the request needs.
 #[derive(Clone)]
 pub(super) struct Draft {
     pub(super) body: Value,
@@ -32,7 +33,7 @@ pub(super) struct Draft {
 }
 
 impl<'a> Catalogue<'a> {
-    pub(super) fn checked(actions: &'a Actions, bodies: Bodies<'a>, draw: &mut dyn Draw) -> Result<Self, String> {
+    pub(super) fn validate(actions: &'a Actions, bodies: Bodies<'a>, draw: &mut dyn Draw) -> Result<Self, String> {
         if actions.list.is_empty() {
             return Err("the list has no action; add one, such as \"POST /orders\"".to_owned());
         }
@@ -40,20 +41,21 @@ impl<'a> Catalogue<'a> {
             check_pool(name, pool)?;
         }
         let mut catalogue = Self { actions, bodies, samples: Vec::new() };
-        for (place, action) in actions.list.iter().enumerate() {
-            let names = catalogue.draft(place, draw, &[])?.names;
-            catalogue.check_action(place, &names).map_err(|why| format!("{action}: {why}"))?;
+        for (index, action) in actions.list.iter().enumerate() {
+            let names = catalogue.draft(index, draw, &[])?.names;
+            catalogue.check_action(index, &names).map_err(|why| format!("{action}: {why}"))?;
             catalogue.samples.push(names);
         }
-        catalogue.check_circles()?;
+        catalogue.check_cycles()?;
         Ok(catalogue)
     }
 
-    pub(super) fn draft(&self, place: usize, draw: &mut dyn Draw, earlier: &[i64]) -> Result<Draft, String> {
-        let action = &self.actions.list[place];
-        let body = (self.bodies)(place, draw, earlier).map_err(|why| format!("the body of {action}: {why}"))?;
+    /// Drafts a request of the action at `index`. `earlier` holds the integers of the sequence's earlier bodies.
+    pub(super) fn draft(&self, index: usize, draw: &mut dyn Draw, earlier: &[i64]) -> Result<Draft, String> {
+        let action = &self.actions.list[index];
+        let body = (self.bodies)(index, draw, earlier).map_err(|why| format!("the body of {action}: {why}"))?;
         let mut names = placeholders::in_body(&body);
-        // A strategy may draw any text.
+        // A drawn body may hold any text, so braces that name no pool are not placeholders.
         if matches!(action.body, Body::Drawn(_)) {
             names.retain(|name| self.is_pool(self.pool_of(name)));
         }
@@ -66,13 +68,13 @@ impl<'a> Catalogue<'a> {
                  the text itself"
             ));
         }
-        // What is made last comes first, since it brings the ids that it was made with. {order} precedes {order2}.
+        // The id that is made last comes first, since it brings the ids that it was made with. {order} precedes {order2}.
         names.sort_by_cached_key(|name| (Reverse(self.makers(self.pool_of(name)).first().copied()), name.clone()));
         names.dedup();
         Ok(Draft { body, names })
     }
 
-    /// `order` for `order` and for `order2`.
+    /// Returns the pool of an id's name: `order` for both `order` and `order2`.
     pub(super) fn pool_of<'n>(&self, name: &'n str) -> &'n str {
         if self.is_pool(name) {
             return name;
@@ -80,13 +82,13 @@ impl<'a> Catalogue<'a> {
         name.strip_suffix(|letter: char| letter.is_ascii_digit()).unwrap_or(name)
     }
 
-    /// The places of the actions that make ids of a pool.
+    /// Returns the indices of the actions that make ids of a pool.
     pub(super) fn makers(&self, pool: &str) -> Vec<usize> {
         let list = &self.actions.list;
-        (0..list.len()).filter(|place| list[*place].makes.as_deref() == Some(pool)).collect()
+        (0..list.len()).filter(|index| list[*index].makes.as_deref() == Some(pool)).collect()
     }
 
-    /// The place of the action that one comes after.
+    /// Returns the index of the action that `action` comes after.
     pub(super) fn predecessor(&self, action: &Definition) -> Option<usize> {
         let name = action.after.as_ref()?;
         self.actions.list.iter().position(|other| other.name.as_ref() == Some(name))
@@ -105,8 +107,8 @@ impl<'a> Catalogue<'a> {
         self.actions.pools.contains_key(name) || !self.makers(name).is_empty()
     }
 
-    fn check_action(&self, place: usize, names: &[String]) -> Result<(), String> {
-        let action = &self.actions.list[place];
+    fn check_action(&self, index: usize, names: &[String]) -> Result<(), String> {
+        let action = &self.actions.list[index];
         let service =
             self.actions.service_of(action).ok_or("it has no service; add `service` to it, or to the list")?;
         ServiceName::new(service).map_err(|error| error.to_string())?;
@@ -121,7 +123,7 @@ impl<'a> Catalogue<'a> {
                 "it comes after {name:?}, but no action has that `name`; to wait for an event, use `after_event`"
             ));
         }
-        if action.name.is_some() && self.actions.list[..place].iter().any(|other| other.name == action.name) {
+        if action.name.is_some() && self.actions.list[..index].iter().any(|other| other.name == action.name) {
             return Err("an earlier action has the same name; choose another".to_owned());
         }
         for (name, pool) in &self.actions.pools {
@@ -130,29 +132,29 @@ impl<'a> Catalogue<'a> {
                 return Err(format!("it needs {needed} different ids of {name}; give it so many in `ids`"));
             }
         }
-        check_making(action, names)
+        check_makes(action, names)
     }
 
-    fn check_circles(&self) -> Result<(), String> {
+    fn check_cycles(&self) -> Result<(), String> {
         let list = &self.actions.list;
         let mut blocked: BTreeSet<usize> = (0..list.len()).collect();
-        while let Some(free) = blocked.iter().copied().find(|place| self.can_precede(*place, &blocked)) {
+        while let Some(free) = blocked.iter().copied().find(|index| self.can_precede(*index, &blocked)) {
             blocked.remove(&free);
         }
-        let Some(place) = blocked.first() else { return Ok(()) };
+        let Some(index) = blocked.first() else { return Ok(()) };
         Err(format!(
             "{} can never be sent, since actions need each other in a circle; check `makes` and `after`",
-            list[*place]
+            list[*index]
         ))
     }
 
-    /// Whether an action can be sent without any of these.
-    fn can_precede(&self, place: usize, blocked: &BTreeSet<usize>) -> bool {
-        let action = &self.actions.list[place];
+    /// Whether the action at `index` can be sent without any of the `blocked` actions.
+    fn can_precede(&self, index: usize, blocked: &BTreeSet<usize>) -> bool {
+        let action = &self.actions.list[index];
         if self.predecessor(action).is_some_and(|earlier| blocked.contains(&earlier)) {
             return false;
         }
-        self.samples[place].iter().filter(|name| action.makes.as_ref() != Some(name)).all(|name| {
+        self.samples[index].iter().filter(|name| action.makes.as_ref() != Some(name)).all(|name| {
             let makers = self.makers(self.pool_of(name));
             makers.is_empty() || makers.iter().any(|maker| !blocked.contains(maker))
         })
@@ -173,7 +175,7 @@ fn awaited_names(action: &Definition) -> Vec<String> {
     event.key.iter().chain(event.data.values()).flat_map(|text| placeholders::in_text(text)).collect()
 }
 
-fn check_making(action: &Definition, names: &[String]) -> Result<(), String> {
+fn check_makes(action: &Definition, names: &[String]) -> Result<(), String> {
     let Some(made) = &action.makes else {
         return match action.id_field {
             Some(_) => {

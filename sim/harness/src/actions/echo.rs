@@ -1,9 +1,9 @@
-//! Drawn values often repeat earlier ones of their sequence, as a refund of exactly what was paid.
+//! Makes drawn values often repeat (*echo*) earlier ones of their sequence, such as a refund of exactly what was paid.
 //!
 //! * No body is edited, so each value is one that its action could draw anyway.
-//! * No chance changes: each number is as likely as it would be without an echo, and the numbers of one body are independent.
+//! * No probability changes: each number is as likely as without an echo, and the numbers of one body are independent.
 //! * A function in Rust is given random numbers of earlier bodies. `bus:int` is given the integers of earlier bodies, and may take one.
-//! * What may be meant to be unique never repeats: a number of a wide range, a function in Lua, a strategy.
+//! * Values that may be meant to be unique never repeat: a number of a wide range, a function in Lua, a strategy.
 
 use dacapo_properties::scenario::Draw;
 use serde_json::Value;
@@ -11,13 +11,13 @@ use serde_json::Value;
 use super::catalogue::{Catalogue, Draft};
 
 /// The chance that a random number is an earlier one, in percent.
-const ECHO: u64 = 25;
+const ECHO_PERCENT: u64 = 25;
 
-/// Among so few choices, values repeat by themselves.
-const FEW: u64 = 8;
+/// With at most this many choices, values repeat often enough without an echo.
+const FEW_CHOICES: u64 = 8;
 
-/// Among more, no two values are equal by chance, and the workload may rely on that.
-const MANY: u64 = 1_000_000;
+/// With more choices than this, no two values are equal by chance, and the workload may rely on that.
+const MANY_CHOICES: u64 = 1_000_000;
 
 /// What the bodies of one sequence have drawn.
 #[derive(Default)]
@@ -30,19 +30,19 @@ impl Echoes {
     pub(super) fn draft(
         &mut self,
         catalogue: &Catalogue<'_>,
-        place: usize,
+        index: usize,
         draw: &mut dyn Draw,
     ) -> Result<Draft, String> {
         let mut echoing = EchoingDraw { draw, earlier: self.numbers.clone(), fresh: &mut self.numbers };
-        let draft = catalogue.draft(place, &mut echoing, &self.integers)?;
-        self.note(&draft.body);
+        let draft = catalogue.draft(index, &mut echoing, &self.integers)?;
+        self.collect_integers(&draft.body);
         Ok(draft)
     }
 
-    fn note(&mut self, value: &Value) {
+    fn collect_integers(&mut self, value: &Value) {
         match value {
-            Value::Array(items) => items.iter().for_each(|item| self.note(item)),
-            Value::Object(fields) => fields.values().for_each(|field| self.note(field)),
+            Value::Array(items) => items.iter().for_each(|item| self.collect_integers(item)),
+            Value::Object(fields) => fields.values().for_each(|field| self.collect_integers(field)),
             other => self.integers.extend(other.as_i64()),
         }
     }
@@ -66,10 +66,10 @@ struct EchoingDraw<'a> {
 impl Draw for EchoingDraw<'_> {
     fn below(&mut self, n: u64) -> u64 {
         let value = self.draw.below(n);
-        if n <= FEW || n == u64::MAX {
+        if n <= FEW_CHOICES || n == u64::MAX {
             return value;
         }
-        if n <= MANY && !self.earlier.is_empty() && self.draw.chance(ECHO) {
+        if n <= MANY_CHOICES && !self.earlier.is_empty() && self.draw.chance(ECHO_PERCENT) {
             let echo = self.earlier.swap_remove(self.draw.below(self.earlier.len() as u64) as usize);
             // Both are uniform where their ranges overlap, so there one can stand for the other.
             if echo.value < n && value < echo.bound {

@@ -20,7 +20,7 @@ use crate::engine::fill::{event_field, plain};
 /// The ids of one request, by their pools.
 type Ids<'a> = BTreeMap<&'a str, BTreeSet<String>>;
 
-/// The reads, without numbers. `actions` is called only if a GET has a rule.
+/// Returns the final reads, not yet numbered. `actions` is called only if a GET has a rule.
 pub(crate) fn final_reads(
     declarations: &Declarations,
     operations: &[Operation],
@@ -68,7 +68,7 @@ impl Actions {
         reads
     }
 
-    /// A plan does not say which action a request is of, so each that has its path counts.
+    /// Finds the ids that a request uses. A plan does not record a request's action, so every action with its path counts.
     fn ids_of<'a>(&'a self, operation: &Operation, pools: &BTreeSet<&'a str>) -> Ids<'a> {
         let (mut ids, method) = (Ids::new(), operation.method_name());
         let is_same = |it: &&Definition| it.method == method && self.service_of(it) == Some(operation.service.as_str());
@@ -97,7 +97,7 @@ impl Actions {
     }
 }
 
-/// `order` for `order` and for `order2`.
+/// Returns the pool of an id's name: `order` for both `order` and `order2`.
 fn pool_of<'a>(name: &str, pools: &BTreeSet<&'a str>) -> Option<&'a str> {
     pools.get(name).or_else(|| pools.get(name.strip_suffix(|it: char| it.is_ascii_digit())?)).copied()
 }
@@ -117,20 +117,20 @@ fn ids_in_path(template: &str, target: &str) -> Option<Vec<(String, String)>> {
     (parts.len() == segments.len()).then_some(ids)
 }
 
-/// The path of an action with each choice of these ids.
+/// Fills in an action's path with every combination of these ids.
 fn paths_with(template: &str, ids: &Ids<'_>, pools: &BTreeSet<&str>) -> Vec<String> {
     let mut choices = vec![BTreeMap::new()];
     for name in BTreeSet::from_iter(placeholders::in_text(template)) {
-        let Some(own) = pool_of(&name, pools).and_then(|pool| ids.get(pool)) else { return Vec::new() };
+        let Some(candidates) = pool_of(&name, pools).and_then(|pool| ids.get(pool)) else { return Vec::new() };
         let mut longer = Vec::new();
-        for (choice, id) in choices.iter().flat_map(|choice| own.iter().map(move |id| (choice, id))) {
+        for (choice, id) in choices.iter().flat_map(|choice| candidates.iter().map(move |id| (choice, id))) {
             let mut choice = choice.clone();
             choice.insert(name.clone(), id.as_str().into());
             longer.push(choice);
         }
         choices = longer;
     }
-    choices.into_iter().map(|choice| Values(choice).in_path(template)).collect()
+    choices.into_iter().map(|choice| Values(choice).fill_path(template)).collect()
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ use self::catalogue::Catalogue;
 pub(crate) use self::final_reads::final_reads;
 use crate::{engine::fill::event_field, simulation::Shape};
 
-/// Draws the body of the action at a place of the list; null for none. It gets the integers of its sequence's earlier bodies.
+/// Draws the body of the action at an index of the list; null for none. It gets the integers of its sequence's earlier bodies.
 type Bodies<'a> = &'a dyn Fn(usize, &mut dyn Draw, &[i64]) -> Result<Value, String>;
 
 type DrawnBody = Arc<dyn Fn(&mut dyn Draw) -> Value + Send + Sync>;
@@ -45,7 +45,7 @@ pub struct Actions {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Pool {
-    /// Each sequence has up to so many of its own.
+    /// Each sequence has up to this many ids of its own.
     Own(usize),
     /// All sequences share these.
     Shared(Vec<Value>),
@@ -56,7 +56,7 @@ pub(crate) enum Pool {
 #[must_use]
 pub struct Action(pub(crate) Definition);
 
-/// All about an action. A table in Lua is read into it.
+/// The full definition of an action. A Lua table is deserialised into it.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Definition {
@@ -84,13 +84,13 @@ enum Body {
 }
 
 impl Actions {
-    /// These actions. They ask this service, unless they name another.
+    /// Creates a list of actions. They are sent to `service`, unless they name another.
     pub fn of(service: &str, actions: impl IntoIterator<Item = Action>) -> Self {
         let list = actions.into_iter().map(|action| action.0).collect();
         Self { service: Some(service.to_owned()), pools: BTreeMap::new(), list }
     }
 
-    /// Each sequence has up to so many ids of this name, such as `user1` and `user2`. With 1 to 3, requests often meet.
+    /// Gives each sequence up to `count` ids of this name, such as `user1` and `user2`. With 1 to 3, requests often meet.
     pub fn ids(mut self, name: &str, count: usize) -> Self {
         self.pools.insert(name.to_owned(), Pool::Own(count));
         self
@@ -111,7 +111,7 @@ impl Actions {
     }
 
     pub(crate) fn draw_by_action(&self, draw: &mut dyn Draw, shape: Shape) -> DrawnWorkload {
-        let bodies = |place: usize, draw: &mut dyn Draw, _: &[i64]| match &self.list[place].body {
+        let bodies = |index: usize, draw: &mut dyn Draw, _: &[i64]| match &self.list[index].body {
             Body::None => Ok(Value::Null),
             Body::Fixed(body) => Ok(body.clone()),
             Body::Drawn(body) => Ok(body(draw)),
@@ -119,7 +119,7 @@ impl Actions {
         self.draw_with(draw, shape, 1, &bodies).unwrap_or_else(|mistake| panic!("{mistake}"))
     }
 
-    /// Draws requests whose bodies come from elsewhere. The error names the wrong action.
+    /// Draws requests whose bodies come from `bodies`. An error names the action that is wrong.
     pub(crate) fn draw_with(
         &self,
         draw: &mut dyn Draw,
@@ -127,7 +127,7 @@ impl Actions {
         first_id: u64,
         bodies: Bodies<'_>,
     ) -> Result<DrawnWorkload, String> {
-        let catalogue = Catalogue::checked(self, bodies, draw)?;
+        let catalogue = Catalogue::validate(self, bodies, draw)?;
         sequence::draw_all(&catalogue, draw, shape, first_id)
     }
 
@@ -170,12 +170,12 @@ impl Action {
         Self(Definition { method: method.to_owned(), path: path.to_owned(), ..Definition::default() })
     }
 
-    /// It asks this service.
+    /// Sends the action to this service.
     pub fn service(self, service: &str) -> Self {
         Self(Definition { service: Some(service.to_owned()), ..self.0 })
     }
 
-    /// It has this body, as JSON. Texts in it may name ids.
+    /// Sets the action's body, as JSON. Strings in it may name ids.
     ///
     /// # Panics
     /// If the body cannot be written as JSON.
@@ -188,8 +188,8 @@ impl Action {
         Self(Definition { body: Body::Drawn(Arc::new(move |draw| json(&body(draw)))), ..self.0 })
     }
 
-    /// It makes a new id of this name, or now and then tries an old one. Actions that use the id are sent only after it has
-    /// succeeded, and get its other ids too.
+    /// Declares that the action creates a new id of this name; now and then it tries an old one. Actions that use the id
+    /// are sent only after this one has succeeded, and get its other ids too.
     pub fn makes(self, name: &str) -> Self {
         Self(Definition { makes: Some(name.to_owned()), ..self.0 })
     }
@@ -201,7 +201,7 @@ impl Action {
         Self(Definition { id_field: Some(field.to_owned()), ..self.0 })
     }
 
-    /// Other actions can come [after](Self::after) it by this name.
+    /// Names the action, so that others can come [after](Self::after) it.
     pub fn name(self, name: &str) -> Self {
         Self(Definition { name: Some(name.to_owned()), ..self.0 })
     }
@@ -221,7 +221,7 @@ impl Action {
         Self(Definition { same_customer: true, ..self.0 })
     }
 
-    /// It is drawn so many times as often as other actions.
+    /// Makes the action be drawn `weight` times as often as others.
     pub fn weight(self, weight: f64) -> Self {
         Self(Definition { weight: Some(weight), ..self.0 })
     }

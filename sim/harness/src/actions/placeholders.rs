@@ -1,4 +1,4 @@
-//! `{name}` in the texts of an action. `{{name}}` is the text `{name}`, and `${name}` and all other braces stay as they are.
+//! Finds and fills in the `{name}` placeholders of an action. `{{name}}` is the text `{name}`; `${name}` and other braces stay.
 
 use std::collections::BTreeMap;
 
@@ -10,32 +10,34 @@ use crate::engine::fill::plain;
 /// The name of the number that no other request has.
 pub(super) const NUMBER: &str = "n";
 
-/// What the names of one request stand for.
+/// The values of one request's placeholders, by name.
 pub(super) struct Values(pub(super) BTreeMap<String, Value>);
 
 impl Values {
-    pub(super) fn in_text(&self, text: &str) -> String {
+    pub(super) fn fill_text(&self, text: &str) -> String {
         replaced(text, |name| self.0.get(name).map(plain))
     }
 
-    pub(super) fn in_path(&self, path: &str) -> String {
+    pub(super) fn fill_path(&self, path: &str) -> String {
         replaced(path, |name| {
             let id = plain(self.0.get(name)?);
-            // An id from a response is encoded when it is known.
+            // An id that comes from a response is encoded later, when it is known.
             Some(if id.starts_with("${") { id } else { encoded(&id) })
         })
     }
 
     /// A text that is nothing but a placeholder becomes the id itself, which may be a number.
-    pub(super) fn in_body(&self, body: &Value) -> Value {
+    pub(super) fn fill_body(&self, body: &Value) -> Value {
         match body {
             Value::String(text) => {
                 let name = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
                 let id = name.and_then(|name| self.0.get(name));
-                id.cloned().unwrap_or_else(|| self.in_text(text).into())
+                id.cloned().unwrap_or_else(|| self.fill_text(text).into())
             }
-            Value::Array(items) => items.iter().map(|item| self.in_body(item)).collect(),
-            Value::Object(fields) => fields.iter().map(|(name, it)| (self.in_text(name), self.in_body(it))).collect(),
+            Value::Array(items) => items.iter().map(|item| self.fill_body(item)).collect(),
+            Value::Object(fields) => {
+                fields.iter().map(|(name, it)| (self.fill_text(name), self.fill_body(it))).collect()
+            }
             other => other.clone(),
         }
     }
@@ -46,6 +48,7 @@ pub(super) fn is_name(text: &str) -> bool {
         && text.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
 }
 
+/// Returns the names of the placeholders in a text.
 pub(super) fn in_text(text: &str) -> Vec<String> {
     let mut names = Vec::new();
     replaced(text, |name| {
@@ -64,8 +67,8 @@ pub(super) fn in_body(body: &Value) -> Vec<String> {
     }
 }
 
-/// Replaces each placeholder that `by` knows.
-fn replaced(text: &str, mut by: impl FnMut(&str) -> Option<String>) -> String {
+/// Replaces each placeholder for which `value_of` returns a value.
+fn replaced(text: &str, mut value_of: impl FnMut(&str) -> Option<String>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, inside)) = rest.split_once('{') {
         filled.push_str(before);
@@ -76,7 +79,7 @@ fn replaced(text: &str, mut by: impl FnMut(&str) -> Option<String>) -> String {
         } else if let Some((name, after)) = inside.split_once('}')
             && is_name(name)
             && !before.ends_with('$')
-            && let Some(value) = by(name)
+            && let Some(value) = value_of(name)
         {
             filled.push_str(&value);
             rest = after;

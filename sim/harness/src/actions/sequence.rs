@@ -1,12 +1,12 @@
 //! Draws requests from a list of actions.
 //!
-//! * A run has several sequences side by side. Each has ids of its own, but for those that the list spells out.
-//! * Each sequence has a temper. It leaves some actions out and favours others, and is more or less orderly and hurried.
+//! * A run has several sequences side by side. Each has ids of its own, except those that the list spells out.
+//! * Each sequence draws its own rates: it leaves some actions out, favours others, and is more or less orderly and hurried.
 //! * It grows by one of the [`moves`], and may then get [`rivals`].
 //! * What a request needs is added before it. It is sent only if that has succeeded.
 //! * A race is a request of another customer at about the same time.
 //! * Some sequences let timers of their ids fire before they go on.
-//! * Requests that wait for the log keep their distances, so that an outage does not turn them all into one race.
+//! * Requests that wait for an event keep their delays, so that an outage does not turn them all into one race.
 
 mod moves;
 mod rivals;
@@ -34,27 +34,28 @@ use crate::{
     simulation::Shape,
 };
 
-/// The longest pause before a request, and the longest gap in a race, is one of these.
+/// The upper bounds of a pause before a request, and of a gap in a race, are drawn from these lists.
 const PAUSES_US: [u64; 5] = [100_000, 400_000, 1_500_000, 1_500_000, 4_000_000];
 const RACE_GAPS_US: [u64; 4] = [0, 0, 5_000, 30_000];
 
-/// Chances, in percent.
+/// The chances, in percent, that a hurried request races, that a sequence uses a whole pool, and that a maker takes a new id.
 const RACE_IF_HURRIED: u64 = 60;
 const WHOLE_POOL: u64 = 60;
 const NEW_ID: u64 = 85;
 
-/// An action may find no ids, so a sequence has so many tries for each request.
+/// A sequence has this many tries for each request, because an action may find no ids.
 const TRIES: usize = 6;
 
-/// A sequence lets at most so many timers fire.
+/// A sequence lets at most this many timers fire.
 const TIMERS_MAX: usize = 3;
 
-/// Pauses after a timer are so many times shorter, since a run has limited time to go from timer to timer.
+/// Pauses after a timer are divided by this, since a run has limited time to go from timer to timer.
 const HASTE_AFTER_TIMERS: u64 = 4;
 
-/// The ids of a request by their names, as places in [`Sequence::ids`].
+/// The ids of a request by their names, as indices into [`Sequence::ids`].
 type Bindings = BTreeMap<String, usize>;
 
+/// Draws sequences until the run has `shape.operations` requests.
 pub(super) fn draw_all(
     catalogue: &Catalogue<'_>,
     draw: &mut dyn Draw,
@@ -77,7 +78,7 @@ pub(super) fn draw_all(
             counters: &mut counters,
             limits: BTreeMap::new(),
             ids: Vec::new(),
-            focus: Bindings::new(),
+            recent_ids: Bindings::new(),
             preparing: BTreeSet::new(),
             echoes: Echoes::default(),
             steps: Vec::new(),
@@ -93,22 +94,22 @@ pub(super) fn draw_all(
 /// How one sequence draws. All figures are in percent.
 struct DrawRates {
     weights: Vec<u64>,
-    /// It takes the next action of the list.
+    /// The chance that it takes the next action of the list.
     orderly: u64,
-    /// It keeps the ids of its last requests.
+    /// The chance that it keeps the ids of its last requests.
     sticky: u64,
-    /// It makes no pause.
+    /// The chance that it makes no pause.
     hurried: u64,
-    /// It lets a timer fire first.
+    /// The chance that it lets a timer fire first.
     patient: u64,
 }
 
 impl DrawRates {
     fn draw(list: &[Definition], draw: &mut dyn Draw) -> Self {
         let mut weights = Vec::new();
-        for (place, action) in list.iter().enumerate() {
-            let least = u64::from(place == 0 || action.makes.is_some());
-            weights.push(action.weight_in_percent() * draw.pick(&[least, 1, 1, 1, 3]));
+        for (index, action) in list.iter().enumerate() {
+            let minimum = u64::from(index == 0 || action.makes.is_some());
+            weights.push(action.weight_in_percent() * draw.pick(&[minimum, 1, 1, 1, 3]));
         }
         Self {
             weights,
@@ -121,12 +122,12 @@ impl DrawRates {
 
     fn any_action(&self, draw: &mut dyn Draw) -> usize {
         let mut left = draw.below(self.weights.iter().sum());
-        let mut place = 0;
-        while left >= self.weights[place] {
-            left -= self.weights[place];
-            place += 1;
+        let mut index = 0;
+        while left >= self.weights[index] {
+            left -= self.weights[index];
+            index += 1;
         }
-        place
+        index
     }
 }
 
@@ -144,7 +145,7 @@ struct Id {
 struct Moment {
     customer: u32,
     at_us: u64,
-    /// How many timers may fire before it, and the time at which the sequence has paused for the last one.
+    /// How many timers may fire before the request, and the time at which the sequence paused for the last one.
     timers: usize,
     last_timer_us: u64,
 }
@@ -174,7 +175,7 @@ struct Sequence<'a> {
     limits: BTreeMap<&'a str, usize>,
     ids: Vec<Id>,
     /// The ids that were used last.
-    focus: Bindings,
+    recent_ids: Bindings,
     /// The actions whose needs are being added. None of them can be among those needs.
     preparing: BTreeSet<usize>,
     echoes: Echoes,
@@ -202,8 +203,8 @@ impl Sequence<'_> {
             let mut unused = values.clone();
             // A value that is listed twice is used up twice, and so stays favoured.
             for id in self.ids.iter().filter(|id| id.pool == pool) {
-                if let Some(place) = unused.iter().position(|value| *value == id.value) {
-                    unused.remove(place);
+                if let Some(index) = unused.iter().position(|value| *value == id.value) {
+                    unused.remove(index);
                 }
             }
             return self.draw.pick(if unused.is_empty() { values } else { &unused }).clone();
@@ -213,51 +214,51 @@ impl Sequence<'_> {
         format!("{pool}{counter}").into()
     }
 
-    /// Adds a request of an action, if it finds its ids. `is_needed` says that another request waits for it.
-    fn perform(&mut self, place: usize, is_needed: bool) -> Result<(), String> {
-        if self.preparing.insert(place) {
-            self.add_with_needs(place, is_needed)?;
-            self.preparing.remove(&place);
+    /// Adds a request of the action at `index`, if it finds its ids. `is_needed` says that another request waits for it.
+    fn perform(&mut self, index: usize, is_needed: bool) -> Result<(), String> {
+        if self.preparing.insert(index) {
+            self.add_with_needs(index, is_needed)?;
+            self.preparing.remove(&index);
         }
         Ok(())
     }
 
-    fn add_with_needs(&mut self, place: usize, is_needed: bool) -> Result<(), String> {
-        let action = &self.catalogue.actions.list[place];
+    fn add_with_needs(&mut self, index: usize, is_needed: bool) -> Result<(), String> {
+        let action = &self.catalogue.actions.list[index];
         let (mut bindings, mut after) = (Bindings::new(), BTreeSet::new());
         if let Some(predecessor) = self.catalogue.predecessor(action) {
-            let Some(earlier) = self.step_of(predecessor)? else { return Ok(()) };
+            let Some(earlier) = self.choose_step(predecessor)? else { return Ok(()) };
             bindings.clone_from(&self.steps[earlier].bindings);
             after.insert(earlier);
         }
-        let mut new = None;
+        let mut new_id_pool = None;
         if let Some(pool) = &action.makes {
             bindings.remove(pool);
             let has_old = action.id_field.is_none() && !self.candidates(pool, &bindings).is_empty();
             if !self.is_full(pool) && (is_needed || !has_old || self.draw.chance(NEW_ID)) {
-                new = Some(pool);
+                new_id_pool = Some(pool);
             } else if !has_old || self.draw.chance(50) {
                 return Ok(());
             }
         }
-        let draft = self.draft(place)?;
+        let draft = self.draft(index)?;
         for name in &draft.names {
-            if new != Some(name) && !self.bind(name, &mut bindings)? {
+            if new_id_pool != Some(name) && !self.bind(name, &mut bindings)? {
                 return Ok(());
             }
         }
         after.extend(bindings.values().filter_map(|id| self.ids[*id].made_by));
-        if let Some(pool) = new {
-            let id = self.make(pool, action, &bindings);
+        if let Some(pool) = new_id_pool {
+            let id = self.make_id(pool, action, &bindings);
             bindings.insert(pool.clone(), id);
         }
-        let moment = self.next_moment(place, &after);
-        self.add(place, draft, bindings, after, moment);
+        let moment = self.next_moment(index, &after);
+        self.add_step(index, draft, bindings, after, moment);
         Ok(())
     }
 
-    fn draft(&mut self, place: usize) -> Result<Draft, String> {
-        self.echoes.draft(self.catalogue, place, self.draw)
+    fn draft(&mut self, index: usize) -> Result<Draft, String> {
+        self.echoes.draft(self.catalogue, index, self.draw)
     }
 
     fn count_ids(&self, pool: &str) -> usize {
@@ -269,7 +270,7 @@ impl Sequence<'_> {
     }
 
     /// Chooses an earlier request of an action. It adds one if there is none.
-    fn step_of(&mut self, action: usize) -> Result<Option<usize>, String> {
+    fn choose_step(&mut self, action: usize) -> Result<Option<usize>, String> {
         if self.steps.iter().all(|step| step.action != action) {
             self.perform(action, true)?;
         }
@@ -280,7 +281,7 @@ impl Sequence<'_> {
         Ok(self.choose(&earlier, earlier.last().copied()))
     }
 
-    /// Gives a name an id, and adds the ids that it was made with. Returns whether there is one.
+    /// Binds `name` to an id, together with the ids that it was made with. Returns whether an id was found.
     fn bind(&mut self, name: &str, bindings: &mut Bindings) -> Result<bool, String> {
         if bindings.contains_key(name) {
             return Ok(true);
@@ -293,7 +294,7 @@ impl Sequence<'_> {
             self.perform(maker, true)?;
         }
         let candidates = self.candidates(name, bindings);
-        let Some(id) = self.choose(&candidates, self.focus.get(name).copied()) else { return Ok(false) };
+        let Some(id) = self.choose(&candidates, self.recent_ids.get(name).copied()) else { return Ok(false) };
         if name == pool {
             bindings.extend(self.ids[id].made_with.clone());
         }
@@ -301,16 +302,16 @@ impl Sequence<'_> {
         Ok(true)
     }
 
-    /// The ids that a name can have beside these: those that the request lacks, and that were not made with others.
+    /// The ids to which `name` can be bound: those that the request does not have yet, and that were not made with other ids.
     fn candidates(&self, name: &str, bindings: &Bindings) -> Vec<usize> {
         let pool = self.catalogue.pool_of(name);
         let mut candidates = Vec::new();
-        for (place, id) in self.ids.iter().enumerate().filter(|(_, id)| id.pool == pool) {
+        for (index, id) in self.ids.iter().enumerate().filter(|(_, id)| id.pool == pool) {
             let is_taken =
                 bindings.values().any(|bound| self.ids[*bound].pool == pool && self.ids[*bound].value == id.value);
             let agrees = id.made_with.iter().all(|(other, its)| bindings.get(other).is_none_or(|bound| bound == its));
             if !is_taken && (agrees || name != pool) {
-                candidates.push(place);
+                candidates.push(index);
             }
         }
         candidates
@@ -325,14 +326,14 @@ impl Sequence<'_> {
     }
 
     /// Adds the id that the next step makes.
-    fn make(&mut self, pool: &str, action: &Definition, bindings: &Bindings) -> usize {
+    fn make_id(&mut self, pool: &str, action: &Definition, bindings: &Bindings) -> usize {
         let step = self.steps.len();
         let (value, made_by) = match (&action.id_field, self.catalogue.actions.pools.get(pool)) {
             (Some(field), _) => {
                 let field = event_field(field).unwrap_or(field);
                 (format!("${{{}.{field}}}", self.operation_id(step)).into(), Some(step))
             }
-            // Another sequence may have made it, so a refusal stops nothing.
+            // Another sequence may have made a shared id already, so a refusal of this request blocks nothing.
             (None, Some(Pool::Shared(_))) => (self.new_value(pool), None),
             (None, _) => (self.new_value(pool), Some(step)),
         };
@@ -344,8 +345,8 @@ impl Sequence<'_> {
         self.first_id + step as u64
     }
 
-    fn add(&mut self, place: usize, draft: Draft, bindings: Bindings, after: BTreeSet<usize>, moment: Moment) {
-        let action = &self.catalogue.actions.list[place];
+    fn add_step(&mut self, index: usize, draft: Draft, bindings: Bindings, after: BTreeSet<usize>, moment: Moment) {
+        let action = &self.catalogue.actions.list[index];
         let mut values =
             Values(bindings.iter().map(|(name, id)| (name.clone(), self.ids[*id].value.clone())).collect());
         values.0.insert(NUMBER.to_owned(), self.operation_id(self.steps.len()).into());
@@ -353,13 +354,13 @@ impl Sequence<'_> {
             values.0.insert(made.clone(), of_event.into());
         }
         let service = self.catalogue.actions.service_of(action).expect("the catalogue has checked it");
-        let mut operation = Operation::request(&action.method, service, values.in_path(&action.path));
+        let mut operation = Operation::request(&action.method, service, values.fill_path(&action.path));
         if !draft.body.is_null() {
-            operation = operation.body(&values.in_body(&draft.body));
+            operation = operation.body(&values.fill_body(&draft.body));
         }
-        let event = action.after_event.as_ref().map(|event| event.filled(|text| values.in_text(text)));
-        self.focus.extend(bindings.clone());
-        self.steps.push(Step { action: place, draft, operation, event, bindings, after, moment });
+        let event = action.after_event.as_ref().map(|event| event.filled(|text| values.fill_text(text)));
+        self.recent_ids.extend(bindings.clone());
+        self.steps.push(Step { action: index, draft, operation, event, bindings, after, moment });
     }
 
     fn next_moment(&mut self, action: usize, after: &BTreeSet<usize>) -> Moment {
@@ -378,10 +379,10 @@ impl Sequence<'_> {
             moment.last_timer_us = moment.at_us;
             moment.at_us += draw.pick(&[0, 1_000_000]);
         }
-        self.with_due_customer(self.moment, action, after)
+        self.with_required_customer(self.moment, action, after)
     }
 
-    fn with_due_customer(&self, moment: Moment, action: usize, after: &BTreeSet<usize>) -> Moment {
+    fn with_required_customer(&self, moment: Moment, action: usize, after: &BTreeSet<usize>) -> Moment {
         match after.last() {
             Some(latest) if self.catalogue.actions.list[action].same_customer => {
                 Moment { customer: self.steps[*latest].moment.customer, ..moment }
@@ -397,10 +398,10 @@ impl Sequence<'_> {
         let start_us = self.draw.below(lasting_us.saturating_sub(length_us) + 1);
         let scaled = |us: u64| if length_us > lasting_us { us * lasting_us / length_us } else { us };
         let mut operations = Vec::new();
-        for (place, step) in self.steps.iter().enumerate() {
+        for (index, step) in self.steps.iter().enumerate() {
             let Moment { customer, at_us, timers, last_timer_us } = step.moment;
             let at = Duration::from_micros(start_us + scaled(at_us));
-            let mut operation = step.operation.clone().numbered(self.operation_id(place)).by(customer).at(at);
+            let mut operation = step.operation.clone().numbered(self.operation_id(index)).by(customer).at(at);
             operation.after = step.after.iter().map(|earlier| self.operation_id(*earlier)).collect();
             if let Some(mut event) = step.event.clone() {
                 let since_us = step.after.last().map_or(at_us, |latest| self.steps[*latest].moment.at_us);

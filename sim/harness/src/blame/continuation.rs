@@ -18,8 +18,8 @@ use crate::{
     swarm,
 };
 
-/// Faults of a future have ids of their own, so that none is taken for one of the past.
-const FRESH_ID: u32 = 1_000_000;
+/// Added to the ids of a future's faults, so that none is mistaken for a fault of the past.
+const FUTURE_ID_BASE: u32 = 1_000_000;
 
 /// What had happened by a step.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ pub(super) struct Past {
     at_us: u64,
     /// The faults that had begun.
     begun: BTreeSet<u32>,
-    /// All faults were over for good.
+    /// Whether all faults had ended for good.
     healed: bool,
 }
 
@@ -47,16 +47,16 @@ impl Past {
         Self { step, at_us, begun: begun.collect(), healed }
     }
 
-    fn is_open(&self, fault: &Fault) -> bool {
+    fn may_begin_later(&self, fault: &Fault) -> bool {
         match fault.trigger {
-            // What begins at a point may have reached it; the run tells.
+            // A fault that begins at a point may have reached it already. Only the run shows that.
             Trigger::On { .. } => true,
             Trigger::At { us } => self.step == 0 || us > self.at_us,
         }
     }
 }
 
-/// A future.
+/// One continuation of a run.
 #[derive(Debug)]
 pub(super) struct Future {
     /// The plan.
@@ -70,11 +70,11 @@ pub(super) struct Future {
 /// Draws a future.
 pub(super) fn draw(plan: &Plan, cast: &Cast, past: &Past, seed: u64) -> Future {
     if past.healed {
-        // No fault is to come, and how long the rest may take follows from those that were.
+        // No more faults can come, and the time limit for the rest of the run derives from the past faults.
         return Future { plan: plan.clone(), left_out: 0, at_points: BTreeSet::new() };
     }
     let mut future = plan.clone();
-    // Other faults must not change when the time of the plan begins.
+    // Pins the wait for readiness, so that the new faults do not change when the plan's time begins.
     let mut details = plan.details();
     details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
     future.set_details(&details);
@@ -83,13 +83,13 @@ pub(super) fn draw(plan: &Plan, cast: &Cast, past: &Past, seed: u64) -> Future {
     future.faults.retain(|fault| past.begun.contains(&fault.id) || is_update(fault));
     let mut drawn = swarm::faults(seed, &plan.mask, cast, &plan.settings);
     drawn.retain(|fault| !is_update(fault));
-    let (open, closed): (Vec<Fault>, Vec<Fault>) = drawn.into_iter().partition(|fault| past.is_open(fault));
+    let (open, closed): (Vec<Fault>, Vec<Fault>) = drawn.into_iter().partition(|fault| past.may_begin_later(fault));
     let mut hosts: BTreeSet<NodeName> = cast.hosts().into_iter().collect();
     hosts.extend(future.extra_instances().into_iter().map(|(_, host)| host));
     for mut fault in open {
-        fault.id += FRESH_ID;
+        fault.id += FUTURE_ID_BASE;
         if let Harm::ScaleOut { service, host } = &mut fault.what {
-            // Its host is nobody else's.
+            // The extra instance needs a host name that is not in use.
             let mut number = 0;
             while hosts.contains(host) {
                 *host = cast::instance(service, number);
@@ -99,7 +99,7 @@ pub(super) fn draw(plan: &Plan, cast: &Cast, past: &Past, seed: u64) -> Future {
         }
         future.faults.push(fault);
     }
-    let at_point = |fault: &&Fault| fault.id >= FRESH_ID && matches!(fault.trigger, Trigger::On { .. });
+    let at_point = |fault: &&Fault| fault.id >= FUTURE_ID_BASE && matches!(fault.trigger, Trigger::On { .. });
     let at_points = future.faults.iter().filter(at_point).map(|fault| fault.id).collect();
     Future { plan: future, left_out: closed.len() as u64, at_points }
 }

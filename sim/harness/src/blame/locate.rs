@@ -8,20 +8,20 @@ use std::{
 
 use super::share::Share;
 
-/// Gaps of the first look.
+/// The number of intervals in the first, coarse grid.
 const GRID: u64 = 8;
 
-/// With a second look, so many times as many continuations were tried in all.
-const SURER: u64 = 3;
+/// A second estimate raises a step's total number of continuations by this factor.
+const RECHECK_FACTOR: u64 = 3;
 
-/// Rises that get a second look. Where the share does not jump, chance makes ever new ones: a second look that comes out
-/// higher than the first is itself a rise over the step before.
+/// At most this many rises are estimated twice. Where the share does not jump, chance keeps producing new ones: a second
+/// estimate that comes out higher than the first is itself a rise over the step before.
 const CANDIDATES_MAX: usize = 4;
 
 /// Estimates by step: of the continuations that branch off after it, so many fail.
 pub(super) type Curve = BTreeMap<u64, Share>;
 
-/// How closely a step is looked at.
+/// Whether a step is estimated for the first or the second time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precision {
     /// For the first time.
@@ -31,20 +31,20 @@ pub(super) enum Precision {
 }
 
 impl Precision {
-    /// Which of a step's continuations these are, where `first` are tried at first.
+    /// The numbers of the continuations to try for a step, if the first estimate uses `first` of them.
     pub(super) fn samples(self, first: u64) -> Range<u64> {
         match self {
             Self::First => 0..first,
-            Self::Again => first..first * SURER,
+            Self::Again => first..first * RECHECK_FACTOR,
         }
     }
 }
 
-/// Narrows the rise down to two neighbouring steps, and looks at both again: among many estimates one is now and then
-/// so far off that it looks like a rise. If another rise is steeper then, it is narrowed down next. Returns the steepest
-/// of the pairs that were looked at twice.
+/// Narrows the steepest rise down to two neighbouring steps, and estimates both again, since among many estimates one is
+/// now and then so far off that it looks like a rise. If another rise is then steeper, that is narrowed down next.
+/// Returns the steepest of the pairs that were estimated twice.
 ///
-/// The curve holds what was estimated, even if the estimating ends early; it must hold an estimate of `last` before.
+/// `curve` must already hold an estimate for `last`. It keeps all estimates that were made, even if `estimate` fails.
 pub(super) fn locate<E>(
     curve: &mut Curve,
     last: u64,
@@ -57,7 +57,7 @@ pub(super) fn locate<E>(
             e.insert(estimate(step, Precision::First)?);
         }
     }
-    let (mut candidates, mut looked_again) = (Vec::new(), BTreeSet::new());
+    let (mut candidates, mut rechecked) = (Vec::new(), BTreeSet::new());
     while candidates.len() < CANDIDATES_MAX {
         let (mut low, mut high) = steepest(curve);
         if candidates.contains(&(low, high)) {
@@ -69,7 +69,7 @@ pub(super) fn locate<E>(
             (low, high) = steepest_of(curve, [(low, middle), (middle, high)]);
         }
         for step in [low, high] {
-            if looked_again.insert(step) {
+            if rechecked.insert(step) {
                 let again = estimate(step, Precision::Again)?;
                 curve.entry(step).and_modify(|share| *share = share.and(again));
             }

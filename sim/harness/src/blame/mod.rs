@@ -1,6 +1,6 @@
 //! Blame: the step at which the failure of a run became inevitable.
 //!
-//! From several steps of a failing run, random continuations are run. The share of those that fail the same way
+//! From several steps of a failing run, random continuations (*futures*) are run. The share of those that fail the same way
 //! estimates how likely the failure was at that moment. The step after which the share jumps decided the run. It is
 //! often a fault or a decision long before the step at which a property detected the violation.
 //!
@@ -40,18 +40,18 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
-/// Futures that are tried from each step.
+/// The default number of futures that are tried from each step.
 pub const SAMPLES: u64 = 24;
 
-/// Records told before and after the step.
+/// How many records are reported before and after the step.
 const AROUND_RECORDS: usize = 4;
 
-/// How a failing run is looked into.
+/// The options for analysing a failing run.
 #[derive(Clone, Default)]
 pub struct BlameOptions {
     /// How runs are carried out; only the engine matters.
     pub run: RunOptions,
-    /// How long it may take; none: as long as it takes.
+    /// The time limit, if any.
     pub budget: Option<Budget>,
     /// Futures that are tried from each step; 0: [`SAMPLES`].
     pub samples: u64,
@@ -65,7 +65,7 @@ impl fmt::Debug for BlameOptions {
     }
 }
 
-/// How sure the step is.
+/// How certain the blamed step is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Certainty {
@@ -80,42 +80,42 @@ pub enum Certainty {
 /// What is to blame.
 #[derive(Debug)]
 pub struct Blame {
-    /// What broke.
+    /// The kind of failure.
     pub failing: Failing,
-    /// How.
+    /// The violation of the original run.
     pub violation: Violation,
     /// The step at which failure became inevitable.
     pub step: u64,
-    /// How sure that is.
+    /// How certain that step is.
     pub certainty: Certainty,
-    /// The last step before it at which futures were tried.
+    /// The last earlier step from which futures were tried.
     pub before_step: u64,
-    /// How likely failure was before it.
+    /// How likely the failure was before the blamed step.
     pub before: Share,
-    /// How likely it was after it.
+    /// How likely the failure was after the blamed step.
     pub after: Share,
     /// The records around the step, oldest first.
     pub around: Vec<Record>,
-    /// All estimates: of the futures that branch off after a step, so many fail.
+    /// All estimates: for each step, the share of the futures from there that fail.
     pub curve: BTreeMap<u64, Share>,
     /// Runs that were made.
     pub runs: u64,
     /// Faults that were drawn for a future and left out, since they would have begun in the past.
     pub left_out: u64,
-    /// Futures that were given up, since their run did not share the past; they count nowhere.
+    /// Futures that were discarded, because their run did not reproduce the past. They count in no share.
     pub strayed: u64,
 }
 
-/// Why a run cannot be looked into.
+/// Why a run cannot be analysed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BlameError {
-    /// It cannot be carried out.
+    /// The plan cannot be run.
     #[error(transparent)]
     Plan(#[from] PlanError),
-    /// It does not fail.
+    /// The plan does not fail.
     #[error("the plan passes, so there is no failure to explain; use one that fails, see `dacapo bugs list`")]
     Passes,
-    /// Its futures are no futures of it.
+    /// No future reproduced the past of the run.
     #[error("this engine cannot continue a run in several ways; use --engine event")]
     NoBranches,
 }
@@ -124,28 +124,28 @@ pub enum BlameError {
 pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result<Blame, BlameError> {
     let deadline = options.budget.as_ref().map(Deadline::within);
     let whole = RunOptions { keep: Keep::All, until: None, branch: None, ..options.run.clone() };
-    let trunk = runner.run(plan, &whole)?;
-    let Some(violation) = trunk.violation.as_deref() else { return Err(BlameError::Passes) };
+    let original = runner.run(plan, &whole)?;
+    let Some(violation) = original.violation.as_deref() else { return Err(BlameError::Passes) };
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
-    let mut estimates = Estimates {
+    let mut estimator = Estimator {
         runner,
         plan,
         cast: Cast::of(runner.scenario(), plan.settings.customers),
         options,
         target: (kinds, failing),
-        records: &trunk.records,
-        checkpoints: &trunk.checkpoints,
+        records: &original.records,
+        checkpoints: &original.checkpoints,
         deadline,
         runs: 1,
         left_out: 0,
         strayed: 0,
     };
-    let last = trunk.steps;
+    let last = original.steps;
     let mut curve = Curve::from([(last, Share::CERTAIN)]);
     let samples = if options.samples == 0 { SAMPLES } else { options.samples };
-    let located = locate(&mut curve, last, &mut |step, look| estimates.share(step, look.samples(samples)));
-    if estimates.strayed > 0 && curve.values().all(|share| share.of == 0 || *share == Share::CERTAIN) {
+    let located = locate(&mut curve, last, &mut |step, precision| estimator.share(step, precision.samples(samples)));
+    if estimator.strayed > 0 && curve.values().all(|share| share.of == 0 || *share == Share::CERTAIN) {
         return Err(BlameError::NoBranches);
     }
     let ((before_step, step), mut certainty) = match located {
@@ -158,8 +158,8 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
     if certainty == Certainty::Located && start.interval_permille().1 >= after.interval_permille().0 {
         certainty = Certainty::FromTheStart;
     }
-    let at = usize::try_from(step).unwrap_or(usize::MAX).min(trunk.records.len());
-    let around = at.saturating_sub(AROUND_RECORDS + 1)..(at + AROUND_RECORDS).min(trunk.records.len());
+    let at = usize::try_from(step).unwrap_or(usize::MAX).min(original.records.len());
+    let around = at.saturating_sub(AROUND_RECORDS + 1)..(at + AROUND_RECORDS).min(original.records.len());
     Ok(Blame {
         failing: Failing::of(violation),
         violation: violation.clone(),
@@ -168,16 +168,16 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
         before_step,
         before,
         after,
-        around: trunk.records[around].to_vec(),
+        around: original.records[around].to_vec(),
         curve,
-        runs: estimates.runs,
-        left_out: estimates.left_out,
-        strayed: estimates.strayed,
+        runs: estimator.runs,
+        left_out: estimator.left_out,
+        strayed: estimator.strayed,
     })
 }
 
-/// Tries futures.
-struct Estimates<'a> {
+/// Runs futures, and estimates the share of those that fail.
+struct Estimator<'a> {
     runner: &'a dyn Runner,
     plan: &'a Plan,
     cast: Cast,
@@ -191,15 +191,15 @@ struct Estimates<'a> {
     strayed: u64,
 }
 
-/// What came of a future.
+/// The result of one future.
 struct FutureOutcome {
-    /// None if it did not share the past.
+    /// Whether it fails in the same way; `None` if it did not reproduce the past.
     fails: Option<bool>,
     left_out: u64,
     runs: u64,
 }
 
-impl Estimates<'_> {
+impl Estimator<'_> {
     /// The share of failing futures after a step.
     fn share(&mut self, step: u64, samples: std::ops::Range<u64>) -> Result<Share, OutOfTime> {
         let past = Past::of(self.records, step);
@@ -251,8 +251,8 @@ impl Estimates<'_> {
         let branch = Some(Branch { after_step: past.step, seed });
         let options = RunOptions { keep: Keep::None, branch, ..self.options.run.clone() };
         let mut tried = FutureOutcome { fails: None, left_out: future.left_out, runs: 1 };
-        // A fault that begins at a point may have reached it in the past: then it is left out as well. Without it
-        // another one may reach its point.
+        // A fault that begins at a point may have reached that point in the past. It is then left out too.
+        // Without it another fault may reach its point, so this repeats.
         loop {
             if past.step == 0 {
                 break;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The normal deviate of a two-sided interval of 95 %.
 const Z: f64 = 1.96;
 
-/// So many of so many continuations fail.
+/// How many of the tried continuations fail.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Share {
     /// Those that fail the same way.
@@ -17,10 +17,10 @@ pub struct Share {
 }
 
 impl Share {
-    /// Of what was tried itself.
+    /// The share at the end of the failing run itself.
     pub const CERTAIN: Self = Self { failing: 1, of: 1 };
 
-    /// In thousandths; 0 of none.
+    /// The share in thousandths; 0 if nothing was tried.
     pub fn permille(self) -> u64 {
         (self.failing * 1_000).checked_div(self.of).unwrap_or(0)
     }
@@ -37,7 +37,7 @@ impl Share {
         (bound(middle - half), bound(middle + half))
     }
 
-    /// Both together.
+    /// Combines both samples.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self { failing: self.failing + other.failing, of: self.of + other.of }

@@ -1,4 +1,4 @@
-//! The member `finding` of a bug's `provenance`. The released struct cannot get a field for it, and passes over it.
+//! Reads and writes the member `finding` of a bug's `provenance`. The published struct cannot gain a field, and ignores it.
 
 use std::{fs, path::Path};
 
@@ -23,7 +23,7 @@ pub(super) fn saved_in(file: &Path) -> Option<Finding> {
     Some(bug.provenance.finding)
 }
 
-/// Adds a finding to the indented JSON of a bug. Its story is left out, since each replay tells that anew.
+/// Adds a finding to the indented JSON of a bug. Its story is left out, since each replay produces that again.
 pub(super) fn added_to(bug: &str, finding: &Finding) -> String {
     let mut finding = finding.clone();
     finding.story.clear();

@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::PROVENANCE;
 use crate::Plan;
 
-/// Digests by name; none for what was not there.
+/// Digests by name; `None` for an input that did not exist.
 pub type Digests = BTreeMap<String, Option<String>>;
 
-/// The member `inputs` of a bug's `provenance`. The released struct cannot get a field for it, and passes over it.
+/// The member `inputs` of a bug's `provenance`. The published struct cannot gain a field, and ignores it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -42,13 +42,13 @@ impl Inputs {
         self.runs.get(&digest_of_plan(plan)).map(String::as_str)
     }
 
-    /// Those in the file of a bug, if it has any.
+    /// Reads the inputs from a bug's file, if it has any.
     pub fn saved_in(file: &Path) -> Option<Self> {
         let bug: Value = serde_json::from_str(&text_file::decode(&fs::read(file).ok()?).ok()?).ok()?;
         Self::deserialize(bug.pointer("/provenance/inputs")?).ok()
     }
 
-    /// Adds them to the indented JSON of a bug. A detour through [`Value`] would sort all its members.
+    /// Inserts the inputs into the indented JSON of a bug, as text. Going through [`Value`] would sort all its members.
     pub(super) fn added_to(&self, bug: &str) -> String {
         let inputs = serde_json::to_string_pretty(self).expect("inputs are plain data").replace('\n', "\n    ");
         bug.replacen(PROVENANCE, &format!("{PROVENANCE}\n    \"inputs\": {inputs},"), 1)

@@ -20,7 +20,7 @@ use crate::{
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, automatic_runs, budget_for, shrink_run},
 };
 
-/// A trial has one race or fault. With so few requests around that, a smaller plan would tell the same story.
+/// A trial has one race or fault. With at most this many requests, a smaller plan would tell the same story.
 const SMALL_TRIAL_REQUESTS_MAX: usize = 30;
 
 /// Which failures are shrunk.
@@ -28,7 +28,7 @@ const SMALL_TRIAL_REQUESTS_MAX: usize = 30;
 pub enum Shrinking {
     /// None.
     None,
-    /// The first one, unless it is a small trial: of many failures, most are the same one.
+    /// Only the first, unless it is a small trial. Among many failures, most are the same bug.
     First,
     /// Each.
     All,
@@ -49,44 +49,44 @@ impl Shrinking {
 pub struct FailureSaver {
     base: BugBase,
     shrinking: Shrinking,
-    /// Tells when the time for shrinking is over.
+    /// The clock that measures the time limit for shrinking.
     clock: Arc<dyn Clock>,
     /// Plans that are tried at once.
     jobs: usize,
     has_shrunk: bool,
-    /// What the smallest plans of saved bugs say when they are run now, by id; none if they pass.
-    now: BTreeMap<String, Option<Occurrence>>,
+    /// The violation that each saved bug's smallest plan gives with the current code, by id; `None` if it passes.
+    reruns: BTreeMap<String, Option<Occurrence>>,
     provisional: Vec<Added>,
     inputs: Option<Inputs>,
     accepted: Vec<Acceptance>,
 }
 
-/// What became of a failure.
+/// The result of saving a failure.
 pub struct Kept {
     /// Its bug.
     pub added: Added,
-    /// A smaller plan breaks the same property in another way: perhaps another mistake, and a bug of its own.
+    /// Set if a smaller plan violates the same property in another way. That may be another mistake, so it is a separate bug.
     pub otherwise: Option<Added>,
 }
 
 impl FailureSaver {
-    /// Into this directory. It shrinks with so many plans at once, and by this clock.
+    /// Creates a saver for this directory. Shrinking tries `jobs` plans at once, and is timed by `clock`.
     pub fn new(directory: &Path, shrinking: Shrinking, clock: Arc<dyn Clock>, jobs: usize) -> Self {
-        let (now, provisional, inputs, accepted) = Default::default();
+        let (reruns, provisional, inputs, accepted) = Default::default();
         Self {
             base: BugBase::at(directory),
             shrinking,
             clock,
             jobs,
             has_shrunk: false,
-            now,
+            reruns,
             provisional,
             inputs,
             accepted,
         }
     }
 
-    /// Says what failures are found with, and what their project accepts. `project` is called only the first time.
+    /// Sets the inputs that failures are found with, and the project's acceptances. `project` is called only the first time.
     pub fn found_with(&mut self, project: impl FnOnce() -> (Inputs, Vec<Acceptance>)) {
         if self.inputs.is_none() {
             let (inputs, accepted) = project();
@@ -99,8 +99,8 @@ impl FailureSaver {
         self.shrinking = Shrinking::None;
     }
 
-    /// Saves a violation without any run, unless its very plan or its finding of trials is saved, or this campaign has saved
-    /// one like it.
+    /// Saves a violation without running anything. It is skipped if its exact plan or its finding of trials is saved
+    /// already, or if this campaign has saved one like it.
     pub fn keep_provisionally(
         &mut self,
         scenario: &dyn Scenario,
@@ -159,7 +159,7 @@ impl FailureSaver {
     }
 
     /// Saves the violation of a plan on an engine, and then shrinks it. `origin` says where a new bug comes from; `note`
-    /// gets progress. This is kept for programs of 0.3.0; the command takes its steps one by one.
+    /// gets progress messages. This method remains for programs written for 0.3.0; the command calls its steps separately.
     pub fn keep(
         &mut self,
         runner: &dyn Runner,
@@ -187,7 +187,7 @@ impl FailureSaver {
         origin: &dyn Fn() -> Provenance,
     ) -> Result<Added, BugBaseError> {
         let occurrence = violated.occurrence(&plan, finding);
-        let known = self.known(runner, &plan, &occurrence, origin)?;
+        let known = self.find_known(runner, &plan, &occurrence, origin)?;
         self.add(known, plan, None, (violated, &occurrence), engine, origin)
     }
 
@@ -198,7 +198,7 @@ impl FailureSaver {
         is_wanted && bug.small.is_none()
     }
 
-    /// Shrinks a bug, and saves each smaller plan at once. The run is that of the bug's own plan, on its engine.
+    /// Shrinks a bug, and saves each smaller plan at once. `run` is the run of the bug's own plan, on its engine.
     pub fn shrink(
         &mut self,
         runner: &dyn Runner,
@@ -208,7 +208,7 @@ impl FailureSaver {
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Kept, BugBaseError> {
         self.has_shrunk = true;
-        let Some((shrunk, other)) = self.smallest(runner, &added.bug, run, note)? else {
+        let Some((shrunk, other)) = self.find_smallest(runner, &added.bug, run, note)? else {
             return Ok(Kept { added, otherwise: None });
         };
         let (small, engine) = (Small { minimality: shrunk.minimality, plan: shrunk.plan }, added.bug.engine);
@@ -219,7 +219,7 @@ impl FailureSaver {
             let small = Small { minimality: other.minimality, plan: other.plan.clone() };
             let violated = Violated::seen(&other.plan, &other.outcome, &other.violation, &[]);
             let occurrence = violated.occurrence(&other.plan, None);
-            otherwise = Some(match self.known(runner, &other.plan, &occurrence, origin)? {
+            otherwise = Some(match self.find_known(runner, &other.plan, &occurrence, origin)? {
                 Some(bug) => Added { path: self.base.path(&bug), bug, is_new: false },
                 None => self.add(None, other.plan, Some(small), (&violated, &occurrence), engine, origin)?,
             });
@@ -232,8 +232,8 @@ impl FailureSaver {
         self.base.count(bug.clone(), bug.last_seen.clone(), None)
     }
 
-    /// None if the run has not failed as the bug did.
-    fn smallest(
+    /// Shrinks a bug's plan. Returns the result, and any plan that fails in another way. `None` if `run` did not fail as the bug did.
+    fn find_smallest(
         &self,
         runner: &dyn Runner,
         bug: &KnownBug,
@@ -251,7 +251,7 @@ impl FailureSaver {
         note(format!(
             "shrinking the plan of {noun} {seed} for up to {bound}; it is saved as {id}, and Ctrl-C keeps the smallest so far"
         ));
-        // If that fails, saving the last plan will say why.
+        // An error is ignored here. Saving the final plan will report it.
         let smaller = |plan: &Plan| {
             drop(base.keep_small(bug.clone(), Small { minimality: Minimality::TimeRanOut, plan: plan.clone() }));
         };
@@ -278,7 +278,7 @@ impl FailureSaver {
     ) -> Result<Added, BugBaseError> {
         let date = calendar::rfc3339_millis(SystemClock::default().now().wall);
         if let Some(mut bug) = known {
-            // Its smallest plan has just failed with these images, and the former ones may be gone.
+            // The bug's smallest plan has just failed with these images, and the earlier images may be gone.
             let images = plan.details().images;
             if bug.plan.details().images != images {
                 bug.pin_images(&images);
@@ -287,11 +287,11 @@ impl FailureSaver {
             }
             return self.base.count(bug, date, small);
         }
-        let is_it = |Added { bug, .. }: &Added| bug.plan == plan && bug.message == violated.message;
-        if let Some(index) = self.provisional.iter().position(is_it) {
+        let is_same = |Added { bug, .. }: &Added| bug.plan == plan && bug.message == violated.message;
+        if let Some(index) = self.provisional.iter().position(is_same) {
             return Ok(self.provisional.remove(index));
         }
-        // A later trial that has ended sooner must not keep the id of this finding.
+        // A later trial that finished sooner must not keep the id of this finding.
         let is_like = |added: &mut Added| occurrence.identity.is_like(&self.base.occurrence(&added.bug).identity);
         self.provisional.extract_if(.., is_like).for_each(withdraw);
         let Violated { property, sentence, message, .. } = violated.clone();
@@ -304,9 +304,9 @@ impl FailureSaver {
         Ok(added)
     }
 
-    /// The saved bug that a failure is: one that failed in the same way, and whose smallest plan still does. If that
-    /// passes now, its mistake was mended, and this is another. But a finding of trials stays the same, and gets the new plan.
-    fn known(
+    /// Finds the saved bug that a failure repeats: one that failed in the same way, and whose smallest plan still does. If that
+    /// plan passes, its mistake was fixed, and this is a new bug. Only a finding of trials stays the same, and gets the new plan.
+    fn find_known(
         &mut self,
         runner: &dyn Runner,
         plan: &Plan,
@@ -328,19 +328,20 @@ impl FailureSaver {
             if is_of_trial && is_repeated && bug.small.is_none() {
                 return Ok(Some(bug));
             }
-            let now = self.now.entry(bug.id.clone()).or_insert_with(|| {
+            let rerun = self.reruns.entry(bug.id.clone()).or_insert_with(|| {
                 let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
-                // A plan that cannot be carried out any more shows nothing.
+                // A plan that can no longer be run shows nothing.
                 Occurrence::in_run(runner, bug.smallest(), &options).ok()?.1
             });
-            // It is judged by the reads of the failure's plan, which the smallest plan may have lost.
-            let in_plan =
-                |now: &Occurrence| Occurrence::new(plan, &now.identity.property, &now.message, now.finding.clone());
-            if now.as_ref().is_some_and(|now| is_like(&in_plan(now))) {
+            // The rerun is judged by the reads of the failure's plan, which the smallest plan may have lost.
+            let in_plan = |rerun: &Occurrence| {
+                Occurrence::new(plan, &rerun.identity.property, &rerun.message, rerun.finding.clone())
+            };
+            if rerun.as_ref().is_some_and(|rerun| is_like(&in_plan(rerun))) {
                 return Ok(Some(bug));
             }
             if is_of_trial {
-                *now = Some(occurrence.clone());
+                *rerun = Some(occurrence.clone());
                 return self.base.renew_with(bug, plan, occurrence, origin(), self.inputs.as_ref()).map(Some);
             }
         }
@@ -350,7 +351,7 @@ impl FailureSaver {
 
 fn withdraw(Added { path, .. }: Added) {
     if super::read(&path).is_ok_and(|bug| bug.count == 1 && bug.small.is_none()) {
-        // If it stays, a true failure is saved twice.
+        // If the removal fails, a real failure is merely saved twice.
         let _ = fs::remove_file(path);
     }
 }

@@ -6,13 +6,13 @@ use dacapo_core::text_file;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{PROVENANCE, replace};
+use super::{PROVENANCE, write_atomically};
 use crate::finding::State;
 
-/// How its one line begins.
-const LINE: &str = "    \"standing\": ";
+/// The start of the single line that holds the standing in a bug's file.
+const LINE_PREFIX: &str = "    \"standing\": ";
 
-/// The member `standing` of a bug's `provenance`. The released struct cannot get a field for it, and passes over it.
+/// The member `standing` of a bug's `provenance`. The published struct cannot gain a field, and ignores it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Standing {
@@ -29,27 +29,27 @@ impl Standing {
         Self { state, reason: reason.into() }
     }
 
-    /// That in the file of a bug, if it has one.
+    /// Reads the standing from a bug's file, if it has one.
     pub fn saved_in(file: &Path) -> Option<Self> {
         let bug: Value = serde_json::from_str(&text_of(file)?).ok()?;
         Self::deserialize(bug.pointer("/provenance/standing")?).ok()
     }
 
-    /// Puts it into the file of a bug, which keeps its version. A file that cannot be written keeps its former state.
+    /// Writes the standing into a bug's file, which keeps its version. A file that cannot be written keeps its previous state.
     pub fn save_in(&self, file: &Path) {
         let Some(text) = text_of(file).filter(|_| Self::saved_in(file).as_ref() != Some(self)) else { return };
-        let others: String = text.split_inclusive('\n').filter(|line| !line.starts_with(LINE)).collect();
+        let others: String = text.split_inclusive('\n').filter(|line| !line.starts_with(LINE_PREFIX)).collect();
         let edited = self.added_to(&others);
-        // Another tool may have laid the file out in its own way.
+        // Another tool may have reformatted the file, in which case editing its lines may break the JSON.
         if serde_json::from_str::<Value>(&edited).is_ok() {
-            let _ = replace(file, &edited);
+            let _ = write_atomically(file, &edited);
         }
     }
 
     /// Adds it to the indented JSON of a bug.
     pub(super) fn added_to(&self, bug: &str) -> String {
         let own = serde_json::to_string(self).expect("a standing is plain data");
-        bug.replacen(PROVENANCE, &format!("{PROVENANCE}\n{LINE}{own},"), 1)
+        bug.replacen(PROVENANCE, &format!("{PROVENANCE}\n{LINE_PREFIX}{own},"), 1)
     }
 }
 

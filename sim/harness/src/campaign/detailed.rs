@@ -25,24 +25,24 @@ use crate::{
     run::{Outcome, RunOptions, Runner, calls::Calls},
 };
 
-/// A report needs the plan as it was found, the saved one, and the smallest. Their records are large.
-const KEPT_MAX: usize = 3;
+/// How many runs are cached. A report needs three: the plan as found, the saved one and the smallest. Their records are large.
+const CACHED_MAX: usize = 3;
 
-/// Which runs of other plans a story may wait for.
+/// Which additional runs may be made to explain a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
-    /// None: shrinking follows, and finds out more.
+    /// None, because shrinking follows and finds out more.
     OneRun,
-    /// Those that show whether it needs faults, or time to pass.
+    /// The runs that show whether the failure needs faults, or needs time to pass.
     Needs,
-    /// Also one without each fault, if there are few.
+    /// Those of `Needs`, and one run without each fault if there are few faults.
     EachFault,
 }
 
 /// A run with all its records.
 pub struct DetailedRun {
     pub plan: Plan,
-    /// Its violation has a story.
+    /// The run's result, whose violation includes its story.
     pub result: SeedResult,
     pub outcome: Outcome,
     pub detail: Detail,
@@ -68,12 +68,12 @@ impl DetailedRun {
     }
 }
 
-/// The latest detailed runs of one scenario.
+/// A cache of the latest detailed runs of one scenario.
 #[derive(Default)]
 pub struct DetailedRuns(RefCell<VecDeque<Rc<DetailedRun>>>);
 
 impl DetailedRuns {
-    /// The run of a plan. The depth counts only if it has to be made.
+    /// Returns the cached run of a plan, or makes it. `depth` matters only if the run has to be made.
     pub fn of(
         &self,
         runner: &dyn Runner,
@@ -81,18 +81,18 @@ impl DetailedRuns {
         engine: Engine,
         depth: Depth,
     ) -> Result<Rc<DetailedRun>, PlanError> {
-        let mut kept = self.0.borrow_mut();
-        if let Some(run) = kept.iter().find(|run| run.plan == *plan && run.result.engine == engine) {
+        let mut cache = self.0.borrow_mut();
+        if let Some(run) = cache.iter().find(|run| run.plan == *plan && run.result.engine == engine) {
             return Ok(Rc::clone(run));
         }
         let run = Rc::new(DetailedRun::of(runner, plan, engine, depth)?);
-        kept.push_front(Rc::clone(&run));
-        kept.truncate(KEPT_MAX);
+        cache.push_front(Rc::clone(&run));
+        cache.truncate(CACHED_MAX);
         Ok(run)
     }
 }
 
-/// Times the first run, and refuses further ones that are too deep. A story leaves out what those would have shown.
+/// Times the first run, and refuses further ones at `Depth::OneRun`. A story leaves out what those would have shown.
 struct TimedRunner<'a> {
     runner: &'a dyn Runner,
     depth: Depth,
@@ -101,7 +101,7 @@ struct TimedRunner<'a> {
 }
 
 impl TimedRunner<'_> {
-    fn meter(&self, run: impl FnOnce() -> Result<Outcome, PlanError>) -> Result<Outcome, PlanError> {
+    fn measure(&self, run: impl FnOnce() -> Result<Outcome, PlanError>) -> Result<Outcome, PlanError> {
         if self.has_begun.swap(true, Ordering::Relaxed) && self.depth == Depth::OneRun {
             return Err(PlanError::Malformed("the story waits for no further run".to_owned()));
         }
@@ -119,11 +119,11 @@ impl Runner for TimedRunner<'_> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.meter(|| self.runner.run(plan, options))
+        self.measure(|| self.runner.run(plan, options))
     }
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
-        self.meter(|| self.runner.run_audited(plan, options, calls))
+        self.measure(|| self.runner.run_audited(plan, options, calls))
     }
 
     fn claims(&self) -> Option<Claims> {

@@ -9,9 +9,9 @@ use crate::marks::Mark;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CampaignEnd {
-    /// All the seeds that were asked for.
+    /// All seeds that were asked for have run.
     SeedsDone,
-    /// The time that was given.
+    /// The time limit was reached.
     TimeOver,
     /// Every coverage mark was reached, and the last seeds showed nothing new.
     Covered,
@@ -43,14 +43,14 @@ impl CampaignEnd {
     }
 }
 
-/// Tells when further seeds are unlikely to show anything new.
+/// Detects when further seeds are unlikely to show anything new.
 #[derive(Debug)]
 pub struct Coverage<'a> {
     expected: &'a [Mark],
     quiet: u64,
     /// How many marks and shapes were seen.
     seen: usize,
-    /// How many seeds had run when the last of them was seen.
+    /// How many seeds had run when the latest new mark or shape was seen.
     last_new: u64,
 }
 
@@ -60,7 +60,7 @@ impl<'a> Coverage<'a> {
         Self { expected, quiet, seen: 0, last_new: 1 }
     }
 
-    /// Looks at the tally after each seed.
+    /// Returns whether everything is covered. It must be called after each seed.
     pub(super) fn is_complete(&mut self, tally: &Tally) -> bool {
         let seen = tally.shapes.len() + tally.marks.counts().filter(|(_, count)| *count > 0).count();
         if seen > self.seen {

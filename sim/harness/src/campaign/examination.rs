@@ -1,4 +1,4 @@
-//! The runs of one plan: the first, and those that verify, excuse or explain it.
+//! Makes and judges the runs of one plan: the first run, and those that verify, excuse or explain it.
 
 use std::sync::mpsc;
 
@@ -32,7 +32,7 @@ pub struct Examination<'a> {
     pub telling: Telling,
     /// The findings that are no failures.
     pub accepted: &'a [Acceptance],
-    /// Gets the result with a violation at once, before any run that verifies or explains it.
+    /// Called with a violation's result at once, before any run that verifies or explains it.
     pub seen: &'a dyn Fn(&SeedResult),
 }
 
@@ -40,21 +40,21 @@ pub struct Examination<'a> {
 struct FirstRun {
     run: AuditedRun,
     /// The records of faults that began or ended.
-    of_faults: Vec<Record>,
+    fault_records: Vec<Record>,
     tap: FindingTap,
 }
 
 impl Examination<'_> {
-    /// One run, of which nobody is told, and in which nothing is accepted.
+    /// A single run, without a callback and without accepted findings.
     pub const PLAIN: Self = Self { twice: false, telling: Telling::Brief, accepted: &[], seen: &|_| {} };
 
-    /// Runs a plan. If it fails behind an accepted finding, the result is that of the plan
+    /// Runs a plan. If an accepted finding hides another failure, the result is that of the plan
     /// [without the finding's faults](SeedResult::left_out).
     pub fn run(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<FinishedRun, PlanError> {
         self.run_explaining(runner, plan, options, &|_| true)
     }
 
-    /// Runs a plan, and explains its violation only if that is asked for once it is known.
+    /// Runs a plan, and explains its violation only if `explains` returns true for the result.
     #[doc(hidden)]
     pub fn run_explaining(
         &self,
@@ -75,31 +75,31 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        let timed = |plan: &Plan| {
+        let run_timed = |plan: &Plan| {
             let (timing, with_timing) = TimingTap::on(options);
-            self.first(runner, plan, &with_timing).map(|first| (first, timing))
+            self.first_run(runner, plan, &with_timing).map(|first| (first, timing))
         };
-        let (mut first, mut timing) = timed(plan)?;
-        let mut doubting = None;
+        let (mut first, mut timing) = run_timed(plan)?;
+        let mut doubting_plan = None;
         if first.run.outcome.violation.is_some() && plan.details().trusts_bus {
             let with_all_promises = plan.clone().doubting_bus();
-            let again = timed(&with_all_promises)?;
-            // A violation that does not come again stays. It shows that a service is not deterministic.
+            let again = run_timed(&with_all_promises)?;
+            // A violation that the second run does not repeat still stands. It shows that a service is not deterministic.
             if again.0.run.outcome.violation.is_some() {
-                ((first, timing), doubting) = (again, Some(with_all_promises));
+                ((first, timing), doubting_plan) = (again, Some(with_all_promises));
             }
         }
-        let (plan, mut timing) = (doubting.as_ref().unwrap_or(plan), timing.take());
+        let (plan, mut timing) = (doubting_plan.as_ref().unwrap_or(plan), timing.take());
         let other = timing.other_plan(runner, plan, options.engine, &first.run.outcome)?;
         let mut run = match &other {
             Some(other) => self.run_without(&[], runner, other, options, explains)?,
             None => self.judge(first, &[], runner, plan, options, explains)?,
         };
-        (run.result.local.timing, run.result.local.other_plan) = (timing, other.or(doubting).map(Box::new));
+        (run.result.local.timing, run.result.local.other_plan) = (timing, other.or(doubting_plan).map(Box::new));
         Ok(run)
     }
 
-    /// `left_out` are the faults that the plan has lost already.
+    /// Runs and judges a plan. `left_out` holds the ids of the faults that have already been removed from it.
     fn run_without(
         &self,
         left_out: &[u32],
@@ -108,7 +108,7 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        self.judge(self.first(runner, plan, options)?, left_out, runner, plan, options, explains)
+        self.judge(self.first_run(runner, plan, options)?, left_out, runner, plan, options, explains)
     }
 
     fn judge(
@@ -120,26 +120,28 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        let FirstRun { run: mut first, of_faults, tap } = first;
+        let FirstRun { run: mut first, fault_records, tap } = first;
         let (outcome, violation) = (&first.outcome, first.outcome.violation.as_deref());
         let occurrence = violation.map(|it| Occurrence::new(plan, it.property, &it.message, tap.of_violation(outcome)));
         let acceptance = occurrence.as_ref().and_then(|occurrence| self.acceptance_of(plan, outcome, occurrence));
         let mut result = SeedResult { left_out: left_out.to_vec(), ..SeedResult::of(plan, options.engine, outcome) };
         match (violation.zip(occurrence), acceptance) {
-            (None, _) => self.note_warning(plan, outcome, tap.warning(), &mut result),
+            (None, _) => self.record_warning(plan, outcome, tap.warning(), &mut result),
             (Some((limit, _)), _) if limit.property == BEYOND_LIMITS => {
                 result.failure = Some(SeedFailure::Undecided(limit.message.clone()));
             }
             (Some((_, Occurrence { identity, .. })), Some(acceptance)) => {
                 let faults = acceptance.faults_in(plan);
                 if !faults.is_empty() {
-                    let rest = faults.iter().copied().fold(plan.clone(), Plan::without_fault);
-                    let rest = self.run_without(&[left_out, &faults].concat(), runner, &rest, options, explains)?;
-                    if rest.result.failure.is_some() {
-                        return Ok(rest);
+                    let reduced = faults.iter().copied().fold(plan.clone(), Plan::without_fault);
+                    let reduced =
+                        self.run_without(&[left_out, &faults].concat(), runner, &reduced, options, explains)?;
+                    if reduced.result.failure.is_some() {
+                        return Ok(reduced);
                     }
                 }
-                if let Some(behind) = passing_over(acceptance, plan, outcome) {
+                // The accepted violation may hide another one, so the plan is run again with it ignored.
+                if let Some(behind) = plan_ignoring(acceptance, plan, outcome) {
                     let behind = self.run_without(left_out, runner, &behind, options, explains)?;
                     if behind.result.failure.is_some() {
                         return Ok(behind);
@@ -150,7 +152,7 @@ impl Examination<'_> {
             }
             (Some((violation, occurrence)), None) => {
                 result.finding = occurrence.finding.map(Box::new);
-                result.failure = Some(SeedFailure::Violated(Violated::seen(plan, outcome, violation, &of_faults)));
+                result.failure = Some(SeedFailure::Violated(Violated::seen(plan, outcome, violation, &fault_records)));
                 result.also_violated = outcome.reached.invariants.also_violated(plan, self.accepted);
                 (self.seen)(&result);
             }
@@ -181,8 +183,8 @@ impl Examination<'_> {
         Ok(FinishedRun { result, outcome: first.outcome, difference, calls: first.calls })
     }
 
-    /// A finding that only warns may be accepted too. Its run has passed either way.
-    fn note_warning(&self, plan: &Plan, outcome: &Outcome, finding: Option<Finding>, result: &mut SeedResult) {
+    /// Records a finding that only warns, or its acceptance. The run has passed either way.
+    fn record_warning(&self, plan: &Plan, outcome: &Outcome, finding: Option<Finding>, result: &mut SeedResult) {
         let Some(finding) = finding else { return };
         let lenient = (finding.severity == Severity::IfStrict).then(|| (finding.route.clone(), finding.verdict));
         let occurrence = Occurrence::new(plan, finding.verdict.name(), &message(&finding), Some(finding));
@@ -194,7 +196,7 @@ impl Examination<'_> {
         }
     }
 
-    /// The finding that a strict campaign would make of a trial, with its story.
+    /// Returns the finding, with its story, that this trial would give in a strict campaign.
     fn finding_if_strict(
         &self,
         runner: &dyn Runner,
@@ -208,9 +210,9 @@ impl Examination<'_> {
         Ok(run.result.finding)
     }
 
-    fn first(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<FirstRun, PlanError> {
-        let (tap, options) = FindingTap::on(options);
-        let (sender, of_faults) = mpsc::channel();
+    fn first_run(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<FirstRun, PlanError> {
+        let (tap, options) = FindingTap::attach(options);
+        let (sender, fault_records) = mpsc::channel();
         let options = tapped(&options, move |record| {
             if matches!(record.what, What::FaultBegun { .. } | What::FaultEnded { .. }) {
                 drop(sender.send(record.clone()));
@@ -224,7 +226,7 @@ impl Examination<'_> {
         } else {
             AuditedRun { outcome: runner.run(plan, &options)?, calls: Calls::default() }
         };
-        Ok(FirstRun { run: first, of_faults: of_faults.try_iter().collect(), tap })
+        Ok(FirstRun { run: first, fault_records: fault_records.try_iter().collect(), tap })
     }
 
     fn acceptance_of(&self, plan: &Plan, outcome: &Outcome, occurrence: &Occurrence) -> Option<&Acceptance> {
@@ -235,8 +237,8 @@ impl Examination<'_> {
     }
 }
 
-/// The plan in which an accepted violation of a declared invariant does not count; none if the run has no such violation.
-fn passing_over(acceptance: &Acceptance, plan: &Plan, outcome: &Outcome) -> Option<Plan> {
+/// Returns the plan changed to ignore an accepted violation of a declared invariant; `None` if the run has no such violation.
+fn plan_ignoring(acceptance: &Acceptance, plan: &Plan, outcome: &Outcome) -> Option<Plan> {
     outcome.reached.invariants.first.as_ref()?;
     let accepted = PassedOver { property: acceptance.property.clone(), message: acceptance.message.clone() };
     let (mut plan, mut details) = (plan.clone(), plan.details());

@@ -1,15 +1,15 @@
 //! Most seeds of a user's default campaign on a bus are *light*: they test the user's code, and not the bus.
 //!
-//! * The seed alone says whether it is light. Two of the first four are not, and seven of the first twenty. Of later seeds, about nine
-//!   in ten are; for programs, three in four.
-//! * It trusts the bus: only those promises are judged that a service can break. A violation is judged again with all.
+//! * The seed alone decides whether it is light. Two of the first four seeds are not, and seven of the first twenty. Of later
+//!   seeds, about nine in ten are light; for programs, three in four.
+//! * A light seed trusts the bus: only promises that a service can break are judged. A violation is judged again with all.
 //! * A light seed has the store in memory, caches with room, and only the faults that services can notice.
 //! * It has more operations for a longer list of actions, unless the user has set their number.
 //! * Most of its faults of calls last for the whole run, and all spare the same calls. An outage would end a workflow at its first call.
 //! * Some light seeds leave the effects of those calls unknown. A plan with few requests has few calls, so it does that more often.
 //! * Mostly, time jumps only when few requests are left. A jump fires the timers of all workflows, and so ends them.
-//! * The other seeds have all faults, stores and engines. Planned faults stay as they are in every seed.
-//! * A campaign that would be inconclusive makes up for its light seeds, since what it lacks may need the other faults.
+//! * The other seeds are *full*: they have all faults, stores and engines. Planned faults stay as they are in every seed.
+//! * A campaign that would be inconclusive adds a full seed for each light one, since what it lacks may need the other faults.
 
 use dacapo_properties::Scenario;
 
@@ -20,39 +20,39 @@ use crate::{
     plan::{PlanDetails, planned::is_planned, rest::has_bus},
 };
 
-/// Of the first 20 seeds, these are not light, besides those of the slower engines. For programs that holds of each 20, so that they
-/// keep each style of run.
+/// Among the first `TURNS` seeds, those in `FULL_TURNS` are full, as are those of the slower engines. For programs the
+/// pattern repeats every `TURNS` seeds, so that they keep each style of run.
 pub const TURNS: u64 = 20;
 const FULL_TURNS: [u64; 3] = [16, 18, 19];
 
-/// Of each 100 later seeds, this one is not light, since some faults need the event engine.
+/// Later, one seed in each `LATER_TURNS` is full, since some faults need the event engine.
 const LATER_TURNS: u64 = 100;
 const LATER_FULL_TURN: u64 = 59;
 
-/// These are not light either, since a campaign of a few seeds would otherwise never disturb the bus.
+/// These seeds are full too, since a campaign of a few seeds would otherwise never disturb the bus.
 const EARLY_FULL_SEEDS: [u64; 2] = [2, 4];
 
-/// Up to this seed, light ones do not trust the bus, so that the shortest campaign judges every promise.
+/// Up to this seed, light seeds do not trust the bus, so that even the shortest campaign judges every promise.
 const DOUBTING_SEEDS: u64 = 4;
 
-/// So many of a thousand light seeds leave effects unknown: this number divided by their requests, within these bounds.
+/// The share of light seeds that leave effects unknown, in thousandths, is this divided by their requests, within the bounds.
 const UNKNOWN_EFFECTS: usize = 8_000;
 const UNKNOWN_EFFECTS_PERMILLE: (usize, usize) = (200, 700);
 
-/// How many seeds make up for light ones before the campaign is judged again.
-const ROUND: usize = 4;
+/// How many full seeds are added in one round, before the campaign is judged again.
+const ROUND_SEEDS: usize = 4;
 
-/// That leaves room for about four tours of the list, with their rivals.
+/// This leaves room for about four tours of the list of actions, with their rivals.
 const OPERATIONS_PER_ACTION: usize = 7;
 const OPERATIONS_MAX: usize = 400;
 
-/// So many light seeds disturb no service. Delays pull the requests of a race apart.
+/// The share of light seeds that disturb no service. Delays would pull the requests of a race apart.
 const QUIET_PERMILLE: u32 = 500;
 
-/// Latencies spread so many times less, since a customer that is still busy comes too late for its race.
-const HASTE: u64 = 3;
+/// The spread of latencies is divided by this, since a customer that is still busy comes too late for its race.
+const SPREAD_DIVISOR: u64 = 3;
 
-/// So many light seeds let time jump at any moment. In the others, this share of the requests is due before.
+/// The share of light seeds in which time may jump at any moment. In the others, `BEFORE_JUMPS_PERCENT` of requests come first.
 const EARLY_JUMPS_PERMILLE: u32 = 125;
 const BEFORE_JUMPS_PERCENT: usize = 90;
 
@@ -111,17 +111,17 @@ impl Mix {
     }
 }
 
-/// The further seeds that make up for the light ones among these: as many, with all faults. They come in rounds, so that a
-/// campaign can end when it has tested enough. A last round of light seeds makes up for the early full ones, which reach less
-/// of the user's code.
+/// Returns further seeds that make up for the light ones among `seeds`: equally many, with all faults. They come in rounds,
+/// so that a campaign can end when it has tested enough. A last round of light seeds makes up for the early full ones,
+/// which reach less of the user's code.
 pub fn making_up_for(scenario: &dyn Scenario, seeds: &[u64]) -> Vec<Vec<u64>> {
     let [_, .., last] = seeds else { return Vec::new() };
-    let further = || (1..).map(|place| last.wrapping_add(place)).filter(|seed| !seeds.contains(seed));
+    let further = || (1..).map(|offset| last.wrapping_add(offset)).filter(|seed| !seeds.contains(seed));
     let count = seeds.iter().filter(|seed| has_light_turn(scenario, **seed)).count();
     let full: Vec<u64> = further().filter(|seed| has_full_turn(scenario, *seed)).take(count).collect();
-    let mut rounds: Vec<Vec<u64>> = full.chunks(ROUND).map(<[u64]>::to_vec).collect();
+    let mut rounds: Vec<Vec<u64>> = full.chunks(ROUND_SEEDS).map(<[u64]>::to_vec).collect();
     if seeds.iter().any(|seed| EARLY_FULL_SEEDS.contains(seed)) {
-        rounds.push(further().filter(|seed| is_light(scenario, *seed)).take(ROUND).collect());
+        rounds.push(further().filter(|seed| is_light(scenario, *seed)).take(ROUND_SEEDS).collect());
     }
     rounds
 }
@@ -153,7 +153,7 @@ fn changes_outcomes(kind: Family) -> bool {
     kind.is_of_outsides() || kind.is_of_deadlines() || matches!(kind, Family::RollingUpdate | Family::PersonForgotten)
 }
 
-/// To a service, most other kinds are only a longer wait.
+/// Whether services can notice faults of this kind. To a service, most other kinds are only a longer wait.
 fn disturbs_services(kind: Family) -> bool {
     use Family as F;
     let of_handlers = [F::SlowHandler, F::FailingHandler, F::PoisonEvent, F::CompletionLost, F::CompletionLate];
@@ -167,7 +167,7 @@ fn make_room(settings: &mut Settings) {
     settings.limits = dacapo_core::Limits { lane_open_max, ..plain.limits };
     (settings.credit, settings.states_max, settings.guarded) = (plain.credit, plain.states_max, plain.guarded);
     for range in [&mut settings.latency_us, &mut settings.commit_us, &mut settings.read_us] {
-        range.1 = range.0 + (range.1 - range.0) / HASTE;
+        range.1 = range.0 + (range.1 - range.0) / SPREAD_DIVISOR;
     }
 }
 
@@ -175,7 +175,7 @@ fn drawn_faults(faults: &mut [Fault]) -> impl Iterator<Item = &mut Fault> {
     faults.iter_mut().filter(|fault| !is_planned(fault))
 }
 
-/// Now and then, gives a plan one fault of providers in the place of all: every call that it meets ends with an unknown effect.
+/// Sometimes replaces all of a plan's faults of providers by a single one, which ends every call with an unknown effect.
 ///
 /// Drawn faults seldom get that far. They spare most calls, each is off in half of the seeds, and the first one hides the others.
 fn leave_effects_unknown(plan: &mut Plan) {
@@ -194,9 +194,10 @@ fn leave_effects_unknown(plan: &mut Plan) {
     plan.mask.insert(family, 1);
 }
 
+/// Makes most faults of calls last for the whole run.
 fn aim_at_calls(plan: &mut Plan) {
     for fault in drawn_faults(&mut plan.faults).filter(|fault| fault.family.is_of_outsides()) {
-        // If those on the way always lasted, few calls would get as far as the provider.
+        // If faults on the way to the provider always lasted for the whole run, few calls would reach it.
         let is_in_provider = fault.family.is_of_providers() && fault.family != Family::OutsideThrottles;
         if is_in_provider || Stream::new(plan.seed, &format!("aim of {}", fault.id)).chance(500) {
             (fault.trigger, fault.duration_us) = (Trigger::At { us: 0 }, plan.settings.duration_us);

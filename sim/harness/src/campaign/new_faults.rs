@@ -8,8 +8,8 @@
 //! * A run [until rest](Plan::with_strict_end) is treated like a new kind. For it and the faults of deadlines, a seed runs
 //!   again only if it had timers or calls.
 //!
-//! Running only the plan with them would be cheaper. But they shift the timing, so a violation that needs none of them
-//! would often pass for one that does.
+//! Running only the plan with the new kinds would be cheaper. But they shift the timing, so a violation that needs none
+//! of them would often be mistaken for one that does.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ use crate::{
     report::{FailureReport, Plain, Violated},
 };
 
-/// Each new kind, with the older one whose profiles it joins.
+/// Each new kind, with an older one. The new kind is added to the profiles that have the older one.
 const NEW_KINDS: &[(Family, Family)] = &[
     (Family::OutsideBusy, Family::OutsideSlow),
     (Family::OutsideThrottles, Family::OutsideFails),
@@ -41,8 +41,8 @@ const NEW_KINDS: &[(Family, Family)] = &[
     (Family::OutsideBreaksOff, Family::OutsideAnswerLost),
 ];
 
-/// Many faults of deadlines meet none, or meet services that other faults have stopped.
-const OF_DEADLINES: Strength = Strength { count_min: 2, count_max: 5 };
+/// More faults of deadlines are drawn, because many meet no deadline, or only services that other faults have stopped.
+const DEADLINE_COUNTS: Strength = Strength { count_min: 2, count_max: 5 };
 
 impl Family {
     pub(crate) fn is_new(self) -> bool {
@@ -64,7 +64,7 @@ impl Profile {
                 continue;
             }
             if let Some(strength) = self.families.get(&older) {
-                profile.families.entry(new).or_insert(if new.is_of_deadlines() { OF_DEADLINES } else { *strength });
+                profile.families.entry(new).or_insert(if new.is_of_deadlines() { DEADLINE_COUNTS } else { *strength });
             }
         }
         (profile != *self).then_some(profile)
@@ -72,7 +72,7 @@ impl Profile {
 }
 
 impl Plan {
-    /// Its faults of new kinds that nobody has named or planned. Only a strict campaign draws them.
+    /// The plan's faults of new kinds that the user has neither named nor planned. Only a strict campaign draws them.
     #[doc(hidden)]
     pub fn new_faults(&self) -> impl Iterator<Item = &Fault> {
         let is_named = |fault: &Fault| is_planned(fault) || fault.family.is_named_in(self.profile_name());
@@ -83,14 +83,14 @@ impl Plan {
 }
 
 impl SeedResult {
-    /// Notes the failure of its seed's second run as a warning. `repeat` says how to fail there.
-    pub(super) fn warn_of(&mut self, tried: Self, plan: &Plan, repeat: &dyn Fn() -> String) {
-        let property = tried.failed().unwrap_or_default().to_owned();
-        if let Some(words) = &tried.local.timing.excused {
+    /// Records the failure of the seed's second run, `second`, as a warning. `repeat` gives the command that reproduces it.
+    pub(super) fn warn_of(&mut self, second: Self, plan: &Plan, repeat: &dyn Fn() -> String) {
+        let property = second.failed().unwrap_or_default().to_owned();
+        if let Some(words) = &second.local.timing.excused {
             self.tested.expired_session = Some((self.seed, words.clone()));
         }
-        self.accepted_warning = self.accepted_warning.take().or(tried.accepted);
-        let report = match tried.failure {
+        self.accepted_warning = self.accepted_warning.take().or(second.accepted);
+        let report = match second.failure {
             None => return,
             Some(SeedFailure::Violated(violated)) => report(violated, plan, &repeat()),
             Some(
@@ -107,20 +107,20 @@ impl SeedResult {
 fn report(mut violated: Violated, plan: &Plan, repeat: &str) -> String {
     violated.faults.retain(|line| plan.new_faults().any(|fault| fault.id == line.fault));
     let (out, commands) = (Plain::default(), vec![("repeat", repeat.to_owned())]);
-    // It may need only the longer run.
+    // The violation may need no new fault, but only the longer run.
     let faults_of = (!violated.faults.is_empty()).then_some(&violated);
     FailureReport { faults_of, commands, ..FailureReport::of(&violated, plan) }.print(&out);
     out.text()
 }
 
-/// What only new faults have brought about, by property.
+/// The violations that only new kinds of faults have caused, by property.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Warnings(BTreeMap<String, Warning>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Warning {
     runs: u64,
-    /// The lowest seed, which the report is of.
+    /// The lowest of the seeds. `report` is about that one.
     seed: u64,
     report: String,
 }

@@ -1,4 +1,4 @@
-//! How far a run is, while it runs.
+//! Reports the progress of a long run at intervals, while it runs.
 
 use std::{
     fmt,
@@ -22,7 +22,7 @@ use crate::{
     run::{Outcome, RunOptions, Runner, calls::Calls, tapped},
 };
 
-/// Where a run stands.
+/// The progress of a run: its seed, the real seconds so far, and the step and simulated time of its latest record.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Pulse {
@@ -33,7 +33,7 @@ pub struct Pulse {
 }
 
 impl Pulse {
-    /// Calls `run` with options that follow its records. Until it returns, another thread calls `report` in this interval.
+    /// Calls `run` with options that observe its records. Until it returns, another thread calls `report` once per `every`.
     pub fn during<T>(
         seed: u64,
         options: &RunOptions,
@@ -48,7 +48,7 @@ impl Pulse {
         });
         thread::scope(|scope| {
             let (_running, ended) = mpsc::channel::<()>();
-            // Without the thread a long run is silent, and everything else the same.
+            // An error is ignored: without the thread, a long run only reports no progress.
             let _ = thread::Builder::new().spawn_scoped(scope, move || {
                 let mut seconds = 0;
                 while ended.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
@@ -73,7 +73,7 @@ impl Pulse {
         })
     }
 
-    /// Says where it stands, with this word for a run.
+    /// Describes the progress. `run` is the word for a run, such as "seed".
     #[doc(hidden)]
     pub fn sentence_about(&self, run: &str) -> String {
         let at = Timestamp(self.at_us);
@@ -94,7 +94,7 @@ struct TappedRunner<'a> {
 }
 
 impl TappedRunner<'_> {
-    fn following(&self, options: &RunOptions) -> RunOptions {
+    fn with_tap(&self, options: &RunOptions) -> RunOptions {
         let Some(tap) = self.tap.clone() else { return options.clone() };
         tapped(options, move |record| tap(record))
     }
@@ -106,11 +106,11 @@ impl Runner for TappedRunner<'_> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.runner.run(plan, &self.following(options))
+        self.runner.run(plan, &self.with_tap(options))
     }
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
-        self.runner.run_audited(plan, &self.following(options), calls)
+        self.runner.run_audited(plan, &self.with_tap(options), calls)
     }
 
     fn claims(&self) -> Option<Claims> {

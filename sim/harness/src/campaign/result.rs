@@ -1,4 +1,4 @@
-//! One run of a campaign, and its result as a worker sends it and a journal keeps it.
+//! One run of a campaign, and its result in the form that a worker sends and a journal stores.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub struct SeedResult {
     pub records: u64,
     /// Events in the log at the end.
     pub events: u64,
-    /// Operations that were begun; those of the plan, if nobody has [watched](Self::watched_by) the run.
+    /// How many operations were begun. Unless the run was [watched](Self::watched_by), it is the number in the plan.
     pub operations: u64,
     /// Faults in the plan.
     pub faults_planned: u64,
@@ -53,7 +53,7 @@ pub struct SeedResult {
     pub checks: BTreeMap<String, u64>,
     /// How often each mark was reached.
     pub marks: Reached,
-    /// Whether it tested anything; whoever has watched the run [adds](Self::watched_by) this.
+    /// What the run has tested. [`watched_by`](Self::watched_by) sets this.
     pub tested: Tested,
     /// The shapes of its state.
     pub shapes: Shapes,
@@ -68,16 +68,16 @@ pub struct SeedResult {
     /// The story of that violation in fewer lines, if it has such a form.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) brief_story: Vec<String>,
-    /// The acceptance that covers what it warns of.
+    /// The acceptance that covers the run's warning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted_warning: Option<Acceptance>,
     /// The accepted finding that cut it short.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
-    /// What an accepted finding of trials is known by, also one that would fail only a strict campaign.
+    /// The identity of an accepted finding of trials, including one that would fail only a strict campaign.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_as: Option<Identity>,
-    /// Its plan is that of a saved or promoted bug, so its seed does not repeat it.
+    /// Whether its plan comes from a saved or promoted bug, so that its seed does not repeat it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_saved: bool,
     /// The faults of the seed that its plan lacks, since they lead to an accepted finding.
@@ -96,13 +96,13 @@ pub struct SeedResult {
 pub(crate) struct LocalResult {
     /// Whether a lying or rotting disk lost something, and that was noticed.
     pub(crate) noticed: bool,
-    /// Operations that succeeded, were refused, were skipped.
+    /// How many operations (succeeded, were refused, were skipped).
     pub(crate) answers: (u64, u64, u64),
-    /// Faults that began, and that never did.
+    /// For each family, how many faults (began, never began).
     pub(crate) families: BTreeMap<Family, (u64, u64)>,
     pub(crate) judged: Vec<Judged>,
     trial_kind: Option<TrialKind>,
-    /// The route and the verdict of a finding that fails only a strict campaign, and what such a campaign tells of it.
+    /// The route and verdict of a finding that fails only a strict campaign, and the finding as such a campaign reports it.
     pub(super) lenient: Option<(String, Verdict)>,
     pub(super) if_strict: Option<Box<Finding>>,
     pub(super) timing: super::timing::Timing,
@@ -120,9 +120,9 @@ pub enum SeedFailure {
     Differs(String),
     /// The simulator itself failed: this is a bug of Dacapo, not of the simulated services.
     Harness(String),
-    /// The plan cannot be carried out, for example since a program does not start; why, and what to do.
+    /// The plan cannot be run, for example because a program does not start. The text says why, and what to do.
     Unusable(String),
-    /// The run has met a limit of the simulator, and says nothing about the programs; which, and what to do.
+    /// The run hit a limit of the simulator, and says nothing about the programs. The text names the limit, and what to do.
     Undecided(String),
 }
 
@@ -131,7 +131,7 @@ pub enum SeedFailure {
 pub struct FinishedRun {
     /// Its result.
     pub result: SeedResult,
-    /// What the engine says of it, with the records that were asked for.
+    /// The engine's outcome, with the records that were asked for.
     pub outcome: Outcome,
     /// How a second run differs, if there was one and it does.
     pub difference: Option<Box<Difference>>,
@@ -158,7 +158,7 @@ pub fn run_plan(
     Examination { twice, telling, ..Examination::PLAIN }.run(runner, plan, options)
 }
 
-/// What a plan violates, and what leads to it; none if it passes.
+/// Runs a plan, and returns its violation with the story; `None` if it passes.
 pub fn violated_in(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Option<Violated>, PlanError> {
     Ok(explained(runner, plan, engine)?.violated().cloned())
 }
@@ -169,7 +169,7 @@ pub fn explained(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<See
     Ok(DetailedRun::of(runner, plan, engine, Depth::Needs)?.result)
 }
 
-/// For a property of every program that a trial has violated.
+/// The title for a trial's violation of a property that applies to every program.
 fn title_in_trial(violated: &Violated) -> Option<String> {
     let harm = match violated.property.as_str() {
         "no_panic" => "Crash of a program",
@@ -192,7 +192,7 @@ impl SeedResult {
         Self { seed, engine, failure: Some(SeedFailure::Unusable(reason)), ..Self::default() }
     }
 
-    /// With what the tester has seen of its run.
+    /// Adds what `tester` has observed of the run.
     #[must_use]
     pub fn watched_by(mut self, tester: &Tester) -> Self {
         let calls_differ = self.tested.calls_differ.take();
@@ -261,7 +261,7 @@ impl SeedResult {
         diagnosis
     }
 
-    /// What a campaign's report tells in the place of [`Violated::told`]. It is empty if that is the same.
+    /// The story that a campaign's report prints instead of [`Violated::told`]. It is empty if both are the same.
     #[doc(hidden)]
     pub fn brief_story(&self) -> &[String] {
         &self.brief_story
@@ -280,7 +280,7 @@ impl SeedResult {
         self.local.lenient.as_ref()
     }
 
-    /// Its violation, with what that is known by.
+    /// The run's violation, with its identity.
     #[doc(hidden)]
     pub fn occurrence(&self) -> Option<Occurrence> {
         Some(self.occurrence_in_plan()?.0)
@@ -296,7 +296,7 @@ impl SeedResult {
             }
     }
 
-    /// Takes the violation of another run of its plan, which knows more. If that has none, it keeps its own.
+    /// Adopts the violation of another, more detailed run of the same plan. If `other` has none, nothing changes.
     #[doc(hidden)]
     pub fn take_violation(&mut self, other: Self) {
         if other.violated().is_some() {
@@ -334,7 +334,7 @@ impl SeedResult {
         self.failure.is_some() && self.undecided().is_none()
     }
 
-    /// The counts of a run.
+    /// Builds a result with the counts of a run, and without a verdict.
     pub(super) fn of(plan: &Plan, engine: Engine, outcome: &Outcome) -> Self {
         let families = outcome.faults_by_family();
         Self {
@@ -372,12 +372,12 @@ impl SeedResult {
         }
     }
 
-    /// A run that has passed, and has reached these marks so often.
+    /// A result that has passed, and has reached these marks with these counts.
     #[cfg(test)]
     pub(super) fn reaching(seed: u64, marks: &[(&str, u64)]) -> Self {
         let mut result = Self { seed, engine: Engine::Event, fingerprint: seed * 3, ..Self::default() };
         for (name, count) in marks {
-            result.marks.count_in(name, *count);
+            result.marks.increment(name, *count);
         }
         result
     }

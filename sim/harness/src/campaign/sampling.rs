@@ -1,4 +1,4 @@
-//! Which further runs a seed gets when its first has passed. This follows from the seed, the policy and that run alone.
+//! Decides which further runs a seed gets after its first has passed. Only the seed, the policy and that run matter.
 //!
 //! * A seed that lacks the new kinds of faults runs again with them, if they can show anything. A strict seed has had them.
 //! * It also runs again if handlers in Lua or Rust have failed beside an update, since only a strict plan is judged for that.
@@ -6,15 +6,15 @@
 
 use super::policy::{Needs, Policy};
 
-/// Runs of programs are costly, so only one of so many seeds runs again for time alone.
-const PROGRAMS_AGAIN_EVERY: u64 = 10;
+/// Runs of programs are costly, so only one seed in this many runs again just to let time pass.
+const PROGRAMS_RERUN_EVERY: u64 = 10;
 
-/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own. That costs half of a
-/// seed. Campaigns of programs have fewer seeds, and their read models lie outside the log.
+/// One seed in this many is judged for shared keys and final reads. That takes a baseline of its own, which costs half a
+/// seed. Campaigns of programs do it more often: they have fewer seeds, and their read models lie outside the log.
 const THOROUGH_EVERY: u64 = 4;
 const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
 
-/// What a first run has had.
+/// What occurred in a seed's first run.
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct RunFeatures {
@@ -44,7 +44,7 @@ pub(super) enum Baselines {
 }
 
 pub(super) fn further_runs(seed: u64, policy: &Policy, facts: RunFeatures) -> (RerunRule, Baselines) {
-    let tries_time = !facts.programs || seed.is_multiple_of(PROGRAMS_AGAIN_EVERY);
+    let tries_time = !facts.programs || seed.is_multiple_of(PROGRAMS_RERUN_EVERY);
     let rerun = match facts {
         _ if policy.draws_new_faults => RerunRule::Never,
         RunFeatures { update: true, failed_handlers: true, programs: false, .. } => RerunRule::Always,

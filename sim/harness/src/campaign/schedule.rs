@@ -17,7 +17,7 @@ use crate::{
     partition::{JournalError, Partition, share::Share},
 };
 
-/// What runs the seeds of a campaign: the calling thread, other threads, or processes. An error ends the campaign.
+/// Runs the seeds of a campaign, on the calling thread, other threads or processes. An error ends the campaign.
 pub trait Workers<E> {
     /// How many seeds can run at once.
     fn jobs(&self) -> usize;
@@ -25,7 +25,7 @@ pub trait Workers<E> {
     /// Starts a seed.
     fn start(&mut self, seed: u64) -> Result<(), E>;
 
-    /// Returns the result of any seed that was started; none if the campaign should look for an interrupt first.
+    /// Waits for the result of any started seed. Returns `None` if the campaign should check for an interrupt first.
     fn wait(&mut self, so_far: &Tally) -> Result<Option<SeedResult>, E>;
 
     /// Takes the result of a seed that has violated a property and is still being examined, if there is a new one.
@@ -33,7 +33,7 @@ pub trait Workers<E> {
         None
     }
 
-    /// A result is counted. This is called in the order of the seeds.
+    /// Called when a result is counted, in the order of the seeds.
     fn counted(&mut self, result: &SeedResult);
 
     /// Whether the campaign should end with the seeds that are running.
@@ -66,8 +66,9 @@ impl Schedule<'_> {
     pub fn run<E: From<JournalError>>(self, workers: &mut dyn Workers<E>, tally: &mut Tally) -> Result<CampaignEnd, E> {
         let Self { seeds, engine_of, keep_going, mut until_covered, mut share } = self;
         tally.is_part = share.is_some();
-        let mut dealt = share.as_deref().map_or(Partition::WHOLE, Share::partition).deal(seeds, engine_of);
-        // Each seed has its place among all. A result waits until all seeds before it have ended.
+        let mut own_seeds = share.as_deref().map_or(Partition::WHOLE, Share::partition).deal(seeds, engine_of);
+        // Each seed has an index among all seeds. `running` holds (index, seed), and both maps are keyed by the index.
+        // A result stays in `waiting` until all earlier seeds have ended. `seen` holds violations that are still being examined.
         let mut running: Vec<(u64, u64)> = Vec::new();
         let mut waiting: BTreeMap<u64, SeedResult> = BTreeMap::new();
         let mut seen: BTreeMap<u64, SeedResult> = BTreeMap::new();
@@ -77,11 +78,11 @@ impl Schedule<'_> {
             if is_interrupted {
                 waiting.append(&mut seen);
             }
-            let turn = running.first().filter(|_| !is_interrupted).map_or(u64::MAX, |(place, _)| *place);
-            while let Some(next) = waiting.first_entry().filter(|next| *next.key() < turn) {
+            let first_running = running.first().filter(|_| !is_interrupted).map_or(u64::MAX, |(index, _)| *index);
+            while let Some(next) = waiting.first_entry().filter(|next| *next.key() < first_running) {
                 let result = next.remove();
                 workers.counted(&result);
-                // Other seeds would only say the same.
+                // After an unusable plan, other seeds would only report the same error.
                 let is_unusable = matches!(result.failure, Some(SeedFailure::Unusable(_)));
                 let is_last = !keep_going && result.ends_campaign();
                 tally.add(result);
@@ -98,13 +99,13 @@ impl Schedule<'_> {
             while !is_time_over
                 && (keep_going || !has_failed)
                 && running.len() < workers.jobs()
-                && let Some((place, seed)) = dealt.next()
+                && let Some((index, seed)) = own_seeds.next()
             {
                 if let Some(share) = &mut share {
-                    share.begun(place, seed)?;
+                    share.begun(index, seed)?;
                 }
                 workers.start(seed)?;
-                running.push((place, seed));
+                running.push((index, seed));
             }
             if running.is_empty() {
                 return Ok(match until_covered {
@@ -116,20 +117,20 @@ impl Schedule<'_> {
             let ended = workers.wait(tally)?;
             let has_ended = ended.is_some();
             let Some(mut result) = ended.or_else(|| workers.seen()) else { continue };
-            let index = running.iter().position(|(_, seed)| *seed == result.seed);
-            let index = index.expect("workers run the seeds that they were given");
-            let (place, _) = if has_ended { running.remove(index) } else { running[index] };
-            if let Some(violated) = seen.remove(&place)
+            let slot = running.iter().position(|(_, seed)| *seed == result.seed);
+            let slot = slot.expect("workers run the seeds that they were given");
+            let (index, _) = if has_ended { running.remove(slot) } else { running[slot] };
+            if let Some(violated) = seen.remove(&index)
                 && matches!(result.failure, Some(SeedFailure::Harness(_) | SeedFailure::Unusable(_)))
             {
                 result = violated;
             }
             if let Some(share) = &mut share {
-                share.done(place, &result)?;
+                share.done(index, &result)?;
             }
             has_failed |= result.ends_campaign();
             let results = if has_ended { &mut waiting } else { &mut seen };
-            results.insert(place, result);
+            results.insert(index, result);
         }
     }
 }

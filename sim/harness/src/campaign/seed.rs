@@ -1,7 +1,7 @@
 //! The runs of one seed, for `dacapo sim`, `cargo test` and `replay`.
 //!
 //! 1. Its plan runs as it was drawn. Unless that passes, nothing follows.
-//!    A few seeds then tell the invariants [lies](crate::invariants) about that run.
+//!    For a few seeds, the invariants are then tested with [lies](crate::invariants): falsified versions of that run.
 //! 2. It may run again as in a strict campaign. What fails there is a warning.
 //! 3. Both runs may be compared with baselines. A deviation of the first gets a plan, whose run fails the seed.
 //!
@@ -22,7 +22,7 @@ use crate::{
     workflows::{
         CommonBaselines, WorkflowSummary,
         frozen_comparison::WorkflowJudge,
-        variants::{PassedRun, recording},
+        variants::{PassedRun, run_recording},
     },
 };
 
@@ -49,24 +49,24 @@ impl Purpose {
     }
 }
 
-/// What the runs of a seed are made with.
+/// Everything that is needed to make the runs of a seed.
 pub struct SeedRuns<'a> {
     pub runner: &'a dyn Runner,
     pub policy: &'a Policy,
     /// The profile that the user has asked for.
     pub profile: &'a Profile,
-    /// Draws a plan, without the marks of a policy.
+    /// Draws a plan, before a policy has marked it.
     pub draw: &'a dyn Fn(u64, &Profile) -> Result<Plan, PlanError>,
     pub tester: &'a Tester,
     pub examination: Examination<'a>,
     /// Whether a violation is worth the runs that explain it.
     pub explains: &'a dyn Fn(&SeedResult) -> bool,
-    /// Says how to repeat the seed strictly. Without it, no run is made that could only warn.
+    /// Gives the command that repeats the seed strictly. If it is `None`, runs that could only warn are skipped.
     pub repeat_strictly: Option<&'a dyn Fn() -> String>,
 }
 
 impl SeedRuns<'_> {
-    /// Makes the runs of the seed that has this first plan. Returns the run that decides, with the counts and warnings of all.
+    /// Makes all runs of a seed, starting with `plan`. Returns the deciding run, with the counts and warnings of all.
     pub fn run(
         &self,
         plan: &Plan,
@@ -95,7 +95,7 @@ impl SeedRuns<'_> {
         let update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
         let facts = RunFeatures { update, programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
         let (rerun, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
-        let second = self.as_if_strict(rerun, result, &options)?.filter(|second| second.plan != *plan);
+        let second = self.rerun_as_strict(rerun, result, &options)?.filter(|second| second.plan != *plan);
         for passed in first.iter().chain(&second) {
             passed.count_variants(result);
         }
@@ -116,7 +116,7 @@ impl SeedRuns<'_> {
         Ok(run)
     }
 
-    /// Runs a drawn plan. Also returns what its workflows are made of, if it passes.
+    /// Runs a drawn plan. If it passes, the records of its workflows are returned too.
     fn examine(
         &self,
         examination: &Examination<'_>,
@@ -133,14 +133,14 @@ impl SeedRuns<'_> {
         if !plan.has_workflows(self.runner.scenario()) {
             return Ok((run(&options)?, None));
         }
-        let (run, records) = recording(&options, self.policy.fails(Needs::BASELINES), run)?;
+        let (run, records) = run_recording(&options, self.policy.fails(Needs::BASELINES), run)?;
         let had_faults = run.outcome.faults.iter().any(|fault| fault.begun > 0);
         let passed = PassedRun { plan: run.result.judged_plan(plan).clone(), records, had_faults };
         let passed = run.result.has_passed().then_some(passed);
         Ok((run, passed))
     }
 
-    fn as_if_strict(
+    fn rerun_as_strict(
         &self,
         rerun: RerunRule,
         result: &mut SeedResult,
@@ -150,19 +150,19 @@ impl SeedRuns<'_> {
         let Some(plan) = self.second_plan(result.seed, rerun)? else { return Ok(None) };
         let examination =
             Examination { telling: Telling::Story, accepted: self.examination.accepted, ..Examination::PLAIN };
-        let (tried, passed) = match self.examine(&examination, &plan, options, None) {
+        let (second, passed) = match self.examine(&examination, &plan, options, None) {
             Ok((run, passed)) => (run.result, passed),
             Err(error) => (SeedResult::unusable(plan.seed, options.engine, error.to_string()), None),
         };
         result.tested.count_runs(Purpose::AsIfStrict, 1);
         result.tested.add_called(&self.tester.take());
-        result.tested.invariants.add_reach(&tried.marks.invariants.coverage);
-        result.tested.workflows.add(&WorkflowSummary::of_declared(&tried, &plan));
-        result.warn_of(tried, &plan, repeat);
+        result.tested.invariants.add_reach(&second.marks.invariants.coverage);
+        result.tested.workflows.add(&WorkflowSummary::of_declared(&second, &plan));
+        result.warn_of(second, &plan, repeat);
         Ok(passed)
     }
 
-    /// The plan with the new kinds of faults and the longer run; none if it can show nothing new.
+    /// The plan with the new kinds of faults and the longer run; `None` if it can show nothing new.
     fn second_plan(&self, seed: u64, rerun: RerunRule) -> Result<Option<Plan>, PlanError> {
         let scenario = self.runner.scenario();
         if rerun == RerunRule::Never || (rerun == RerunRule::ForProviders && scenario.calls().is_empty()) {
@@ -171,12 +171,13 @@ impl SeedRuns<'_> {
         let strict = Policy::strict_if(true);
         let profile = strict.profile(self.profile, scenario);
         let plan = strict.mark_update((self.draw)(seed, &profile)?).with_strict_end(scenario);
-        let counts =
+        let is_relevant =
             |kind: Family| kind.is_of_outsides() || (rerun == RerunRule::ForNewFaults && kind.is_of_deadlines());
-        let has_fault = plan.new_faults().any(|fault| counts(fault.family));
+        let has_fault = plan.new_faults().any(|fault| is_relevant(fault.family));
         Ok((rerun == RerunRule::Always || has_fault).then_some(plan))
     }
 
+    /// Runs a plan that deviates from its baseline, and makes its violation the seed's result.
     fn fail_with(&self, plan: Plan, options: &RunOptions, mut result: SeedResult) -> Result<FinishedRun, PlanError> {
         let run = self.examination.run(self.runner, &plan, options)?;
         if run.result.violated().is_none() {

@@ -20,11 +20,11 @@ use crate::{
 pub struct Tally {
     /// Seeds that ran.
     pub seeds: u64,
-    /// The fingerprint of `dacapo sim`: those of the seeds, chained with their engines; of one seed, its own.
+    /// The fingerprint that `dacapo sim` prints: the seeds' fingerprints chained with their engines, or a single seed's own.
     pub fingerprint: Fingerprint,
-    /// In the simulated world.
+    /// The simulated time of all runs.
     pub simulated_us: u64,
-    /// Records.
+    /// The number of trace records.
     pub records: u64,
     /// Events in the logs.
     pub events: u64,
@@ -36,13 +36,13 @@ pub struct Tally {
     pub checks: BTreeMap<String, u64>,
     /// How often each mark was reached.
     pub marks: Reached,
-    /// How many runs could have reached the rare ones.
+    /// How many runs could have reached the rare marks.
     pub chances: Chances,
     /// Whether anything was tested at all.
     pub tested: Tested,
     /// The shapes that the state took.
     pub shapes: Shapes,
-    /// It is one partition: what was tested is judged after merging.
+    /// Whether this is only one partition. If so, what was tested is judged after merging.
     pub is_part: bool,
     /// Which partitions are lacking after merging, in sentences.
     pub gaps: Vec<String>,
@@ -52,7 +52,7 @@ pub struct Tally {
     pub cut_short: CutShort,
     /// The seeds that failed or are undecided.
     pub failed: Vec<SeedResult>,
-    /// So many of those are saved or promoted bugs, and no seeds. They stand first.
+    /// How many entries of `failed` are saved or promoted bugs rather than seeds. They come first.
     pub saved_failing: u64,
     /// The trials that have run, by seed, each with the properties that it has judged in full.
     pub trials: BTreeMap<u64, Vec<String>>,
@@ -62,11 +62,11 @@ pub struct Tally {
     pub(crate) used: BTreeSet<Acceptance>,
     /// The fingerprint of the library's reports: those of all runs, chained.
     pub(crate) chained: Fingerprint,
-    /// The rest is summed up only over runs of this process. These are the runs whose disk lost something noticeably.
+    /// How many runs lost data on their disk and noticed it. This and the following fields cover only runs of this process.
     pub(crate) noticed: u64,
-    /// Operations that succeeded, were refused, were skipped.
+    /// How many operations (succeeded, were refused, were skipped).
     pub(crate) answers: (u64, u64, u64),
-    /// Faults that began, and that never did.
+    /// For each family, how many faults (began, never began).
     pub(crate) families: BTreeMap<Family, (u64, u64)>,
     /// Each property with its sentence, and how often it was checked.
     pub(crate) properties: BTreeMap<&'static str, (&'static str, u64)>,
@@ -84,7 +84,7 @@ impl Tally {
     pub fn add(&mut self, result: SeedResult) {
         self.fingerprint = match self.seeds {
             0 => Fingerprint(result.fingerprint),
-            // With its engine: fingerprints of different engines are not comparable.
+            // The engine is included, because fingerprints of different engines are not comparable.
             _ => self.fingerprint.then(&(result.engine.name(), result.fingerprint)),
         };
         self.seeds += 1;
@@ -175,7 +175,7 @@ impl Tally {
         self.marks.count(mark) > 0
     }
 
-    /// Those of the marks that no seed has reached; rare ones only if so many runs should have.
+    /// The `expected` marks that no seed has reached. A rare one is listed only if this many runs should have reached it.
     pub fn missing<'a>(&self, expected: &'a [Mark]) -> Vec<&'a str> {
         let missing = expected.iter().map(|mark| mark.name).filter(|mark| !self.reached(mark));
         missing.filter(|mark| !self.chances.excuse(mark)).collect()

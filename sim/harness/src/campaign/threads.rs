@@ -17,31 +17,31 @@ use crate::{partition::JournalError, plan::PlanError, run::Outcome, verify::Diff
 
 type RunResult = Result<FinishedRun, PlanError>;
 
-/// Runs each seed with `one`. Of the report it fills what a tally does not keep: the seeds, and the runs that failed.
+/// Runs each seed with `run_seed`. The returned report has only what a tally lacks: the seeds, and the runs that failed.
 pub(super) fn run(
     seeds: &[u64],
     campaign: &Campaign,
-    one: &(dyn Fn(u64) -> RunResult + Sync),
+    run_seed: &(dyn Fn(u64) -> RunResult + Sync),
     progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     tally: &mut Tally,
 ) -> Result<Report, PlanError> {
-    let ((orders, open), (sender, results)) = (mpsc::channel(), mpsc::channel());
-    let (open, jobs) = (&Mutex::new(open), campaign.jobs.max(1));
+    let ((seed_sender, queue), (sender, results)) = (mpsc::channel(), mpsc::channel());
+    let (queue, jobs) = (&Mutex::new(queue), campaign.jobs.max(1));
     thread::scope(|scope| {
         for _ in 0..jobs {
             let sender = sender.clone();
             scope.spawn(move || {
-                let next = || open.lock().unwrap_or_else(PoisonError::into_inner).recv();
+                let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
                 while let Ok(seed) = next() {
                     // Nobody receives the result when the campaign is over.
-                    drop(sender.send(catch_unwind(AssertUnwindSafe(|| one(seed)))));
+                    drop(sender.send(catch_unwind(AssertUnwindSafe(|| run_seed(seed)))));
                 }
             });
         }
-        // The threads end when this is dropped, which is before the scope waits for them.
+        // The workers end when this value is dropped, which happens before the scope waits for them.
         let mut threads = Threads {
             jobs,
-            orders,
+            seed_sender,
             results,
             progress,
             done: 0,
@@ -65,12 +65,13 @@ pub(super) fn run(
 
 struct Threads<'a> {
     jobs: usize,
-    orders: mpsc::Sender<u64>,
+    seed_sender: mpsc::Sender<u64>,
     results: mpsc::Receiver<thread::Result<RunResult>>,
     progress: &'a mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     done: usize,
+    /// The total number of seeds.
     of: usize,
-    /// `progress` has asked for the end.
+    /// Whether `progress` has asked to end the campaign.
     is_stopped: bool,
     error: Option<PlanError>,
     /// Runs that have failed, and are not counted yet.
@@ -84,14 +85,14 @@ impl Workers<JournalError> for Threads<'_> {
     }
 
     fn start(&mut self, seed: u64) -> Result<(), JournalError> {
-        self.orders.send(seed).expect("the receiver outlives the campaign");
+        self.seed_sender.send(seed).expect("the receiver outlives the campaign");
         Ok(())
     }
 
     fn wait(&mut self, _: &Tally) -> Result<Option<SeedResult>, JournalError> {
-        let ran = self.results.recv().expect("the threads outlive the campaign");
-        let ran = ran.unwrap_or_else(|panic| resume_unwind(panic)).map_err(|error| self.error = Some(error));
-        let Ok(FinishedRun { result, outcome, difference, .. }) = ran else { return Ok(None) };
+        let run = self.results.recv().expect("the threads outlive the campaign");
+        let run = run.unwrap_or_else(|panic| resume_unwind(panic)).map_err(|error| self.error = Some(error));
+        let Ok(FinishedRun { result, outcome, difference, .. }) = run else { return Ok(None) };
         self.done += 1;
         let progress = Progress { done: self.done, of: self.of, outcome: &outcome, difference: difference.as_deref() };
         self.is_stopped |= (self.progress)(progress).is_break();

@@ -27,16 +27,16 @@ use crate::{
     run::{End, Outcome, RunOptions, Runner, tapped},
 };
 
-/// What a run has to do with time.
+/// The facts of a run that show whether the handling of time may have caused its violation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Timing {
     pub(super) facts: RunFeatures,
     has_jumped: bool,
-    /// The operations that got 401 or 403; since the first jump, if there was one.
+    /// The operations that got 401 or 403. If time has jumped, only those since the first jump.
     unauthorized: BTreeSet<u64>,
     /// The step of the last response.
     answered_at: u64,
-    /// The violation that was put down to an expired session, in words.
+    /// A description of the violation that was attributed to an expired session.
     pub(super) excused: Option<String>,
 }
 
@@ -95,7 +95,7 @@ impl Timing {
         Ok((tap.take(), outcome))
     }
 
-    /// The plan that is judged in place of the one that had this run; none if its own verdict stands.
+    /// Returns the plan to judge instead of `plan`, whose run had `outcome`; `None` if that verdict stands.
     pub(super) fn other_plan(
         &mut self,
         runner: &dyn Runner,
@@ -120,7 +120,7 @@ impl Timing {
             return Ok(None);
         }
         let plain = without_deadline_faults(plan).with_rest(None);
-        let (mut other, of_plain) = Self::of_run(runner, &plain, engine)?;
+        let (mut other, plain_outcome) = Self::of_run(runner, &plain, engine)?;
         let refused = &self.unauthorized - &other.unauthorized;
         if refused.is_empty() {
             return Ok(None);
@@ -133,12 +133,12 @@ impl Timing {
         self.excused = Some(format!("{}: {message}", violation.property));
         // If a fault has ended the session, the workflows may still need the longer run.
         if plain.faults.len() < plan.faults.len() {
-            return Ok(Some(other.other_plan(runner, &plain, engine, &of_plain)?.unwrap_or(plain)));
+            return Ok(Some(other.other_plan(runner, &plain, engine, &plain_outcome)?.unwrap_or(plain)));
         }
         Ok(Some(plain))
     }
 
-    /// Whether a plan fails only with its faults of deadlines, and with no 401 or 403 but those of this run.
+    /// Whether `plan` fails only with its faults of deadlines, and gets no 401 or 403 that this run has not got too.
     fn fails_by_jumps_alone(&self, runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<bool, PlanError> {
         if plan.operations.is_empty() || !plan.faults.iter().any(Fault::awaits_workflow) {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! What a campaign or a check comes to: the worst result of any seed, and whether enough was tested.
+//! The verdict of a campaign or a check: the worst result of any seed, and whether enough was tested.
 
 use super::{
     end::CampaignEnd,
@@ -8,17 +8,17 @@ use super::{
 };
 use crate::{fault::Family, marks::Mark};
 
-/// From so many seeds on, a campaign should call each handler. Nobody expects everything of a single seed.
+/// From this many seeds on, a campaign should call each handler. A single seed is not expected to.
 const SEEDS_OF_CAMPAIGN: u64 = 2;
 
-/// From so many seeds on, a check should call each handler. Many tests run a few seeds, for one purpose.
+/// From this many seeds on, a check should call each handler. Many tests run only a few seeds, for one purpose.
 const SEEDS_OF_CHECK: u64 = 10;
 
-/// Why a campaign proves nothing whose findings are all accepted.
+/// The message for a campaign that proves nothing, because every run stopped at an accepted finding.
 pub(crate) const ALL_CUT_SHORT: &str =
     "every run stopped at an accepted finding; run more seeds, or leave out the faults that lead to them";
 
-/// How a campaign ends. The worst is the greatest.
+/// How a campaign ends. Worse conclusions compare as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Conclusion {
     /// Every property held.
@@ -46,13 +46,13 @@ pub struct Verdict {
     pub untested: Vec<String>,
     /// What was tested less than it could be, such as handlers that were never called, in sentences.
     pub(crate) unreached: Vec<String>,
-    /// Whether they count as untested. Otherwise they are only warned of.
+    /// Whether the entries of `unreached` count as untested. Otherwise they are only warnings.
     fails_for_gaps: bool,
     doubts: Vec<String>,
 }
 
 impl Verdict {
-    /// Judges a campaign that should reach these marks. `never` says which of the faults that were asked for never began.
+    /// Judges a campaign that should reach these marks. `never` describes the requested faults that never began.
     pub fn of_campaign(
         tally: &Tally,
         ended: CampaignEnd,
@@ -60,14 +60,15 @@ impl Verdict {
         never: Vec<String>,
         is_strict: bool,
     ) -> Self {
+        // A mark that `chances` tracks is missed only if enough runs could have reached it.
         let is_own = |mark: &str| tally.chances.runs().all(|(name, _)| name != mark);
         let is_due = |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (is_own(mark) || tally.chances.expect(mark));
         let missed = tally.missing(expected).into_iter().filter(is_due).map(|mark| format!("`{mark}` never happened"));
         Self::of(tally, ended, Some(missed.chain(never).collect()), (1, SEEDS_OF_CAMPAIGN), is_strict)
     }
 
-    /// Judges a check. `missed` says which of its demands were never met; none if the check has run too little of what
-    /// the test asks for to be judged by its coverage.
+    /// Judges a check. `missed` describes its demands that were never met. It is `None` if the check has run too little of
+    /// what the test asks for to be judged by its coverage.
     pub(crate) fn of_check(tally: &Tally, missed: Option<Vec<String>>, is_strict: bool) -> Self {
         Self::of(tally, CampaignEnd::SeedsDone, missed, (SEEDS_OF_CAMPAIGN, SEEDS_OF_CHECK), is_strict)
     }
@@ -92,13 +93,13 @@ impl Verdict {
         if self.fails_for_gaps { &[] } else { &self.unreached }
     }
 
-    /// What invariants and requests have looked for in vain, in sentences. It changes no conclusion.
+    /// Describes what invariants and requests have looked for and never found. It changes no conclusion.
     #[doc(hidden)]
     pub fn doubts(&self) -> &[String] {
         &self.doubts
     }
 
-    /// From so many seeds on, requests should overlap, and each handler should be called.
+    /// Judges a tally. Requests should overlap from `overlap_from` seeds on, and each handler be called from `handlers_from` on.
     fn of(
         tally: &Tally,
         ended: CampaignEnd,
@@ -110,7 +111,7 @@ impl Verdict {
         let fails_for_gaps = policy.fails(Needs::GAP);
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
         let (invariants, mut doubts) = (&tally.tested.invariants, Vec::new());
-        // A test is not to blame for the routes whose turn has not come.
+        // A recorded test is not to blame for routes whose trials have not run yet.
         let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
         // Coverage is judged over all partitions together.
         if let Some(missed) = missed.filter(|_| !is_premature && !tally.is_part && tally.gaps.is_empty()) {
@@ -159,7 +160,7 @@ impl Verdict {
     }
 }
 
-/// Those of the kinds of faults that were asked for by name of which none began, in sentences.
+/// Returns a sentence for each kind of fault that was asked for by name and never began.
 pub fn never_began(named: &[Family], began: impl Fn(Family) -> bool) -> Vec<String> {
     // `cluster` says what is simulated, and is no fault.
     let never = named.iter().filter(|family| **family != Family::Cluster && !began(**family));

@@ -2,7 +2,7 @@
 
 use dacapo_core::NodeName;
 
-/// Whose doing faults and healing are in the trace.
+/// The host to which the trace attributes faults and healing.
 pub fn simulator() -> NodeName {
     NodeName::of("simulator")
 }

@@ -12,7 +12,7 @@ use crate::{
 
 const MS: u64 = 1_000;
 
-/// One fault of a run that lasts so long: when it begins, how long it lasts, and what it does.
+/// Draws one fault for a run that lasts `run_us`: when it begins, how long it lasts, and what it does.
 pub(crate) fn draw(family: Family, seed: u64, stream: &mut Stream, cast: &Cast, run_us: u64) -> (Trigger, u64, Harm) {
     let (first, last) = (run_us / 50, run_us / 10 * 7);
     let us = if stream.chance(500) {
@@ -20,7 +20,7 @@ pub(crate) fn draw(family: Family, seed: u64, stream: &mut Stream, cast: &Cast, 
     } else {
         stream.between(first, last)
     };
-    // On both sides of the lease, and of the deadline of a call.
+    // The range includes durations both below and above the lease and the deadline of a call.
     let lasts_us = ms(stream, 100, 3_000);
     let (lasts_us, harm) = match family {
         Family::Cluster => return (Trigger::At { us: 0 }, run_us, Harm::Cluster {}),
@@ -50,7 +50,7 @@ pub(crate) fn draw(family: Family, seed: u64, stream: &mut Stream, cast: &Cast, 
             (after_us + lasts_us / 3, Harm::Failover { after_us, silent, lingers_us, clock_us })
         }
         Family::LossyFailover => {
-            // Behind a proxy, a leader may meet the new primary without any error before.
+            // Behind a proxy, a leader may reach the new primary without having seen any error.
             let down_us = if stream.chance(500) { 0 } else { ms(stream, 1, 500) };
             (lasts_us + down_us, Harm::LossyFailover { after_us: lasts_us })
         }

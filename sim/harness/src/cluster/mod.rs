@@ -1,8 +1,8 @@
 //! Plans for several buses on a replicated database.
 //!
-//! A plan is one of a cluster if it has a fault [of such a kind](Family::is_of_cluster). Its faults can name the
+//! A plan is a cluster's plan if it has a fault [of such a kind](Family::is_of_cluster). Its faults can name the
 //! [`buses`] and the [`database`]. The host `bus` then means the one that leads when the fault begins, so all faults
-//! of a single bus strike the leader.
+//! of a single bus hit the leader.
 
 mod faults;
 
@@ -110,7 +110,7 @@ impl Profile {
     }
 }
 
-/// Takes out of a cluster's plan what was drawn for a store in a file.
+/// Removes from a cluster's plan the settings and faults that were drawn for a store in a file.
 pub(crate) fn fit(plan: &mut Plan) {
     if plan.is_of_cluster() {
         (plan.settings.store, plan.settings.older) = (StoreKind::Memory, None);
@@ -119,7 +119,7 @@ pub(crate) fn fit(plan: &mut Plan) {
     }
 }
 
-/// Refuses what needs a store in a file. A power cut of a bus is a crash that nobody hears of.
+/// Refuses a plan that needs a store in a file. A power cut of a bus is allowed, and acts as a silent crash.
 pub(crate) fn check(plan: &Plan) -> Result<(), PlanError> {
     let is_refused = |fault: &&Fault| needs_file(fault.family) && fault.family != Family::PowerCut;
     let fault = plan.faults.iter().find(is_refused).map(|fault| ("fault", fault.id));
@@ -132,8 +132,8 @@ fn needs_file(family: Family) -> bool {
     family.is_of_disk() || family == Family::Restore
 }
 
-/// The harm with this host in the place of `bus`. It goes through JSON, so that new kinds work too.
-pub(crate) fn aimed(harm: &Harm, bus: &NodeName) -> Harm {
+/// Returns the harm with the host name `bus` replaced by this host. It goes through JSON, so that new kinds work too.
+pub(crate) fn retargeted(harm: &Harm, bus: &NodeName) -> Harm {
     fn replace(value: &mut Value, bus: &NodeName) {
         match value {
             Value::String(host) if host == cast::bus().as_str() => bus.as_str().clone_into(host),

@@ -1,4 +1,4 @@
-//! How customers send requests, whichever engine sends them.
+//! How simulated customers and administrators send requests, on any engine.
 
 use dacapo_core::{
     NodeName,
@@ -13,10 +13,10 @@ use crate::{
     plan::Settings,
 };
 
-/// Of what an administrator may pass over, so much is.
+/// The share of skippable events that an administrator skips.
 const SKIPS_PERMILLE: u32 = 500;
 
-/// Which of these instances is asked: another at another attempt.
+/// Draws the instance to which an attempt is sent. Each attempt draws again.
 pub fn instance(chance: &Chance, operation: &Operation, attempt: u32, mut among: Vec<NodeName>) -> NodeName {
     if among.is_empty() {
         return cast::instance(&operation.service, 0);
@@ -25,7 +25,7 @@ pub fn instance(chance: &Chance, operation: &Operation, attempt: u32, mut among:
     among.swap_remove(n as usize)
 }
 
-/// Which of these instances an attempt reaches that arrives twice.
+/// Draws the instance that receives the duplicate of an attempt.
 pub fn second_instance(chance: &Chance, operation: &Operation, attempt: u32, mut among: Vec<NodeName>) -> NodeName {
     if among.is_empty() {
         return cast::instance(&operation.service, 0);
@@ -40,7 +40,7 @@ pub fn back_off_us(settings: &Settings, chance: &Chance, operation: u64, attempt
     chance.between("customer back-off", &(operation, attempt), (high / 2, high))
 }
 
-/// What the administrator asks of the bus now.
+/// The requests that the administrator sends to the bus at this moment.
 pub fn administering(chance: &Chance, faults: &FaultTable, progress: &LogProgress) -> Vec<Admin> {
     let mut requests = if faults.pauses_services() { pauses::requests(faults, progress.pauses()) } else { Vec::new() };
     requests.extend(progress.persons.iter().flat_map(|persons| persons.requests(faults)));
@@ -50,9 +50,9 @@ pub fn administering(chance: &Chance, faults: &FaultTable, progress: &LogProgres
     requests
 }
 
-/// What an administrator does about the lanes that are parked: mostly retries, since what made them fail is mended; now
-/// and then passes over what may be passed over. After an update, they give up the types of the former release. They
-/// leave alone what the bus retries by itself.
+/// The administrator's requests for parked lanes: mostly retries, since the cause of their failure is gone, and sometimes
+/// a skip where that is allowed. After an update, the types of the previous release are given up too. Lanes that the bus
+/// retries by itself are left alone.
 pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
     let repair = |ParkedLane { service, key, skippable }: ParkedLane| {
         let skips = skippable.is_some_and(|first| {
@@ -72,17 +72,17 @@ pub fn idempotency_key(operation: u64) -> String {
     format!("op-{operation}")
 }
 
-/// Whether the answer settles the operation. After a time-out, a throttling or an error of the server nobody knows.
+/// Whether a response with this status decides the operation. After a timeout, throttling or server error it is unknown.
 pub fn is_known(status: u16) -> bool {
     status < 500 && !matches!(status, 408 | 425 | 429)
 }
 
-/// Why an answer settles nothing, in words for the trace.
+/// Describes, for the trace, a response that leaves the outcome unknown.
 pub fn unsettled(from: &NodeName, status: u16, body: &str) -> String {
     format!("{from} answered {status}: {}", body.chars().take(200).collect::<String>())
 }
 
-/// The status in such words; none if the attempt had no answer at all.
+/// Parses the status from a text of `unsettled`; `None` if the attempt got no response at all.
 pub fn unsettled_status(error: &str) -> Option<u16> {
     let (_, rest) = error.split_once(' ')?;
     rest.strip_prefix("answered ")?.split_once(':')?.0.parse().ok()

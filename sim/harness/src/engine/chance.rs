@@ -23,7 +23,7 @@ pub struct Branch {
     pub seed: u64,
 }
 
-/// The chance of a run. Copies are of one mind: they know how far the run is.
+/// The source of a run's random draws. Clones share the run's current step.
 #[derive(Debug, Clone)]
 pub struct Chance {
     seed: u64,
@@ -33,12 +33,12 @@ pub struct Chance {
 }
 
 impl Chance {
-    /// The chance of a run that has not begun.
+    /// Creates the source for a run that has not begun.
     pub fn new(seed: u64, branch: Option<Branch>) -> Self {
         Self { seed, branch, step: Arc::default() }
     }
 
-    /// Tells how far the run is.
+    /// Sets the run's current step.
     pub fn set_step(&self, step: u64) {
         self.step.store(step, Ordering::Relaxed);
     }
@@ -51,7 +51,7 @@ impl Chance {
         }
     }
 
-    /// A number.
+    /// Draws a uniform 64-bit number.
     #[inline]
     pub fn number<I: Hash + ?Sized>(&self, concern: &str, identity: &I) -> u64 {
         stateless(self.seed(), concern, identity)

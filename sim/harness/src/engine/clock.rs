@@ -5,14 +5,14 @@ use dacapo_core::{Now, Timestamp, WallTime};
 use crate::engine::faults::ClocksOff;
 pub use crate::plan::date::EPOCH_US;
 
-/// What a host's clocks show, if they are off by so much.
+/// What a host's clocks show at the run's time `run_us`, if they are off by `off`.
 pub fn now(run_us: u64, off: ClocksOff) -> Now {
     let monotonic = run_us.saturating_add_signed(off.monotonic_us);
     let wall = (EPOCH_US + monotonic).saturating_add_signed(off.wall_us);
     Now { monotonic: Timestamp(monotonic), wall: WallTime(wall) }
 }
 
-/// When, by the run's time, a host's monotonic clock will show this, if nothing changes until then.
+/// The run's time at which a host's monotonic clock will show `due`, if its drift does not change until then.
 pub fn run_us(due: Timestamp, run_us: u64, off: ClocksOff) -> u64 {
     let left_us = due.0.saturating_sub(now(run_us, off).monotonic.0);
     let rate = u64::try_from(1_000_000 + off.ppm).unwrap_or(1).max(1);

@@ -10,22 +10,22 @@ use crate::{
 /// What all faults together do to the disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// Everything but the room, which is measured from where the disk was when the fault began.
+    /// All effects but the limit on space, which is measured from the disk's size when the fault began.
     pub trouble: Trouble,
-    /// The disk has filled up: the fault, and the room that it leaves.
+    /// The faults that fill the disk, each as (id, bytes that it leaves free).
     pub full: Vec<(u32, u64)>,
-    /// What has rotted so far: the fault, and how many bits.
+    /// The faults of bit rot that have begun, each as (id, number of bits).
     pub rotten: Vec<(u32, u32)>,
     /// What a power cut leaves.
     pub cut: Cut,
-    /// What is wrong with a backup's own files, besides.
+    /// Additional trouble that affects only a backup's own files.
     pub backup: Option<Trouble>,
     /// The host dies at this write of a backup.
     pub backup_dies_at: Option<u64>,
 }
 
 impl DiskFaults {
-    /// Takes an active fault.
+    /// Adds the effect of an active fault on the disk of the host `name`.
     pub fn add(&mut self, fault: &Fault, name: &NodeName) {
         let trouble = &mut self.trouble;
         match &fault.what {
@@ -58,7 +58,7 @@ impl DiskFaults {
         }
     }
 
-    /// The host dies at a point of its disk once it has been there so many times more.
+    /// Makes the host die when it has reached this point of its disk `left` more times.
     pub fn arm(&mut self, point: &str, left: u64) {
         let dies_at = match point {
             points::DISK_WRITE => &mut self.trouble.dies_at_write,

@@ -24,8 +24,8 @@ use crate::{
     plan::{Plan, planned::is_planned, releases::turns},
 };
 
-/// Where a backup cannot be made, such as while the bus is away, it is tried again so much later.
-const BACKUP_AGAIN_US: u64 = 50_000;
+/// If a backup cannot be made, for example while the bus is down, it is retried after this time.
+const BACKUP_RETRY_US: u64 = 50_000;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct State {
@@ -35,7 +35,7 @@ struct State {
     ended: bool,
     /// When it ended, if it did.
     ended_us: u64,
-    /// Of a fault that changes while it lasts: how far it is.
+    /// For a `Swizzle`: how many of its links are stalled.
     stage: usize,
 }
 
@@ -57,29 +57,29 @@ pub enum Down {
     Leaving,
     /// Killed; its sockets are closed by the system.
     Killed,
-    /// Gone without a word.
+    /// Gone without its peers being notified.
     Silent,
 }
 
-/// What a host's clocks show beside the run's time.
+/// How far a host's clocks deviate from the run's time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClocksOff {
     /// By how much the monotonic clock is ahead, at the time that was asked for.
     pub monotonic_us: i64,
-    /// By how much the wall clock is, besides.
+    /// By how much more the wall clock is ahead.
     pub wall_us: i64,
-    /// How much both gain in a second.
+    /// How many microseconds both gain per second.
     pub ppm: i64,
 }
 
-/// What a completion meets.
+/// What a fault does to a completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Completing {
     /// It is lost.
     Lost,
     /// It is sent twice.
     Twice,
-    /// It is sent so many microseconds later.
+    /// It is sent this many microseconds later.
     Late(u64),
 }
 
@@ -88,32 +88,31 @@ pub enum Completing {
 pub struct FaultTable {
     chance: Chance,
     faults: Vec<Fault>,
-    /// What deliveries are about.
+    /// The identities of deliveries, on which random draws depend.
     identities: Identities,
     /// In the order of `faults`.
     states: Vec<State>,
     /// The faults that begin at points, by index.
     at_points: Vec<usize>,
-    /// Those that have to do with a disk, by index: it is asked about with every call of the store.
+    /// The faults that concern a disk, by index. They are cached because every call of the store needs them.
     on_disk: Vec<usize>,
-    /// Those that change a clock, by index: it is read with every input.
+    /// The faults that change a clock, by index. They are cached because every input reads a clock.
     on_clocks: Vec<usize>,
-    /// The active faults, by index, with when they began: asked for with every message, and made anew with every
-    /// change.
+    /// The active faults, as (index, time of beginning). Every message needs them, so they are cached, and rebuilt on changes.
     active: Vec<(usize, u64)>,
     wall_clocks: WallClocks,
     deadlines: Deadlines,
     runs_until_rest: bool,
     pauses_services: bool,
     healed: bool,
-    /// Rises with every change, so that what is derived can be derived again only then.
+    /// A counter of changes, so that derived state needs to be recomputed only when it rises.
     changes: u64,
 }
 
 impl FaultTable {
     /// The faults of a plan, before any began.
     pub fn new(chance: Chance, faults: &[Fault]) -> Self {
-        let those = |of: fn(&Fault) -> bool| {
+        let indices = |of: fn(&Fault) -> bool| {
             faults.iter().enumerate().filter(|(_, fault)| of(fault)).map(|(index, _)| index).collect()
         };
         Self {
@@ -121,9 +120,9 @@ impl FaultTable {
             faults: faults.to_vec(),
             identities: Identities::default(),
             states: vec![State::default(); faults.len()],
-            at_points: those(|fault| matches!(fault.trigger, Trigger::On { .. })),
-            on_disk: those(disk_faults::concerns_disk),
-            on_clocks: those(|fault| {
+            at_points: indices(|fault| matches!(fault.trigger, Trigger::On { .. })),
+            on_disk: indices(disk_faults::concerns_disk),
+            on_clocks: indices(|fault| {
                 matches!(fault.what, Harm::ClockOffset { .. } | Harm::ClockDrift { .. } | Harm::ClockStep { .. })
             }),
             active: Vec::new(),
@@ -146,7 +145,7 @@ impl FaultTable {
         }
     }
 
-    /// The time of the plan begins so long after the clocks have.
+    /// Makes the plan's time begin `delay_us` after the clocks have started.
     pub fn begin_after(&mut self, delay_us: u64) {
         self.wall_clocks.begin_after(delay_us);
     }
@@ -157,23 +156,23 @@ impl FaultTable {
         self.wall_clocks.buses.iter().map(shown).min().unwrap_or_default()
     }
 
-    /// The wall clock of the bus shows this from now on.
+    /// Stops the wall clock of the bus at this time.
     pub fn stop_bus_time(&mut self, at: WallTime) {
         self.wall_clocks.stopped_at = Some(at);
     }
 
-    /// Whether it was stopped. What [`clocks`](Self::clocks) says then holds only for an instant.
+    /// Whether the bus's wall clock is stopped. What [`clocks`](Self::clocks) returns then holds only for an instant.
     pub fn is_bus_time_stopped(&self) -> bool {
         self.wall_clocks.stopped_at.is_some()
     }
 
-    /// Takes a durable commit.
+    /// Updates the table with a durable commit.
     pub fn observe(&mut self, commit: &Commit) {
         self.identities.observe(commit);
         self.deadlines.observe(commit);
     }
 
-    /// How often the table changed: what is derived from it stays until then.
+    /// How often the table has changed. State that is derived from it stays valid while this number does.
     pub fn changes(&self) -> u64 {
         self.changes
     }
@@ -183,7 +182,7 @@ impl FaultTable {
         self.faults.iter().find(|fault| fault.id == id)
     }
 
-    /// The time-triggered faults that begin by now.
+    /// Begins the time-triggered faults that are due, and returns their ids.
     pub fn begin_due(&mut self, now_us: u64) -> Vec<u32> {
         if self.healed {
             return Vec::new();
@@ -199,12 +198,12 @@ impl FaultTable {
             }
         }
         let jumps = self.wall_clocks.jump(now_us);
-        self.changed(begun.len() + jumps);
+        self.record_changes(begun.len() + jumps);
         begun
     }
 
-    /// So many faults have begun or ended.
-    fn changed(&mut self, count: usize) {
+    /// Records `count` changes, and rebuilds the list of active faults.
+    fn record_changes(&mut self, count: usize) {
         if count == 0 {
             return;
         }
@@ -213,7 +212,7 @@ impl FaultTable {
         self.active = states.filter_map(|(index, state)| state.begun_us.map(|begun_us| (index, begun_us))).collect();
     }
 
-    /// A host has reached a point so many times since it was last asked: the faults that begin there.
+    /// Records that a host has reached a point `times` more times. Begins the faults that this triggers, and returns their ids.
     pub fn reach_times(&mut self, host: &NodeName, point: Point, times: u64, now_us: u64) -> Vec<u32> {
         if self.healed || times == 0 {
             return Vec::new();
@@ -233,11 +232,11 @@ impl FaultTable {
                 begun.push(fault.id);
             }
         }
-        self.changed(begun.len());
+        self.record_changes(begun.len());
         begun
     }
 
-    /// The faults that end by now.
+    /// Ends the faults whose time is over, and returns their ids.
     pub fn end_due(&mut self, now_us: u64) -> Vec<u32> {
         let mut ended = Vec::new();
         for (fault, state) in self.faults.iter().zip(&mut self.states) {
@@ -248,18 +247,18 @@ impl FaultTable {
                     (state.ended, state.ended_us) = (true, now_us);
                     ended.push(fault.id);
                 } else if let Harm::Swizzle { links, step_us } = &fault.what {
-                    let stage = stalled(links.len(), *step_us, now_us - begun, begun + fault.duration_us - now_us);
+                    let stage = count_held(links.len(), *step_us, now_us - begun, begun + fault.duration_us - now_us);
                     self.changes += u64::from(stage != state.stage);
                     state.stage = stage;
                 }
             }
         }
         self.deadlines.end(&ended);
-        self.changed(ended.len());
+        self.record_changes(ended.len());
         ended
     }
 
-    /// Ends everything for good: the faults that end now, and those that never began.
+    /// Ends all faults for good. Returns the ids of (those that end now, those that never began).
     pub fn heal(&mut self, now_us: u64) -> (Vec<u32>, Vec<u32>) {
         self.healed = true;
         self.deadlines.heal();
@@ -275,11 +274,11 @@ impl FaultTable {
                 Some(_) => {}
             }
         }
-        self.changed(ended.len() + 1);
+        self.record_changes(ended.len() + 1);
         (ended, never)
     }
 
-    /// When a fault next begins, ends, or changes within; none once all is healed.
+    /// When a fault next begins, ends or changes its effect; `None` once all faults have healed.
     pub fn next_change_us(&self, now_us: u64) -> Option<u64> {
         if self.healed {
             return None;
@@ -290,11 +289,11 @@ impl FaultTable {
             (Some(_), _) if state.ended => None,
             (Some(begun), _) => {
                 let end = begun + fault.duration_us;
-                Some(within_us(&fault.what, (begun, end), now_us).map_or(end, |within| within.min(end)))
+                Some(next_phase_us(&fault.what, (begun, end), now_us).map_or(end, |within| within.min(end)))
             }
         };
-        let of_time = self.wall_clocks.next_jump_us().into_iter().chain(self.deadlines.next_step_us());
-        self.faults.iter().zip(&self.states).filter_map(next).chain(of_time).min()
+        let jumps = self.wall_clocks.next_jump_us().into_iter().chain(self.deadlines.next_step_us());
+        self.faults.iter().zip(&self.states).filter_map(next).chain(jumps).min()
     }
 
     /// Whether some fault has yet to begin at a point.
@@ -302,7 +301,7 @@ impl FaultTable {
         !self.healed && self.at_points.iter().any(|index| self.states[*index].begun_us.is_none())
     }
 
-    /// Whether a fault is active that may strike what somebody completes.
+    /// Whether a fault is active that may affect completions.
     pub fn may_strike_completions(&self) -> bool {
         self.active().any(|(fault, _)| {
             matches!(
@@ -315,7 +314,7 @@ impl FaultTable {
         })
     }
 
-    /// How many in a thousand packets are lost at a time on their way, and sent again later.
+    /// How many in a thousand packets between two hosts are lost, and retransmitted later.
     pub fn loss_permille(&self, from: &NodeName, to: &NodeName) -> u32 {
         let lost = |(fault, _): (&Fault, u64)| match &fault.what {
             Harm::PacketLoss { a, b, share_permille } if is_pair(a, b, from, to) => *share_permille,
@@ -329,10 +328,10 @@ impl FaultTable {
         self.healed
     }
 
-    /// In a cluster, a fault of `bus` that has just begun strikes this one.
+    /// In a cluster, directs a fault of the host `bus` that has just begun at this particular bus.
     pub fn aim(&mut self, id: u32, bus: &NodeName) {
         if let Some(fault) = self.faults.iter_mut().find(|fault| fault.id == id) {
-            fault.what = crate::cluster::aimed(&fault.what, bus);
+            fault.what = crate::cluster::retargeted(&fault.what, bus);
         }
     }
 
@@ -367,7 +366,7 @@ impl FaultTable {
                 Harm::PartitionOneWay { from: mute, to: deaf } => cut |= mute.contains(from) && deaf.contains(to),
                 Harm::Isolate { host } => cut |= host == from || host == to,
                 Harm::Hold { a, b } => held |= is_pair(a, b, from, to),
-                Harm::TimerFirst { .. } => held |= self.hold().is_some_and(|hold| hold.keeps_messages_of(from)),
+                Harm::TimerFirst { .. } => held |= self.hold().is_some_and(|hold| hold.holds_messages_of(from)),
                 Harm::Swizzle { links, .. } => {
                     let stalled = links.iter().take(self.stage(fault.id));
                     held |= stalled.into_iter().any(|(a, b)| is_pair(a, b, from, to));
@@ -384,7 +383,7 @@ impl FaultTable {
         }
     }
 
-    /// Whether new connections to the host fail, and whether they hang.
+    /// `Some` if new connections to the host fail: `true` if they hang, `false` if they are refused.
     pub fn refuses(&self, to: &NodeName) -> Option<bool> {
         let refused = |(fault, _): (&Fault, u64)| match &fault.what {
             Harm::Refuse { host, hang } if host == to => Some(*hang),
@@ -429,7 +428,7 @@ impl FaultTable {
         self.active().any(|(fault, _)| matches!(&fault.what, Harm::ScaleOut { host, .. } if host == name))
     }
 
-    /// Whether the host's next incarnation begins by playing the past.
+    /// Whether the host's next incarnation begins by replaying the log.
     pub fn destroys_state(&self, name: &NodeName) -> bool {
         self.active().any(|(fault, _)| match &fault.what {
             Harm::StateDestroyed { host } => host == name,
@@ -438,7 +437,7 @@ impl FaultTable {
         })
     }
 
-    /// Until when the host stands still.
+    /// Until when the host is frozen.
     pub fn paused_until(&self, name: &NodeName) -> Option<Timestamp> {
         let until = |(fault, begun): (&Fault, u64)| match &fault.what {
             Harm::Pause { host } if host == name => Some(Timestamp(begun + fault.duration_us)),
@@ -447,7 +446,7 @@ impl FaultTable {
         self.active().filter_map(until).max()
     }
 
-    /// What the host's clocks show at a time of the run.
+    /// How far the host's clocks are off at a time of the run.
     pub fn clocks(&self, name: &NodeName, now_us: u64) -> ClocksOff {
         let mut off = ClocksOff::default();
         for (fault, state) in self.on_clocks.iter().map(|index| (&self.faults[*index], &self.states[*index])) {
@@ -466,12 +465,12 @@ impl FaultTable {
                 }
                 _ => {}
             }
-            // As by NTP. The monotonic clock keeps what it has gained.
+            // The wall clock is corrected, as by NTP. The monotonic clock keeps what it has gained.
             if self.healed && self.wall_clocks.recovers && !is_planned(fault) {
                 off.wall_us = wall_before_us - off.monotonic_us;
             }
         }
-        self.wall_clocks.moved(name, now_us, off)
+        self.wall_clocks.adjust(name, now_us, off)
     }
 
     /// Whether the host reads what is sent to it.
@@ -496,7 +495,7 @@ impl FaultTable {
         self.active().map(extra).sum()
     }
 
-    /// Whether this commit fails, and whether it is made all the same.
+    /// `Some` if this commit fails: `true` if it is applied nevertheless.
     pub fn fails_commit(&self, commit: &Commit) -> Option<bool> {
         self.active().find_map(|(fault, _)| match &fault.what {
             Harm::StoreFails { share_permille, applied } => self
@@ -507,7 +506,7 @@ impl FaultTable {
         })
     }
 
-    /// How often the follower crashes, in thousandths of its steps; none while there is no follower.
+    /// How often the follower crashes, in thousandths of its steps; `None` while there is no follower.
     pub fn follower(&self) -> Option<u32> {
         self.active().find_map(|(fault, _)| fault.what.follower_crashes())
     }
@@ -529,17 +528,17 @@ impl FaultTable {
         self.active().any(|(fault, _)| matches!(fault.what, Harm::PersonForgotten {}))
     }
 
-    /// A number that belongs to a fault, for a choice that only the run can make.
+    /// A random number for this fault, for a choice that can only be made during the run.
     pub(super) fn number_of(&self, fault: &Fault) -> u64 {
         self.chance.number("choice of a fault", &fault.id)
     }
 
-    /// Whether somebody wants a backup.
+    /// Whether a fault that asks for a backup is active.
     pub fn wants_backup(&self) -> bool {
         self.active().any(|(fault, _)| matches!(fault.what, Harm::Backup { .. }))
     }
 
-    /// The active faults that will put a backup in the store's place.
+    /// The active faults that will replace the store with a backup.
     pub fn will_restore(&self) -> Vec<u32> {
         let restores = self.active().filter(|(fault, _)| matches!(fault.what, Harm::Restore { .. }));
         restores.map(|(fault, _)| fault.id).collect()
@@ -559,7 +558,7 @@ impl FaultTable {
         harms.fold((0, false), |(longer_us, in_vain), (extra_us, fails)| (longer_us + extra_us, in_vain || fails))
     }
 
-    /// Whether a stranger is about.
+    /// Whether a hostile client is active.
     pub fn wants_stranger(&self) -> bool {
         self.active().any(|(fault, _)| matches!(fault.what, Harm::Hostile {}))
     }
@@ -584,7 +583,7 @@ impl FaultTable {
         disk
     }
 
-    /// What a completion that the host is about to send meets.
+    /// What the faults do to a completion that the host is about to send.
     pub fn completing(&self, name: &NodeName, service: &ServiceName, identity: Identity) -> Option<Completing> {
         let (mut late_us, mut twice) = (0, false);
         let identity = self.identities.of(identity);
@@ -609,15 +608,15 @@ impl FaultTable {
     }
 }
 
-/// How many of so many links are stalled, so long after the first was and before the last is let go.
-fn stalled(links: usize, step_us: u64, since_us: u64, left_us: u64) -> usize {
+/// How many links of a `Swizzle` are stalled, `since_us` after it began and `left_us` before it ends.
+fn count_held(links: usize, step_us: u64, since_us: u64, left_us: u64) -> usize {
     let step_us = step_us.max(1);
-    let (stalled, kept) = (since_us / step_us + 1, left_us.div_ceil(step_us));
-    usize::try_from(stalled.min(kept)).map_or(links, |count| count.min(links))
+    let (stalled, unreleased) = (since_us / step_us + 1, left_us.div_ceil(step_us));
+    usize::try_from(stalled.min(unreleased)).map_or(links, |count| count.min(links))
 }
 
-/// When a fault that began then next changes by itself, after now.
-fn within_us(what: &Harm, (begun_us, end_us): (u64, u64), now_us: u64) -> Option<u64> {
+/// When an active fault next changes its effect by itself, after `now_us`.
+fn next_phase_us(what: &Harm, (begun_us, end_us): (u64, u64), now_us: u64) -> Option<u64> {
     match what {
         Harm::Swizzle { links, step_us } => {
             let steps = || (1..links.len() as u64).map(|n| n * step_us);
@@ -626,8 +625,8 @@ fn within_us(what: &Harm, (begun_us, end_us): (u64, u64), now_us: u64) -> Option
             edges.filter(|at_us| *at_us > now_us).min()
         }
         Harm::Restore { asked_us } => {
-            // Until there is a backup, it is tried again.
-            let again_us = begun_us + (now_us.saturating_sub(begun_us) / BACKUP_AGAIN_US + 1) * BACKUP_AGAIN_US;
+            // Making the backup is retried until it succeeds.
+            let again_us = begun_us + (now_us.saturating_sub(begun_us) / BACKUP_RETRY_US + 1) * BACKUP_RETRY_US;
             [end_us.saturating_sub(*asked_us), again_us].into_iter().filter(|at_us| *at_us > now_us).min()
         }
         Harm::RollingRestart { each_us, .. } => {

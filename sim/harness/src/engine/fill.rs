@@ -1,11 +1,11 @@
-//! Operations that use what an earlier one was answered with: `${7.order.id}` in a path or a body stands for the field
-//! `id` of the field `order` of the answer to operation 7.
+//! Fills in an operation's references to earlier responses. `${7.order.id}` in a path or a body stands for the field
+//! `id` of the field `order` of the response to operation 7.
 //!
-//! An operation can name only those that it comes after; `${before.id}` names the last of them. Anything else is the
-//! user's text, and stays as it is. `${7.headers.location}` is a header of the answer, unless its body has such a field.
+//! An operation can refer only to those that it comes after; `${before.id}` refers to the last of them. Anything else is the
+//! user's text, and stays as it is. `${7.headers.location}` is a header of the response, unless its body has such a field.
 //!
-//! `${event.data.amount}` and `${event.key}` are of the event that the operation has waited for, and `${7.event.key}` of that of
-//! operation 7. `${event.key#invoice-}` is the key without that prefix.
+//! `${event.data.amount}` and `${event.key}` refer to the event that the operation has waited for, and `${7.event.key}` to
+//! the event of operation 7. `${event.key#invoice-}` is the key without that prefix.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,21 +19,21 @@ use serde_json::Value;
 
 use crate::plan::requests::INSPECTIONS_FROM;
 
-/// How such a place begins.
+/// The start of a reference.
 const OPEN: &str = "${";
 
-/// Requests at the end are added late, and may name any answer. So all are kept, up to this size.
+/// Final reads are added late, and may refer to any response. So every body up to this size is stored.
 const UNNAMED_BYTES_MAX: usize = 16 * 1024;
 
-/// What operations may name, by operation.
+/// The responses and events to which operations may refer, by operation id.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     responses: BTreeMap<u64, StoredAnswer>,
-    /// The awaited events of those that have begun.
+    /// The awaited event of each operation that has begun.
     events: BTreeMap<u64, Arc<Event>>,
 }
 
-/// An answer; empty until there is one.
+/// A response. It is empty until the response arrives.
 #[derive(Debug, Default)]
 struct StoredAnswer {
     body: Option<String>,
@@ -41,8 +41,8 @@ struct StoredAnswer {
 }
 
 impl Answers {
-    /// An operation that may name answers.
-    pub(super) fn look_at(&mut self, operation: &Operation) {
+    /// If the operation has references, reserves an entry for each response that it may refer to, whatever its size.
+    pub(super) fn reserve_for(&mut self, operation: &Operation) {
         if operation.path.contains(OPEN) || operation.body.contains(OPEN) {
             for before in &operation.after {
                 self.responses.entry(*before).or_default();
@@ -50,18 +50,18 @@ impl Answers {
         }
     }
 
-    /// Keeps an answer, which is JSON or a text, if it may be named.
-    pub(super) fn keep(&mut self, operation: u64, body: &str) {
+    /// Stores the body of a response, which is JSON or text, if an operation may refer to it.
+    pub(super) fn store_body(&mut self, operation: u64, body: &str) {
         if body.len() <= UNNAMED_BYTES_MAX || self.responses.contains_key(&operation) {
             self.responses.entry(operation).or_default().body = Some(body.to_owned());
         }
     }
 
-    pub(super) fn keep_headers(&mut self, operation: u64, headers: &[(String, String)]) {
+    pub(super) fn store_headers(&mut self, operation: u64, headers: &[(String, String)]) {
         self.responses.entry(operation).or_default().headers = headers.to_vec();
     }
 
-    pub(super) fn keep_event(&mut self, operation: u64, event: Arc<Event>) {
+    pub(super) fn store_event(&mut self, operation: u64, event: Arc<Event>) {
         self.events.insert(operation, event);
     }
 
@@ -69,25 +69,25 @@ impl Answers {
         self.events.get(&operation)
     }
 
-    /// The operation as it is sent: with answers and its event in the places that name them, and without details.
+    /// Returns the operation as it is sent: with its references filled in, and without details.
     pub(super) fn fill(&self, operation: &Operation, event: Option<&Event>) -> Operation {
         let (mut filled, encoding) = (operation.without_details(), operation.details().encoding);
         if filled.path.contains(OPEN) || filled.body.contains(OPEN) {
-            let named = |name: &str| self.named(name, &operation.after, event);
+            let resolve = |name: &str| self.resolve(name, &operation.after, event);
             let escaped = |value: &Value| {
                 let quoted = Value::from(plain(value)).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             };
             filled.body = match encoding {
                 Encoding::Text => self.fill_text(&filled.body, &operation.after, event),
-                // A text that is nothing but such a place becomes the value itself, a number for example.
+                // A JSON string that is nothing but a reference becomes the value itself, such as a number.
                 _ => replaced(&filled.body, true, |name, is_whole_text| {
-                    named(name).map(|value| if is_whole_text { value.to_string() } else { escaped(&value) })
+                    resolve(name).map(|value| if is_whole_text { value.to_string() } else { escaped(&value) })
                 }),
             };
             filled.path = replaced(&filled.path, false, |name, _| {
-                let value = plain(&named(name)?);
-                Some(if name.ends_with(".headers.location") { below_root(&value).to_owned() } else { encoded(&value) })
+                let value = plain(&resolve(name)?);
+                Some(if name.ends_with(".headers.location") { url_path(&value).to_owned() } else { encoded(&value) })
             });
         }
         if encoding == Encoding::Form {
@@ -96,7 +96,7 @@ impl Answers {
         filled
     }
 
-    /// The details of the operation, with answers in the places that name them.
+    /// Returns the operation's details, with the references in its headers filled in.
     pub(super) fn fill_details(&self, operation: &Operation, event: Option<&Event>) -> RequestDetails {
         let mut details = operation.details();
         details.method = details.method.filter(|method| *method == operation.method_name());
@@ -105,50 +105,50 @@ impl Answers {
     }
 
     pub(super) fn fill_text(&self, text: &str, after: &[u64], event: Option<&Event>) -> String {
-        replaced(text, false, |name, _| self.named(name, after, event).as_ref().map(plain))
+        replaced(text, false, |name, _| self.resolve(name, after, event).as_ref().map(plain))
     }
 
-    /// What stands in an answer: the operation, then the way to the field. Lists count from 1.
-    fn named(&self, name: &str, after: &[u64], event: Option<&Event>) -> Option<Value> {
+    /// Resolves a reference, which is an operation followed by the path to a field. List indices count from 1.
+    fn resolve(&self, name: &str, after: &[u64], event: Option<&Event>) -> Option<Value> {
         let mut parts = name.split('.');
         let id = match parts.next()? {
-            "event" => return of_event(event?, name),
+            "event" => return event_value(event?, name),
             "before" => *after.last()?,
-            // Requests at the end name each other by their places, too.
-            place => {
-                let place: u64 = place.parse().ok()?;
-                [place, place.saturating_add(INSPECTIONS_FROM - 1)].into_iter().find(|id| after.contains(id))?
+            // Final reads may also refer to each other by their position in their list.
+            number => {
+                let number: u64 = number.parse().ok()?;
+                [number, number.saturating_add(INSPECTIONS_FROM - 1)].into_iter().find(|id| after.contains(id))?
             }
         };
         let StoredAnswer { body, headers } = self.responses.get(&id)?;
         let body = body.as_deref().map(|text| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text)));
         let headers = serde_json::json!({ "headers": headers.iter().cloned().collect::<Value>() });
-        let of_response = body.iter().flat_map(|body| [body, &headers]).find_map(|whole| below(whole, parts.clone()));
-        of_response.cloned().or_else(|| of_event(self.event(id)?, name.split_once('.')?.1))
+        let in_response = body.iter().flat_map(|body| [body, &headers]).find_map(|whole| lookup(whole, parts.clone()));
+        in_response.cloned().or_else(|| event_value(self.event(id)?, name.split_once('.')?.1))
     }
 }
 
-fn below<'v, 'p>(whole: &'v Value, mut parts: impl Iterator<Item = &'p str>) -> Option<&'v Value> {
+fn lookup<'v, 'p>(whole: &'v Value, mut parts: impl Iterator<Item = &'p str>) -> Option<&'v Value> {
     parts.try_fold(whole, |value, part| match value {
         Value::Array(items) => items.get(part.parse::<usize>().ok()?.checked_sub(1)?),
         value => value.get(part),
     })
 }
 
-fn of_event(event: &Event, name: &str) -> Option<Value> {
+fn event_value(event: &Event, name: &str) -> Option<Value> {
     if let Some(prefix) = name.strip_prefix("event.key#") {
         return event.key.as_str().strip_prefix(prefix).map(Value::from);
     }
     let whole = serde_json::json!({ "key": event.key, "data": event.data.to::<Value>().ok()? });
-    below(&whole, name.strip_prefix("event.")?.split('.')).cloned()
+    lookup(&whole, name.strip_prefix("event.")?.split('.')).cloned()
 }
 
-/// `event.key`, if the whole text is `${event.key}`.
+/// Returns the name, such as `event.key`, if the whole text is one reference to the awaited event.
 pub(crate) fn event_field(text: &str) -> Option<&str> {
     text.strip_prefix(OPEN)?.strip_suffix('}').filter(|name| name.starts_with("event."))
 }
 
-/// The first field of an awaited event that a text still names.
+/// The first reference to a field of an awaited event that is still in the text.
 pub(crate) fn unfilled_event_field(text: &str) -> Option<&str> {
     let names = text.split(OPEN).skip(1).filter_map(|rest| rest.split_once('}'));
     let mut fields = names.map(|(name, _)| name.trim_start_matches(|it: char| it.is_ascii_digit() || it == '.'));
@@ -160,13 +160,13 @@ pub(crate) fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// What follows the first slash of an address's path. It is encoded already.
-fn below_root(address: &str) -> &str {
+/// Returns a URL's path without its leading slash. It is percent-encoded already.
+fn url_path(address: &str) -> &str {
     let behind_scheme = ["http://", "https://"].iter().find_map(|scheme| address.strip_prefix(scheme));
     behind_scheme.map_or(address.trim_start_matches('/'), |rest| rest.split_once('/').map_or("", |(_, path)| path))
 }
 
-/// The fields of a JSON object as a form.
+/// Encodes the fields of a JSON object as a URL-encoded form.
 fn form(object: &str) -> String {
     let fields: serde_json::Map<String, Value> = serde_json::from_str(object).unwrap_or_default();
     let pairs = fields.iter().flat_map(|(name, value)| {
@@ -179,14 +179,14 @@ fn form(object: &str) -> String {
     pairs.collect::<Vec<_>>().join("&")
 }
 
-/// Replaces each place that `by` knows. In JSON, one that stands alone between double quotes is replaced with them.
-fn replaced(text: &str, is_json: bool, by: impl Fn(&str, bool) -> Option<String>) -> String {
+/// Replaces each reference that `resolve` knows. In JSON, a reference that is a whole string is replaced with its quotes.
+fn replaced(text: &str, is_json: bool, resolve: impl Fn(&str, bool) -> Option<String>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, from)) = rest.split_once(OPEN)
         && let Some((name, after)) = from.split_once('}')
     {
         let is_quoted = is_json && before.ends_with('"') && !before.ends_with("\\\"") && after.starts_with('"');
-        if let Some(value) = by(name, is_quoted) {
+        if let Some(value) = resolve(name, is_quoted) {
             let quote = usize::from(is_quoted);
             filled.extend([&before[..before.len() - quote], &value]);
             rest = &after[quote..];
@@ -206,9 +206,9 @@ mod tests {
 
     fn filled(operation: &Operation) -> Operation {
         let mut answers = Answers::default();
-        answers.look_at(operation);
-        answers.keep(7, r#"{"order":{"id":"a b"},"lines":[{"price":12}]}"#);
-        answers.keep(8, "a \"text\"");
+        answers.reserve_for(operation);
+        answers.store_body(7, r#"{"order":{"id":"a b"},"lines":[{"price":12}]}"#);
+        answers.store_body(8, "a \"text\"");
         answers.fill(operation, None)
     }
 
@@ -230,9 +230,9 @@ mod tests {
 
         let mut answers = Answers::default();
         let asking = Operation::get("shop", "/${7.headers.location}").after(7).header("X", "${7.id} ${7.headers.etag}");
-        answers.look_at(&asking);
-        answers.keep(7, r#"{"id":"a\"b"}"#);
-        answers.keep_headers(7, &[("etag", "\"1\""), ("location", "/orders/7")].map(|(a, b)| (a.into(), b.into())));
+        answers.reserve_for(&asking);
+        answers.store_body(7, r#"{"id":"a\"b"}"#);
+        answers.store_headers(7, &[("etag", "\"1\""), ("location", "/orders/7")].map(|(a, b)| (a.into(), b.into())));
         assert_eq!(answers.fill_details(&asking, None).headers["x"], "a\"b \"1\"");
         assert_eq!(answers.fill(&asking, None).path, "/orders/7");
     }
@@ -240,8 +240,8 @@ mod tests {
     #[test]
     fn a_request_that_is_added_after_an_answer_can_name_it() {
         let (mut answers, late) = (Answers::default(), Operation::get("shop", "/orders/${before.id}").after(7));
-        answers.keep(7, r#"{"id":12}"#);
-        answers.look_at(&late);
+        answers.store_body(7, r#"{"id":12}"#);
+        answers.reserve_for(&late);
         assert_eq!(answers.fill(&late, None).path, "/orders/12");
     }
 

@@ -1,8 +1,8 @@
 //! The fault `person-forgotten`, for all engines.
 //!
-//! * While it lasts, the administrator forgets a few of the persons whom the log has values of, at each look.
-//! * A scenario that [lists personal fields](dacapo_properties::Scenario::personal_fields) gets it with the swarm, and the administrator declares those
-//!   fields. Any other gets it only by name.
+//! * While it lasts, the administrator has the bus forget a few of the persons whose data is in the log, each time it acts.
+//! * A scenario that [lists personal fields](dacapo_properties::Scenario::personal_fields) gets the fault with the swarm,
+//!   and the administrator declares those fields. Any other scenario gets it only by name.
 //! * It is left out of runs in which the store is copied, damaged or replicated. Their properties compare whole events.
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -18,15 +18,16 @@ use super::faults::FaultTable;
 use crate::Harm;
 pub use crate::plan::forgettings::fit;
 
-/// Each has a forgetting of its own, so that an instance which is away misses several.
-const PERSONS_PER_LOOK: u64 = 2;
+/// How many persons are forgotten at a time. Each gets its own request, so that an instance which is down misses several.
+const PERSONS_PER_ROUND: u64 = 2;
 
-/// The persons of a log.
+/// Tracks the persons whose data is in the log.
 #[derive(Debug, Clone, Default)]
 pub struct Persons {
     to_declare: Vec<Rule>,
     book: Book,
     remembered: BTreeSet<Key>,
+    /// The events that hold personal values.
     with_values: Vec<Arc<Event>>,
 }
 
@@ -50,7 +51,7 @@ impl Persons {
         affected
     }
 
-    /// What to ask of the bus now.
+    /// The requests that the administrator sends to the bus at this moment.
     pub fn requests(&self, faults: &FaultTable) -> Vec<Admin> {
         let undeclared = self.to_declare.iter().filter(|rule| !self.book.covers(rule));
         let mut requests: Vec<_> =
@@ -60,7 +61,7 @@ impl Persons {
         };
         let forgotten: BTreeSet<&Key> = self.book.forgotten().collect();
         let mut others: Vec<&Key> = self.remembered.iter().filter(|person| !forgotten.contains(person)).collect();
-        for _ in 0..PERSONS_PER_LOOK.min(others.len() as u64) {
+        for _ in 0..PERSONS_PER_ROUND.min(others.len() as u64) {
             let person = others.swap_remove((faults.number_of(fault) % others.len() as u64) as usize);
             requests.push(Admin::Forget { persons: vec![person.clone()], affected: None });
         }
@@ -68,7 +69,7 @@ impl Persons {
     }
 }
 
-/// The path and the body by which one of those requests is posted.
+/// The HTTP path and body with which such a request is posted.
 pub fn posted(admin: &Admin) -> Option<(&'static str, String)> {
     match admin {
         Admin::Forget { persons, .. } => {

@@ -6,7 +6,7 @@
 
 use dacapo_core::{digest::digest_of, hooks::Identity, store::Commit};
 
-/// What a commit is about: its first event, else the first event that it completes, else what it says of services.
+/// Identifies a commit by its first event, or else its first completion, or else its changes of services and lanes.
 pub fn of_commit(commit: &Commit) -> u64 {
     let term = commit.term;
     if let Some(event) = commit.events.first() {
@@ -22,16 +22,16 @@ pub fn of_commit(commit: &Commit) -> u64 {
 /// The ids of the log's events, by position.
 #[derive(Debug, Default)]
 pub struct Identities {
-    /// Digests of the ids, the first position's first.
+    /// The digests of the ids, in the order of the log.
     events: Vec<u64>,
 }
 
 impl Identities {
-    /// Takes a durable commit.
+    /// Adds the events of a durable commit.
     pub fn observe(&mut self, commit: &Commit) {
         for event in &commit.events {
             let index = usize::try_from(event.position.0).unwrap_or(usize::MAX).saturating_sub(1);
-            // A commit that was proved durable later, after a power cut, comes once more.
+            // A commit that proves durable only later, after a power cut, is observed again.
             self.events.truncate(index);
             if index == self.events.len() {
                 self.events.push(digest_of(0, event.id.as_str()));
@@ -39,7 +39,7 @@ impl Identities {
         }
     }
 
-    /// What a point is about, without running counts where the log can tell.
+    /// Returns the identity of a point and its attempt. A delivery's position is replaced by its event's id, if that is known.
     pub fn of(&self, identity: Identity) -> (Identity, u32) {
         match identity {
             Identity::Delivery(position, attempt) => {

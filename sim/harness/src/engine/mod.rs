@@ -1,4 +1,4 @@
-//! Engines carry plans out. Which there are, what they hand back, and what they have in common.
+//! Engines execute plans. This module names them, and holds their result type and the code that they share.
 //!
 //! Fingerprints of different engines are not comparable.
 //!
@@ -58,7 +58,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{chance::Branch, clock::EPOCH_US};
 use crate::{fault::Family, plan::Plan, recorder::Recorded};
 
-/// What carries a plan out.
+/// An engine that executes plans.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Engine {
@@ -67,24 +67,23 @@ pub enum Engine {
     Stack,
     /// The full stack in the crate `turmoil`.
     Turmoil,
-    /// The machines of bus and services in a loop that jumps from event to event.
+    /// The state machines of the bus and the services, in a loop that jumps from event to event.
     Event,
 }
 
 impl Engine {
-    /// Whether faults of this family do anything there.
+    /// Whether this engine can simulate faults of this family.
     pub fn can_do(self, family: Family) -> bool {
         self == Self::Event || !family.needs_event_engine()
     }
 
-    /// The one that runs this plan, if this one was asked for. A cluster needs the full stack.
+    /// The engine that runs this plan if `self` was asked for. A cluster needs the full stack.
     #[must_use]
     pub fn for_plan(self, plan: &Plan) -> Self {
         if self == Self::Event && plan.is_of_cluster() { Self::Stack } else { self }
     }
 
-    /// The engine that is meant where a file of this version names this one: up to version 1 the full stack was called
-    /// `turmoil`.
+    /// The engine that this name means in a file of this version. Up to version 1, the full stack was called `turmoil`.
     #[must_use]
     pub const fn named_in(self, version: u32) -> Self {
         match self {
@@ -112,16 +111,16 @@ impl std::fmt::Display for Engine {
 /// What an engine hands back at the end of a run, to be [judged](crate::Outcome::judged).
 #[derive(Debug)]
 pub struct Carried {
-    /// What is left of the recorder.
+    /// The recorder's results.
     pub recorded: Recorded,
     /// The run's time at its end, in microseconds.
     pub simulated_us: u64,
-    /// The end of the log.
+    /// The number of events in the log.
     pub events: u64,
-    /// Operations that succeeded, were refused, were skipped.
+    /// How many operations (succeeded, were refused, were skipped).
     pub operations: (u64, u64, u64),
-    /// A process panicked; the recorder was told.
+    /// Whether a process panicked. The recorder has been given that violation.
     pub panicked: bool,
-    /// Not everything ended within the bound after the healing.
+    /// Whether something had not ended within the time bound after the faults healed.
     pub stuck: bool,
 }

@@ -7,12 +7,12 @@
 use std::{cell::RefCell, panic, sync::Once};
 
 thread_local! {
-    static NOTED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
+    static RECORDED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
 }
 
 static INSTALLED: Once = Once::new();
 
-/// Notes the panics of this thread until it is dropped.
+/// Records the panics of this thread until it is dropped.
 pub struct Watch {
     /// Made only by [`begin`](Self::begin).
     _private: (),
@@ -25,7 +25,7 @@ impl Watch {
             let previous = panic::take_hook();
             panic::set_hook(Box::new(move |info| {
                 crate::logs::panicked();
-                let noted = NOTED.with(|noted| match noted.try_borrow_mut() {
+                let noted = RECORDED.with(|noted| match noted.try_borrow_mut() {
                     Ok(mut noted) => noted.as_mut().map(|noted| noted.push(info.to_string())).is_some(),
                     Err(_) => false,
                 });
@@ -34,26 +34,26 @@ impl Watch {
                 }
             }));
         });
-        NOTED.with(|noted| *noted.borrow_mut() = Some(Vec::new()));
+        RECORDED.with(|noted| *noted.borrow_mut() = Some(Vec::new()));
         Self { _private: () }
     }
 
-    /// The first panic so far. Only who watches may ask.
+    /// The first panic so far. It is a method so that only the holder of a `Watch` can ask.
     pub fn first(&self) -> Option<String> {
-        NOTED.with(|noted| noted.borrow().as_ref().and_then(|noted| noted.first().cloned()))
+        RECORDED.with(|noted| noted.borrow().as_ref().and_then(|noted| noted.first().cloned()))
     }
 }
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        NOTED.with(|noted| *noted.borrow_mut() = None);
+        RECORDED.with(|noted| *noted.borrow_mut() = None);
     }
 }
 
-/// Calls code that catches its own panics. They are no panics of a simulated process.
+/// Calls code that catches its own panics, which must not count as panics of a simulated process.
 pub(crate) fn unwatched<T>(call: impl FnOnce() -> T) -> T {
-    let before = NOTED.with_borrow(|noted| noted.as_ref().map_or(0, Vec::len));
+    let before = RECORDED.with_borrow(|noted| noted.as_ref().map_or(0, Vec::len));
     let returned = call();
-    NOTED.with_borrow_mut(|noted| noted.as_mut().map(|noted| noted.truncate(before)));
+    RECORDED.with_borrow_mut(|noted| noted.as_mut().map(|noted| noted.truncate(before)));
     returned
 }

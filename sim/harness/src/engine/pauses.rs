@@ -18,7 +18,7 @@ impl Plan {
     }
 }
 
-/// What to ask of a bus. Takes its services, each with whether the log says that it is paused.
+/// Returns the requests that pause or resume services. Each of `services` comes with whether the log says that it is paused.
 pub fn requests<'a>(faults: &FaultTable, services: impl Iterator<Item = (&'a ServiceName, bool)>) -> Vec<Admin> {
     let services: Vec<(&ServiceName, bool)> = services.collect();
     let mut wanted = BTreeSet::new();

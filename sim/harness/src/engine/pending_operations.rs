@@ -14,14 +14,14 @@ use super::{
     waits::{News, Release, Waits},
 };
 
-/// What a customer learns who was told something that the log does not hold any more.
+/// The message for a customer whose response came from a log that a restore has since replaced.
 #[doc(hidden)]
 pub const TOLD_OF_FORMER_LOG: &str = "what it was told is of a log that was replaced, so it asks again";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Status {
     Waiting,
-    /// An attempt is under way, or one ended with an unknown outcome.
+    /// An attempt is in flight, or one has ended with an unknown outcome.
     Begun,
     Succeeded,
     Refused,
@@ -42,6 +42,7 @@ enum Readiness {
     FromUs(u64),
     /// It waits for another operation, or for the log.
     Blocked,
+    /// It can never begin, because the operation `because` has not succeeded.
     Hopeless {
         because: u64,
     },
@@ -54,29 +55,29 @@ pub enum Next {
     Finished,
     /// Nothing can be done yet.
     Wait,
-    /// Pass over an operation, because of another.
+    /// Skip an operation that can never begin.
     Skip {
-        /// The one that is passed over.
+        /// The operation to skip.
         operation: u64,
-        /// The one that did not succeed; the operation itself if it has waited for an event in vain.
+        /// The operation that did not succeed; `operation` itself if the event that it waits for never came.
         because: u64,
     },
-    /// Try this.
+    /// Send this operation.
     Do(Operation),
 }
 
-/// All operations with what became of them.
+/// All operations of a run, each with its status.
 #[derive(Debug, Default)]
 pub struct PendingOperations {
     entries: BTreeMap<u64, Entry>,
-    /// What has not ended, by customer, in the order in which it is done: time and id.
+    /// For each customer, the operations that have not ended, as (time, id), in the order in which they are done.
     queues: BTreeMap<u32, VecDeque<(u64, u64)>>,
     answers: Answers,
     waits: Waits,
 }
 
 impl PendingOperations {
-    /// What is to be done at the beginning.
+    /// Starts with these operations.
     pub fn new(operations: &[Operation]) -> Self {
         let mut pending = Self::default();
         for operation in operations {
@@ -85,15 +86,15 @@ impl PendingOperations {
         pending
     }
 
-    /// One more.
+    /// Adds an operation.
     pub fn add(&mut self, operation: Operation) {
-        self.answers.look_at(&operation);
+        self.answers.reserve_for(&operation);
         self.waits.add(&operation);
         enqueue(self.queues.entry(operation.customer).or_default(), &operation);
         let id = operation.id;
         let entry = Entry { operation, status: Status::Waiting, attempts: 0, in_flight: false };
-        let former = self.entries.insert(id, entry);
-        assert!(former.is_none(), "operation {id} is in the plan once");
+        let previous = self.entries.insert(id, entry);
+        assert!(previous.is_none(), "operation {id} is in the plan once");
     }
 
     /// What this customer does now: the first of its operations that has begun, or that may begin.
@@ -121,7 +122,7 @@ impl PendingOperations {
         self.answers.fill(&entry.operation, self.event_of(entry).map(Arc::as_ref))
     }
 
-    /// All attempts use the event of the first, also if a restore has taken it out of the log.
+    /// The awaited event of an operation. All attempts use that of the first, even if a restore has removed it from the log.
     fn event_of(&self, Entry { operation, status, .. }: &Entry) -> Option<&Arc<Event>> {
         match status {
             Status::Waiting => self.waits.event_of(operation, &self.answers).map(|(event, _)| event),
@@ -130,11 +131,11 @@ impl PendingOperations {
     }
 
     fn readiness(&self, operation: &Operation) -> Readiness {
-        let fate = |id: &u64| self.entries.get(id).map_or(Status::Skipped, |entry| entry.status);
-        if let Some(id) = operation.after.iter().find(|id| matches!(fate(id), Status::Skipped | Status::Refused)) {
+        let status_of = |id: &u64| self.entries.get(id).map_or(Status::Skipped, |entry| entry.status);
+        if let Some(id) = operation.after.iter().find(|id| matches!(status_of(id), Status::Skipped | Status::Refused)) {
             return Readiness::Hopeless { because: *id };
         }
-        if operation.after.iter().any(|id| fate(id) != Status::Succeeded) {
+        if operation.after.iter().any(|id| status_of(id) != Status::Succeeded) {
             return Readiness::Blocked;
         }
         match self.waits.release(operation, &self.answers) {
@@ -144,7 +145,7 @@ impl PendingOperations {
         }
     }
 
-    /// When the next operation of this customer may begin that is too early now.
+    /// The earliest time after `now_us` at which an operation of this customer may begin.
     pub fn next_due_us(&self, customer: u32, now_us: u64) -> Option<u64> {
         let mut due_us = Vec::new();
         for (at_us, id) in self.queues.get(&customer)? {
@@ -168,24 +169,24 @@ impl PendingOperations {
         !self.waits.is_empty()
     }
 
-    /// Takes a durable commit, and returns what was news in it. Customers must then look again.
+    /// Reads a durable commit, and returns its events that matter to waiting operations. Customers must then call `next` again.
     #[doc(hidden)]
     pub fn observe(&mut self, commit: &Commit, now_us: u64) -> Vec<News> {
         let mut all = Vec::new();
         for event in &commit.events {
             if self.waits.is_news(event) {
                 let news = News::Event(Arc::clone(event), now_us);
-                self.waits.take(news.clone());
+                self.waits.apply(news.clone());
                 all.push(news);
             }
         }
         all
     }
 
-    /// Takes news of the log.
+    /// Passes news of the log to the waiting operations.
     #[doc(hidden)]
     pub fn learn(&mut self, news: News) {
-        self.waits.take(news);
+        self.waits.apply(news);
     }
 
     /// Whether customers have nothing to do, unless the log changes.
@@ -198,11 +199,11 @@ impl PendingOperations {
         open.all(|entry| entry.status == Status::Waiting && self.readiness(&entry.operation) == Readiness::Blocked)
     }
 
-    /// The run could end. If customers only wait, they give up, and this returns what they were told.
+    /// Called when the run could end. If customers only wait for the log, they give up, and the news of that is returned.
     #[doc(hidden)]
     pub fn give_up_waiting(&mut self) -> Option<News> {
         let news = self.is_at_rest().then(|| self.waits.giving_up())?;
-        self.waits.take(news.clone());
+        self.waits.apply(news.clone());
         Some(news)
     }
 
@@ -219,10 +220,10 @@ impl PendingOperations {
         }
     }
 
-    /// An attempt begins: its number, from 1.
+    /// Begins an attempt, and returns its number, from 1.
     pub fn begin(&mut self, operation: u64) -> u32 {
         if let Some(event) = self.entries.get(&operation).and_then(|entry| self.event_of(entry)).cloned() {
-            self.answers.keep_event(operation, event);
+            self.answers.store_event(operation, event);
         }
         let entry = self.entry(operation);
         entry.status = Status::Begun;
@@ -231,27 +232,27 @@ impl PendingOperations {
         entry.attempts
     }
 
-    /// The attempt ended without an answer.
+    /// Records that the attempt has ended without a response.
     pub fn unknown(&mut self, operation: u64) {
         self.entry(operation).in_flight = false;
     }
 
-    /// The attempt was answered.
+    /// Records the status of the attempt's response, which ends the operation.
     pub fn answered(&mut self, operation: u64, status: u16) {
         let entry = self.entry(operation);
         entry.in_flight = false;
         entry.status = if (200..300).contains(&status) { Status::Succeeded } else { Status::Refused };
-        self.end(operation);
+        self.dequeue(operation);
     }
 
-    /// What an operation was answered with: others may use it.
+    /// Stores the body of an operation's response, to which other operations may refer.
     pub fn heard(&mut self, operation: u64, body: &str) {
-        self.answers.keep(operation, body);
+        self.answers.store_body(operation, body);
     }
 
-    /// The headers of that answer: others may use them, too.
+    /// Stores the headers of that response, to which they may refer too.
     pub fn heard_headers(&mut self, operation: u64, headers: &[(String, String)]) {
-        self.answers.keep_headers(operation, headers);
+        self.answers.store_headers(operation, headers);
     }
 
     /// The details of an operation as they are sent; [`Next::Do`] has none.
@@ -265,19 +266,19 @@ impl PendingOperations {
         self.entries[&operation].operation.method_name()
     }
 
-    /// The operation is passed over.
+    /// Marks the operation as skipped.
     pub fn skip(&mut self, operation: u64) {
         self.entry(operation).status = Status::Skipped;
-        self.end(operation);
+        self.dequeue(operation);
     }
 
-    /// What has ended stands in nobody's way.
-    fn end(&mut self, operation: u64) {
+    /// Removes an ended operation from its customer's queue.
+    fn dequeue(&mut self, operation: u64) {
         let customer = self.entry(operation).operation.customer;
         if let Some(queue) = self.queues.get_mut(&customer)
-            && let Some(place) = queue.iter().position(|(_, id)| *id == operation)
+            && let Some(index) = queue.iter().position(|(_, id)| *id == operation)
         {
-            queue.remove(place);
+            queue.remove(index);
         }
     }
 
@@ -286,10 +287,10 @@ impl PendingOperations {
         self.entries.iter().filter(|(_, entry)| is_ended(entry.status)).map(|(id, _)| *id).collect()
     }
 
-    /// The log is what it was when these had ended: customers do again what has ended since. Tells which attempts had
-    /// been answered, with the customer.
+    /// After a restore, requeues every ended operation that is not in `ended`, the operations that the restored log knows.
+    /// Returns (customer, operation, attempt) for each of them that had been answered.
     pub fn begin_again_from(&mut self, ended: &BTreeSet<u64>) -> Vec<(u32, u64, u32)> {
-        self.waits.search_anew();
+        self.waits.reset_searches();
         let mut affected = Vec::new();
         for (id, entry) in self.entries.iter_mut().filter(|(id, entry)| is_ended(entry.status) && !ended.contains(id)) {
             let customer = entry.operation.customer;
@@ -302,7 +303,7 @@ impl PendingOperations {
         affected
     }
 
-    /// The attempts that a customer's former incarnation left under way.
+    /// Ends the attempts that a customer's previous incarnation left in flight, and returns them as (operation, attempt).
     pub fn take_in_flight(&mut self, customer: u32) -> Vec<(u64, u32)> {
         let mut left = Vec::new();
         for entry in self.entries.values_mut() {
@@ -314,12 +315,12 @@ impl PendingOperations {
         left
     }
 
-    /// How many have not ended.
+    /// How many operations have not ended.
     pub fn open(&self) -> u64 {
         self.queues.values().map(|queue| queue.len() as u64).sum()
     }
 
-    /// The first few that have not ended.
+    /// Describes up to `count` operations that have not ended.
     pub fn describe_open(&self, count: usize) -> String {
         let open = self.entries.values().filter(|entry| !is_ended(entry.status));
         // An operation that waits for the log is not what keeps a run from ending.
@@ -340,8 +341,8 @@ impl PendingOperations {
 }
 
 fn enqueue(queue: &mut VecDeque<(u64, u64)>, operation: &Operation) {
-    let turn = (operation.at_us, operation.id);
-    queue.insert(queue.partition_point(|other| *other < turn), turn);
+    let key = (operation.at_us, operation.id);
+    queue.insert(queue.partition_point(|other| *other < key), key);
 }
 
 fn is_ended(status: Status) -> bool {

@@ -11,10 +11,10 @@ use crate::{
     plan::{Plan, Settings, requests::first_inspection},
 };
 
-/// How long a healed and finished run goes on, so that what is under way arrives.
+/// How long a healed and finished run goes on, so that messages in flight arrive.
 pub const SETTLE_US: u64 = 500_000;
 
-/// Who judges a run of this plan: the promises of the bus, and the properties of the scenario.
+/// Builds the judge for a run of this plan, from the promises of the bus and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || policy::demanded_of_services(plan, scenario.properties());
     let details = plan.details();
@@ -35,22 +35,22 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     policy::judging_keys(with_operators(judge), &details)
 }
 
-/// Where a run is.
+/// The phase that a run is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// Faults are on.
     Faults,
-    /// All is healed; everything must end before this time.
+    /// All faults have healed, and everything must end before this time.
     Healed {
         /// By the run's time, in microseconds.
         until_us: u64,
     },
-    /// Everything has ended; what is under way arrives.
+    /// Everything has ended, and messages in flight arrive.
     Settling {
         /// By the run's time, in microseconds.
         until_us: u64,
     },
-    /// The customers look at everything; they must be done before this time.
+    /// The customers send their final reads, which must be done before this time.
     Inspecting {
         /// By the run's time, in microseconds.
         until_us: u64,
@@ -70,8 +70,8 @@ impl Phase {
     }
 }
 
-/// Records the end of all faults: those that ended now, and those that never began. The bound within which everything
-/// must be done, in microseconds.
+/// Records the end of all faults: those that ended now, and those that never began. Returns the time bound within which
+/// everything must be done, in microseconds.
 pub fn heal(
     settings: &Settings,
     (ended, never): (Vec<u32>, Vec<u32>),
@@ -97,8 +97,8 @@ pub fn end_faults(faults: &mut FaultTable, progress: &mut LogProgress, now_us: u
     ended
 }
 
-/// The bound is over. Returns when the rest must be done, if the run goes on: for the probes of parked lanes, or because timers
-/// have kept making new work, and are stopped now.
+/// Called when the time bound is over. Returns a later deadline if the run may go on: for the probes of parked lanes, or
+/// because timers have kept making new work, in which case they are stopped.
 pub fn stop_timers(
     settings: &Settings,
     faults: &mut FaultTable,
@@ -107,7 +107,7 @@ pub fn stop_timers(
     now_us: u64,
 ) -> Option<u64> {
     if progress.begin_to_await_probes() {
-        // The first may be the longest gap away, and lanes that depend on each other need several.
+        // The first probe may be the longest gap away, and lanes that depend on each other need several.
         let (_, longest_gap) = settings.limits.probe_gaps();
         return Some(now_us + 3 * longest_gap.as_micros() as u64 + bound_us(settings, progress, pending));
     }
@@ -116,8 +116,8 @@ pub fn stop_timers(
     Some(now_us + bound_us(settings, progress, pending))
 }
 
-/// Everything has ended. Returns the next phase, its end, and the simulator's records. A run until rest goes on to its
-/// next timer, and any other settles.
+/// Called when all work has ended. Returns the next phase, its end, and the simulator's records. A run until rest goes
+/// on to its next timer, and any other settles.
 #[doc(hidden)]
 pub fn after_work(
     settings: &Settings,
@@ -136,7 +136,7 @@ pub fn after_work(
     (Phase::Healed { until_us }, until_us, records)
 }
 
-/// The run has settled. If requests still wait for the log, they give up, and this returns when the rest must be done.
+/// Called when the run has settled. If requests still wait for the log, they give up, and a new deadline is returned.
 #[doc(hidden)]
 pub fn end_waits(
     settings: &Settings,
@@ -162,7 +162,7 @@ pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[
     pending.is_at_rest() && progress.is_done(services)
 }
 
-/// What customers ask when all is done.
+/// The final reads, which customers send when all is done.
 pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
     let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan));
     if inspections.is_empty() {
@@ -176,7 +176,7 @@ pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
     inspections
 }
 
-/// The bound is over, and no property says what is missing: the engine does.
+/// The violation for a run that has exceeded its time bound, if no property reports what is missing.
 pub fn stuck(pending: &PendingOperations, progress: &LogProgress) -> Violation {
     let message = match pending.describe_open(3) {
         open if open.is_empty() => progress.describe_undone(3),
@@ -192,7 +192,7 @@ pub fn stuck(pending: &PendingOperations, progress: &LogProgress) -> Violation {
     }
 }
 
-/// A process panicked.
+/// The violation for a process that panicked.
 pub fn panicked(step: u64, message: String) -> Violation {
     Violation {
         property: "no_panic",
@@ -203,11 +203,11 @@ pub fn panicked(step: u64, message: String) -> Violation {
     }
 }
 
-/// Stands in the place of a property where a run has met a limit of the simulator, and says nothing about the programs.
+/// A pseudo-property for a run that has hit a limit of the simulator, and says nothing about the programs.
 pub const BEYOND_LIMITS: &str = "beyond_limits";
 
-/// The run has met a limit of the simulator. An [`Outcome`](crate::Outcome) has no other way to say so than a violation;
-/// campaigns and checks end as inconclusive.
+/// The violation for a run that has hit a limit of the simulator. An [`Outcome`](crate::Outcome) has no other way to
+/// report that. Campaigns and checks end as inconclusive.
 pub fn beyond_limits(step: u64, message: String) -> Violation {
     let sentence = "the simulator cannot decide this run";
     Violation { property: BEYOND_LIMITS, sentence, step, message, steps: Vec::new() }

@@ -20,27 +20,27 @@ use crate::{
     },
 };
 
-/// The former releases of a run.
+/// Creates the instances of a run, each of the release that its host runs at the time.
 #[derive(Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a behaviour of its own")]
 pub struct Releases {
-    former: Vec<ServiceSpec>,
-    /// Each host that begins with one, and when its turn begins.
+    previous: Vec<ServiceSpec>,
+    /// Each host that begins with a previous release, and the time at which its turn to be updated begins.
     until_us: Vec<(NodeName, u64)>,
     /// The files of read models outlast crashes and updates, and end with the run.
     data: DataDirectory,
-    /// The plan is from before steps waited for many states at once.
+    /// Whether the plan predates steps that wait for many states at once.
     wakes_for_each_state: bool,
     trusts_failures: bool,
     trusts_responses: bool,
     is_of_0_6: bool,
-    /// Rules can ask for the time that a route saw.
+    /// Whether any rule is declared. Rules can ask for the time that a route saw, so that must be recorded.
     has_rules: bool,
     forgets_persons: bool,
 }
 
 impl Releases {
-    /// None, unless the plan has a rolling update.
+    /// Has previous releases only if the plan has a rolling update.
     pub fn of(scenario: &dyn Scenario, plan: &Plan) -> Self {
         let mut until_us = Vec::new();
         for (fault, hosts) in updates(plan) {
@@ -48,7 +48,7 @@ impl Releases {
             until_us.extend(turns(hosts, us, fault.duration_us).map(|(host, down)| (host.clone(), down.start)));
         }
         Self {
-            former: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() },
+            previous: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() },
             until_us,
             wakes_for_each_state: !plan.behaviour().states_together,
             trusts_failures: !plan.behaviour().doubts_failures,
@@ -60,11 +60,11 @@ impl Releases {
         }
     }
 
-    /// An instance of the release that its host has now.
+    /// Creates an instance of the release that its host runs at `now_us`.
     pub fn make(&self, present: &ServiceSpec, config: InstanceConfig, now_us: u64) -> Box<dyn Machine> {
-        let waits =
+        let is_old =
             self.until_us.iter().any(|(host, until_us)| host.as_str() == config.name.as_str() && now_us < *until_us);
-        let mut machine = match self.former.iter().find(|former| waits && former.name == present.name) {
+        let mut machine = match self.previous.iter().find(|former| is_old && former.name == present.name) {
             Some(former) => {
                 (former.make)(InstanceConfig { incarnation: of_former_release(config.incarnation), ..config })
             }
@@ -96,7 +96,7 @@ impl Releases {
     pub fn progress(&self, scenario: &dyn Scenario) -> LogProgress {
         let mut progress = LogProgress::new(scenario.may_be_skipped()).giving_up(self.obsolete(scenario));
         progress.persons = self.forgets_persons.then(|| Persons::new(scenario.personal_fields()));
-        for former in self.former.iter().filter(|former| retries_parked(former)) {
+        for former in self.previous.iter().filter(|former| retries_parked(former)) {
             if !scenario.services().iter().any(|present| present.name == former.name && retries_parked(present)) {
                 progress.stop_probing.insert(former.name.clone());
             }
@@ -104,13 +104,13 @@ impl Releases {
         progress
     }
 
-    /// The types that only a former release takes. One that the service moves away from needs no administrator.
+    /// The types that only a previous release takes. A type that the service itself moves away from needs no administrator.
     pub fn obsolete(&self, scenario: &dyn Scenario) -> Vec<(ServiceName, EventType)> {
         let mut obsolete = Vec::new();
-        for former in &self.former {
-            let kept = scenario.services().iter().find(|it| it.name == former.name).map(types_of).unwrap_or_default();
-            let left: Vec<EventType> = kept.iter().filter_map(Instead::from_entry).map(|it| it.old).collect();
-            let dropped = types_of(former).into_iter().filter(|it| !kept.contains(it) && !left.contains(it));
+        for former in &self.previous {
+            let types = scenario.services().iter().find(|it| it.name == former.name).map(types_of).unwrap_or_default();
+            let replaced: Vec<EventType> = types.iter().filter_map(Instead::from_entry).map(|it| it.old).collect();
+            let dropped = types_of(former).into_iter().filter(|it| !types.contains(it) && !replaced.contains(it));
             obsolete.extend(dropped.map(|event_type| (former.name.clone(), event_type)));
         }
         obsolete

@@ -1,12 +1,13 @@
 //! `update_parks_no_key` for services in Lua and Rust. Programs are judged by their supervisor, which lets an update wait.
 //!
-//! A simulated update takes a second, and a real one minutes. So an event *stops* a former release in two cases:
+//! A simulated update takes a second, and a real one minutes. So an event counts as *stopping* a previous release in two cases:
 //!
 //! * The release cannot read it. No retry helps, so a real bus would park the key.
-//! * The release fails at it until the key is parked, while no other fault is on.
+//! * The release fails on it until the key is parked, while no other fault is on.
 //!
-//! That is a violation once the new release handles the event. What stops both is not the update's doing. Failures at a type
-//! count for nothing if they began before the update, which may be their fix. So do those at an event that no new release has written.
+//! That is a violation once the new release handles the event. An event that stops both releases is not the update's fault.
+//! Failures on a type are ignored if they began before the update, which may be their fix. So are failures on an event that
+//! no new release has written.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,13 +34,13 @@ pub(crate) struct UpdateParksNoKey {
     update: u32,
     has_begun: bool,
     other_faults_on: BTreeSet<u32>,
-    /// The plan makes handlers fail, whatever their code.
+    /// Whether the plan makes handlers fail, whatever their code does.
     injects_failures: bool,
     instances: BTreeMap<NodeName, Instance>,
     log: BTreeMap<Position, Arc<Event>>,
-    /// The services that have had an instance of a former release, and the events that such instances have written.
+    /// The services that have had an instance of a previous release, and the events that such instances have written.
     updated: BTreeSet<String>,
-    written_by_former: BTreeSet<EventId>,
+    written_by_old: BTreeSet<EventId>,
     failed_before: BTreeSet<(ServiceName, EventType)>,
     failing: BTreeMap<(ServiceName, Position), Failure>,
     checks: u64,
@@ -48,21 +49,21 @@ pub(crate) struct UpdateParksNoKey {
 #[derive(Clone)]
 struct Instance {
     service: ServiceName,
-    is_former: bool,
+    is_old: bool,
 }
 
-/// The last failure of a former release at an event.
+/// The latest failure of a previous release on an event.
 struct Failure {
     event: Arc<Event>,
     reason: String,
     at: Moment,
-    /// A fault may explain this failure, or an earlier one.
+    /// Whether a fault may explain this failure, or an earlier one.
     is_disturbed: bool,
     is_stopped: bool,
 }
 
 impl UpdateParksNoKey {
-    /// None if the plan has no update.
+    /// Returns `None` if the plan has no update.
     pub(crate) fn of(plan: &Plan) -> Option<Self> {
         let update = plan.faults.iter().find(|fault| matches!(fault.what, Harm::RollingUpdate { .. }))?.id;
         let injects_failures =
@@ -70,37 +71,37 @@ impl UpdateParksNoKey {
         Some(Self { update, injects_failures, ..Self::default() })
     }
 
-    fn sent(&mut self, record: &Record, frame: &ToBus) -> Verdict {
+    fn on_frame(&mut self, record: &Record, frame: &ToBus) -> Verdict {
         match (frame, self.instances.get(&record.node).cloned()) {
             (ToBus::Hello(hello), _) => {
-                let is_former = of_former_release(hello.incarnation) == hello.incarnation;
-                self.updated.extend(is_former.then(|| hello.service.to_string()));
-                self.instances.insert(record.node.clone(), Instance { service: hello.service.clone(), is_former });
+                let is_old = of_former_release(hello.incarnation) == hello.incarnation;
+                self.updated.extend(is_old.then(|| hello.service.to_string()));
+                self.instances.insert(record.node.clone(), Instance { service: hello.service.clone(), is_old });
             }
-            (ToBus::Nack(nack), Some(instance)) if nack.pause().is_none() => self.failed(record, instance, nack),
+            (ToBus::Nack(nack), Some(instance)) if nack.pause().is_none() => self.on_nack(record, instance, nack),
             (ToBus::Complete(complete), Some(instance)) => {
-                self.wrote(&instance, &complete.events);
-                return self.handled(record, instance, complete.position);
+                self.on_write(&instance, &complete.events);
+                return self.on_complete(record, instance, complete.position);
             }
-            (ToBus::Publish(publish), Some(instance)) => self.wrote(&instance, &publish.events),
+            (ToBus::Publish(publish), Some(instance)) => self.on_write(&instance, &publish.events),
             _ => {}
         }
         Ok(())
     }
 
-    fn wrote(&mut self, instance: &Instance, events: &[NewEvent]) {
-        if instance.is_former {
-            self.written_by_former.extend(events.iter().map(|event| event.id.clone()));
+    fn on_write(&mut self, instance: &Instance, events: &[NewEvent]) {
+        if instance.is_old {
+            self.written_by_old.extend(events.iter().map(|event| event.id.clone()));
         }
     }
 
     fn is_of_new_release(&self, event: &Event) -> bool {
         // The data of a timer's event is that of its request.
         let request = event.causation.as_ref().filter(|_| event.id.is_reserved());
-        self.updated.contains(event.source.as_str()) && !self.written_by_former.contains(request.unwrap_or(&event.id))
+        self.updated.contains(event.source.as_str()) && !self.written_by_old.contains(request.unwrap_or(&event.id))
     }
 
-    fn failed(&mut self, record: &Record, Instance { service, is_former }: Instance, nack: &Nack) {
+    fn on_nack(&mut self, record: &Record, Instance { service, is_old }: Instance, nack: &Nack) {
         let Some(event) = self.log.get(&nack.position).cloned() else { return };
         let (handler, delivery) = ((service.clone(), event.event_type.clone()), (service, nack.position));
         let earlier = self.failing.remove(&delivery);
@@ -109,16 +110,16 @@ impl UpdateParksNoKey {
         let is_stopped = was_stopped || is_unreadable(nack.text());
         if !self.has_begun {
             self.failed_before.extend((is_stopped || !is_disturbed).then_some(handler));
-        } else if is_former && self.is_of_new_release(&event) && !self.failed_before.contains(&handler) {
+        } else if is_old && self.is_of_new_release(&event) && !self.failed_before.contains(&handler) {
             let reason = nack.text().to_owned();
             self.failing.insert(delivery, Failure { event, reason, at: record.into(), is_disturbed, is_stopped });
         }
     }
 
-    fn handled(&mut self, record: &Record, Instance { service, is_former }: Instance, position: Position) -> Verdict {
-        self.checks += u64::from(is_former && self.has_begun);
+    fn on_complete(&mut self, record: &Record, Instance { service, is_old }: Instance, position: Position) -> Verdict {
+        self.checks += u64::from(is_old && self.has_begun);
         match self.failing.remove(&(service.clone(), position)) {
-            Some(Failure { event, reason, at, is_stopped: true, .. }) if !is_former => {
+            Some(Failure { event, reason, at, is_stopped: true, .. }) if !is_old => {
                 let Event { event_type, key, version, .. } = &*event;
                 let message = format!(
                     "the former release of {service} cannot handle {event_type} on {key}@{version}, which parks the key: {}; \
@@ -131,7 +132,7 @@ impl UpdateParksNoKey {
         }
     }
 
-    fn committed(&mut self, commit: &Commit) {
+    fn on_commit(&mut self, commit: &Commit) {
         self.log.extend(commit.events.iter().map(|event| (event.position, Arc::clone(event))));
         // After a restore, a position may get another event.
         self.failing.retain(|(_, position), _| commit.events.iter().all(|event| event.position != *position));
@@ -144,7 +145,7 @@ impl UpdateParksNoKey {
     }
 }
 
-/// Whether a form or serde has refused data. A `nack` has only their words.
+/// Whether the reason says that an event's data could not be decoded. A `nack` carries only the error's text.
 fn is_unreadable(reason: &str) -> bool {
     reason.contains(" cannot be read by ") || reason.contains(" at line 1 column ")
 }
@@ -167,8 +168,8 @@ impl Property for UpdateParksNoKey {
             What::FaultBegun { fault } if *fault == self.update => self.has_begun = true,
             What::FaultBegun { fault } => _ = self.other_faults_on.insert(*fault),
             What::FaultEnded { fault } => _ = self.other_faults_on.remove(fault),
-            What::CommitDurable { commit } => self.committed(commit),
-            What::FrameSent { frame: Frame::ToBus(frame), .. } => return self.sent(record, frame),
+            What::CommitDurable { commit } => self.on_commit(commit),
+            What::FrameSent { frame: Frame::ToBus(frame), .. } => return self.on_frame(record, frame),
             _ => {}
         }
         Ok(())

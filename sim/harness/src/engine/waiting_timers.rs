@@ -1,9 +1,9 @@
-//! The timers for keys in a run, and what they mean for its end.
+//! Tracks the timers of keys in a run, and decides which of them must fire before the run ends (are *owed*).
 //!
 //! * A run waits for every timer that is due by the time at which its faults end, since the bus may have been down.
 //! * A run [until rest](crate::Plan::until_rest) then waits for the later ones in their order, each when services have
-//!   nothing to do. It passes over those that renew themselves, and ends before a lease that is kept alive would expire.
-//! * It ends at a moment when services have nothing to do.
+//!   nothing to do. It skips those that renew themselves, and ends before a lease that is kept alive would expire.
+//! * A run ends at a moment when services have nothing to do.
 //! * Timers that set themselves again may leave no such moment. Then the wall clock of the bus is stopped.
 
 use std::collections::BTreeMap;
@@ -13,23 +13,23 @@ use dacapo_core::{
     timer::{Change, ID_PREFIX, TimerId},
 };
 
-/// A timer that is set more often after the faults is taken to renew itself for ever.
+/// A timer that is set more often than this after the faults is assumed to renew itself for ever.
 const RENEWALS_MAX: u32 = 12;
 
-/// A run waits for later timers for so long, without its jumps. A chain of timers with new names or keys may never end.
+/// How long a run waits for later timers, not counting jumps. A chain of timers with new names or keys may never end.
 const REST_WITHIN_US: u64 = 120_000_000;
 
-/// The timers that wait, by the log.
+/// The timers that are set and have not fired, according to the log.
 #[derive(Debug, Clone, Default)]
 pub struct WaitingTimers {
     waiting: BTreeMap<TimerId, WaitingTimer>,
     position: Position,
     /// The bus's time and the end of the log when the faults ended, or at the last timer that was awaited.
     healed: Option<(WallTime, Position)>,
-    /// When the timer was due that has fired last since then.
+    /// The due time of the timer that has fired last since `healed`.
     last_fired: Option<WallTime>,
     is_stopped: bool,
-    /// When the run first waited for a later timer, and how timers were set since.
+    /// When the run first waited for a later timer, and how often each timer has been set since.
     resting_since_us: Option<u64>,
     renewals: BTreeMap<TimerId, u32>,
 }
@@ -39,14 +39,14 @@ struct WaitingTimer {
     due: WallTime,
     set_at: Position,
     correlation: CorrelationId,
-    /// It has replaced a timer that had not fired.
+    /// Whether it has replaced a timer that had not fired.
     is_postponed: bool,
 }
 
 impl WaitingTimers {
-    /// Takes a durable event.
+    /// Updates the timers with a durable event.
     pub fn observe(&mut self, event: &Event) {
-        // What was proved durable later comes once more.
+        // An event that proves durable only later is observed again.
         if event.position <= self.position {
             return;
         }
@@ -78,18 +78,18 @@ impl WaitingTimers {
         Some(&self.waiting.get(timer)?.correlation)
     }
 
-    pub(super) fn set_last(&self) -> Option<&TimerId> {
+    pub(super) fn latest_set(&self) -> Option<&TimerId> {
         self.waiting.iter().max_by_key(|(_, waiting)| waiting.set_at).map(|(timer, _)| timer)
     }
 
-    /// Makes the next timer owed, and returns it. None if the workflows rest, or a bound is reached.
+    /// Makes the next timer owed, and returns it. Returns `None` if the workflows rest, or a bound is reached.
     pub(super) fn await_next(&mut self, limit: WallTime, now_us: u64) -> Option<(TimerId, WallTime)> {
         if self.is_stopped || now_us > *self.resting_since_us.get_or_insert(now_us) + REST_WITHIN_US {
             return None;
         }
         let renews = |timer: &TimerId| self.renewals.get(timer).is_some_and(|count| *count > RENEWALS_MAX);
-        let counting = self.waiting.iter().filter(|(timer, waiting)| !renews(timer) || waiting.is_postponed);
-        let (timer, waiting) = counting.min_by_key(|(_, waiting)| waiting.due)?;
+        let candidates = self.waiting.iter().filter(|(timer, waiting)| !renews(timer) || waiting.is_postponed);
+        let (timer, waiting) = candidates.min_by_key(|(_, waiting)| waiting.due)?;
         if renews(timer) || waiting.due > limit {
             return None;
         }
@@ -98,7 +98,7 @@ impl WaitingTimers {
         Some((timer, due))
     }
 
-    /// The faults end at this time of the bus.
+    /// Records that the faults end at this time of the bus.
     pub fn heal(&mut self, now: WallTime) {
         (self.healed, self.last_fired) = (Some((now, self.position)), None);
     }
@@ -113,8 +113,8 @@ impl WaitingTimers {
         waiting.due <= healed_at && (waiting.set_at <= healed_end || !self.is_stopped)
     }
 
-    /// The run does not come to rest. If timers may be the reason, this returns the time at which to stop the bus's clock,
-    /// once.
+    /// Called when the run does not come to rest. If timers may be the reason, the first such call returns the time at which
+    /// to stop the bus's clock.
     pub fn stop(&mut self, now: WallTime) -> Option<WallTime> {
         let last_fired = self.last_fired.filter(|_| !self.is_stopped)?;
         self.is_stopped = true;

@@ -22,7 +22,7 @@ use serde_json::Value;
 
 use super::fill::{Answers, plain};
 
-/// What waiting requests are told.
+/// A change of which waiting requests are notified.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum News {
@@ -44,14 +44,14 @@ pub(super) enum Release {
     Never,
 }
 
-/// What the operations of a run wait for, and what has come of it.
+/// What the operations of a run wait for, and how much of it has happened.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
     events: BTreeMap<u64, AwaitedEvent>,
     timers: BTreeMap<u64, AwaitedTimers>,
     types: BTreeSet<EventType>,
     log: SeenLog,
-    /// By operation. Customers ask after each commit and each response. The lock keeps `PendingOperations` `Sync`.
+    /// Each operation's search, cached because customers ask after each commit and response. The lock keeps the owner `Sync`.
     searches: Mutex<BTreeMap<u64, Search>>,
     timers_are_over: bool,
     events_are_over: bool,
@@ -61,11 +61,11 @@ pub(super) struct Waits {
 #[derive(Debug)]
 struct Search {
     awaited: AwaitedEvent,
-    /// So many events of its type are not the one.
-    passed: usize,
+    /// How many events of its type have been checked, and do not match.
+    checked: usize,
 }
 
-/// The part of the log that requests may wait for, with times of the run.
+/// The part of the log that requests may wait for. Each entry comes with the run's time at which it became durable.
 #[derive(Debug, Default)]
 struct SeenLog {
     events: Vec<(Arc<Event>, u64)>,
@@ -92,7 +92,7 @@ impl Waits {
 
     /// Whether an event is new, and may end a wait.
     pub(super) fn is_news(&self, event: &Event) -> bool {
-        // What was proved durable later comes once more.
+        // An event that proves durable only later is observed again.
         if self.log.events.last().is_some_and(|(last, _)| event.position <= last.position) {
             return false;
         }
@@ -100,11 +100,11 @@ impl Waits {
         is_of_timer || self.types.contains(&event.event_type)
     }
 
-    pub(super) fn take(&mut self, news: News) {
+    pub(super) fn apply(&mut self, news: News) {
         match news {
             News::Event(event, at_us) => self.log.add(event, at_us),
             News::LogEnds(end) => {
-                self.search_anew();
+                self.reset_searches();
                 for (event, at_us) in std::mem::take(&mut self.log).events {
                     if event.position <= end {
                         self.log.add(event, at_us);
@@ -133,19 +133,19 @@ impl Waits {
         let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
         let search = searches.entry(operation.id).or_insert_with(|| Search {
             awaited: awaited.filled(|text| answers.fill_text(text, &operation.after, None)),
-            passed: 0,
+            checked: 0,
         });
-        search.passed +=
-            of_type[search.passed..].iter().take_while(|(event, _)| !is_awaited(event, &search.awaited)).count();
-        of_type.get(search.passed)
+        search.checked +=
+            of_type[search.checked..].iter().take_while(|(event, _)| !is_awaited(event, &search.awaited)).count();
+        of_type.get(search.checked)
     }
 
-    /// Responses or the log have changed, so what was passed over may count now.
-    pub(super) fn search_anew(&mut self) {
+    /// Restarts all searches. Responses or the log have changed, so an event that did not match may match now.
+    pub(super) fn reset_searches(&mut self) {
         self.searches = Mutex::default();
     }
 
-    /// The operations in its `after` must have succeeded, since it may name their answers.
+    /// When the log lets an operation be sent. Those in its `after` must have succeeded, since it may refer to their responses.
     pub(super) fn release(&self, operation: &Operation, answers: &Answers) -> Release {
         let fill = |text: &str| answers.fill_text(text, &operation.after, None);
         let mut release_us = 0;

@@ -1,4 +1,4 @@
-//! What moves wall clocks together: time that the workload or the simulator lets pass, and the stop at the end of a busy run.
+//! Shifts that apply to wall clocks jointly: time that the workload or simulator skips, and the stop at the end of a busy run.
 
 use dacapo_core::{NodeName, WallTime};
 
@@ -15,10 +15,10 @@ pub(super) struct WallClocks {
     /// The jumps that are to come, the next one last.
     jumps: Vec<TimeJump>,
     passed_us: u64,
-    /// How much more the simulator may let pass.
+    /// How much more time the simulator may skip.
     skippable_us: u64,
     skippable_at_rest_us: u64,
-    /// Whether the end of the faults sets the clocks right.
+    /// Whether the clocks are corrected when the faults end.
     pub(super) recovers: bool,
     /// The wall clocks of the buses show this for the rest of the run.
     pub(super) stopped_at: Option<WallTime>,
@@ -47,13 +47,13 @@ impl WallClocks {
         before - self.jumps.len()
     }
 
-    /// The faults end, and the workload's jumps with them.
+    /// Called when the faults end. Makes the workload's remaining jumps, and allows the skips that a run until rest needs.
     pub(super) fn heal(&mut self) {
         self.jump(u64::MAX);
         self.skippable_us += std::mem::take(&mut self.skippable_at_rest_us);
     }
 
-    /// The latest time to which the simulator may jump from this one.
+    /// The latest time to which the simulator may jump from `now`.
     pub(super) fn limit(&self, now: WallTime) -> WallTime {
         WallTime(now.0 + self.skippable_us)
     }
@@ -64,8 +64,8 @@ impl WallClocks {
         self.skippable_us -= by_us;
     }
 
-    /// Adds this to what faults have done to the clocks of a host.
-    pub(super) fn moved(&self, host: &NodeName, now_us: u64, mut off: ClocksOff) -> ClocksOff {
+    /// Adds the jumps, and any stop of the bus's clock, to the offsets that faults have given a host's clocks.
+    pub(super) fn adjust(&self, host: &NodeName, now_us: u64, mut off: ClocksOff) -> ClocksOff {
         off.wall_us += self.passed_us as i64;
         if let Some(stopped_at) = self.stopped_at.filter(|_| self.buses.contains(host)) {
             off.wall_us += stopped_at.0 as i64 - self.shown(now_us, off).0 as i64;
@@ -77,7 +77,7 @@ impl WallClocks {
         WallTime((self.epoch_us + now_us).saturating_add_signed(off.monotonic_us + off.wall_us))
     }
 
-    /// The time of the plan begins so long after the clocks have.
+    /// Makes the plan's time begin `delay_us` after the clocks have started.
     pub(super) fn begin_after(&mut self, delay_us: u64) {
         self.epoch_us += delay_us;
     }

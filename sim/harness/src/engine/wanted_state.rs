@@ -7,29 +7,29 @@ use crate::{
     plan::Survivors,
 };
 
-/// What a host is for, as far as its incarnations depend on it.
+/// The role of a host, as far as it decides when the host runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// The bus.
     Bus,
     /// An instance of a service.
     Instance {
-        /// It is there only while a fault wants it.
+        /// It runs only while a `ScaleOut` fault is active.
         extra: bool,
-        /// The first of its service, which is left when only one is.
+        /// It is the first of its service, and so the one that is left if only one survives.
         first: bool,
     },
     /// A customer.
     Customer,
-    /// Comes when all is healed, or at once if a service is to be paused.
+    /// Runs after all faults have healed, or from the start if a service is to be paused or a person forgotten.
     Administrator,
-    /// Comes when a backup is wanted, or the disk has filled up.
+    /// Runs while a backup is wanted, or the disk is full.
     Operator,
-    /// Comes when the plan says so.
+    /// The hostile client, which runs while its fault is active.
     Stranger,
 }
 
-/// How a host is to be down; none if it is to be up.
+/// How a host must be down; `None` if it must be up.
 pub fn wanted(faults: &FaultTable, survivors: Survivors, kind: Kind, name: &NodeName, now_us: u64) -> Option<Down> {
     let survivors_one = faults.is_healed() && survivors == Survivors::One;
     match kind {
@@ -38,7 +38,7 @@ pub fn wanted(faults: &FaultTable, survivors: Survivors, kind: Kind, name: &Node
         Kind::Administrator if !faults.is_healed() && !faults.wants_administrator() => Some(Down::Killed),
         Kind::Operator if !faults.wants_backup() && !faults.fills_disk() => Some(Down::Killed),
         Kind::Stranger if !faults.wants_stranger() => Some(Down::Killed),
-        // It has nobody to take leave of.
+        // A customer has no graceful shutdown, so it is killed instead.
         Kind::Customer => faults.down(name, now_us).map(|down| down.max(Down::Killed)),
         _ => faults.down(name, now_us),
     }

@@ -1,4 +1,4 @@
-//! The id that has failed, for the page of its run: its events, who wrote each, and the requests and jumps among them.
+//! Collects what a run's page shows of the id that failed: its events, who wrote each, and the requests and jumps among them.
 
 use std::collections::BTreeSet;
 
@@ -27,11 +27,11 @@ use crate::{
     secrets,
 };
 
-/// The newest events that are shown. The line of each is searched among all invocations.
+/// At most this many events are shown, the newest. Finding each one's line of code searches all invocations.
 const EVENTS_MAX: usize = 200;
 
-/// Returns none unless services on a bus have broken a promise about some id or key.
-pub(crate) fn of(
+/// Returns `None` unless services on a bus have broken a promise about some id or key.
+pub(crate) fn build_breach(
     scenario: &dyn Scenario,
     plan: &Plan,
     (records, detail): (&[Record], &Detail),
@@ -48,12 +48,12 @@ pub(crate) fn of(
     if let Some(subject) = &subject {
         describe(&mut breach, &past, subject);
     }
-    let shown = |text: &str| readable(&secrets::masked(text, &detail.secrets)).into_owned();
+    let mask = |text: &str| readable(&secrets::masked(text, &detail.secrets)).into_owned();
     match retelling {
         Some(Retelling { breach: found, .. }) => {
             for lookup in found.rule.iter().flat_map(|rule| &rule.lookups).take(LOOKUPS_MAX) {
                 let state = lookup.state.as_ref().map_or("it has no event".to_owned(), ToString::to_string);
-                breach.read.push((lookup.id.clone(), clipped(&shown(&state), VALUE_CHARS_MAX)));
+                breach.read.push((lookup.id.clone(), clipped(&mask(&state), VALUE_CHARS_MAX)));
             }
             (breach.id, breach.line) = (found.id, found.line);
         }
@@ -61,7 +61,7 @@ pub(crate) fn of(
         None => {}
     }
     let message = violation.message.lines().next().unwrap_or_default();
-    breach.message = shown(message.strip_prefix(&format!("{}: ", breach.id)).unwrap_or(message));
+    breach.message = mask(message.strip_prefix(&format!("{}: ", breach.id)).unwrap_or(message));
 
     let (origins, keys) = (Origins::of(&past, plan), subject.as_ref().map(Subject::keys).unwrap_or_default());
     let requests = origins.of_keys(&keys).into_iter().map(|origin| origin.operation.id);
@@ -93,7 +93,7 @@ fn events_around<'a>(past: &Past<'a>, subject: &Subject<'a>) -> Vec<&'a Event> {
     let log = past.writes.log.values().copied();
     let of_key = log.clone().filter(|event| event.key.as_str() == subject.id && is_fact(event));
     let own = subject.events.iter().copied().chain([subject.last]).chain(of_key);
-    // A request without events gets its row from the trace, which also has those that are not recorded.
+    // A request without events gets its row from the trace, which also has the requests that the log does not record.
     let own = own.filter(|event| event.event_type.as_str() != REQUEST_ANSWERED);
     let correlations: BTreeSet<&CorrelationId> = own.map(|event| &event.correlation).collect();
     let is_shown = |event: &&Event| {

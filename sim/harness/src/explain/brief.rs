@@ -1,9 +1,9 @@
-//! The story in a campaign's report, which has to fit a screen. A replay and a page have the whole story.
+//! Shortens a story for a campaign's report, where it has to fit a screen. A replay and a page have the whole story.
 //!
-//! * Each fact is told once. So a request that stands beside its event is not listed, and only the likeliest lines have their code.
-//! * A request that has succeeded, and of which no told event has come, only **sets things up**. All those share a line.
+//! * Each fact appears once. A request that is shown with its event is not listed. Only the likeliest lines show their code.
+//! * A request that succeeded, and caused no event of the story, only **sets things up**. All such requests share a line.
 //! * A GET that has succeeded has changed nothing. It is left out, unless the violation names it.
-//! * Whoever makes a line knows whether it repeats another one, and says so in [`Line::brief`].
+//! * The code that creates a line knows whether it repeats another one, and records that in [`Line::brief`].
 
 use std::collections::BTreeSet;
 
@@ -16,37 +16,37 @@ use dacapo_picture::words::{clipped, count};
 use super::origins::Origins;
 use crate::text::within;
 
-/// The routes that set things up are named within this length.
+/// The list of the routes that set things up is at most this long.
 const SET_UP_CHARS_MAX: usize = 60;
 
 /// The width of a screen.
 const COLUMNS: usize = 100;
 
-/// A value is cut at this length: in a line that has a role or tells a state, and in any other.
+/// The lengths at which a value is cut: (in a line that has a role or describes a state, in any other line).
 const VALUE_CHARS_MAX: (usize, usize) = (160, 80);
 
-/// The events that a brief story tells.
+/// The events that a brief story shows.
 #[derive(Default)]
 pub(super) struct ShownEvents<'a> {
     pub(super) all: Vec<&'a Event>,
-    /// Those that are told with their request.
+    /// The events that are shown together with their request.
     pub(super) with_request: Vec<&'a Event>,
 }
 
 /// A request in the list at the beginning of a story.
 pub(super) struct ListedRequest {
     pub(super) operation: u64,
-    /// Its first attempt has succeeded or is still open, and the violation does not name it.
+    /// Whether its first attempt has succeeded or is still open, and the violation does not name it.
     pub(super) is_plain: bool,
-    /// It is a GET that has succeeded, and the violation does not name it.
+    /// Whether it is a GET that has succeeded, and the violation does not name it.
     pub(super) is_harmless: bool,
     /// Such as `POST /orders/3`.
     pub(super) target: String,
-    /// Its brief text is without its customer.
+    /// Its line, whose brief text omits the customer.
     pub(super) line: Line,
 }
 
-/// Is empty if the story has no brief form.
+/// Returns the lines of a story's brief form; empty if it has none.
 pub(crate) fn text(story: &[Line]) -> Vec<String> {
     if story.iter().all(|line| line.brief.is_none()) {
         return Vec::new();
@@ -62,7 +62,7 @@ pub(crate) fn text(story: &[Line]) -> Vec<String> {
     as_text(&lines)
 }
 
-/// Whether `look at` has no room for a line.
+/// Whether a line's source is missing from the suspects that the report lists under `look at`.
 fn is_outranked(line: &Line, story: &[Line]) -> bool {
     let suspects = Diagnosis::of_story(story, None).suspects;
     line.source.as_deref().is_none_or(|source| suspects.iter().all(|suspect| suspect.source != *outermost(source)))
@@ -74,8 +74,8 @@ pub(super) fn rows(line: &Line) -> usize {
     if text.is_empty() {
         return 0;
     }
-    let place = line.source.as_deref().map_or(0, |source| outermost(source).path.len() + " [:000]".len());
-    (text.chars().count() + place + "      ".len()).div_ceil(COLUMNS)
+    let source_width = line.source.as_deref().map_or(0, |source| outermost(source).path.len() + " [:000]".len());
+    (text.chars().count() + source_width + "      ".len()).div_ceil(COLUMNS)
 }
 
 /// Cuts the JSON in the brief text of a line.
@@ -93,7 +93,7 @@ pub(super) fn shorten_value(line: &mut Line) {
     }
 }
 
-/// Marks a line that only a replay and a page have.
+/// Marks a line as omitted from the brief story.
 pub(super) fn left_out(mut line: Line) -> Line {
     line.brief = Some(String::new());
     line
@@ -106,12 +106,12 @@ pub(super) fn requests(
     origins: &Origins<'_>,
     shown: &ShownEvents<'_>,
 ) -> Vec<Line> {
-    let behind = |events: &[&Event]| -> BTreeSet<u64> {
+    let requests_of = |events: &[&Event]| -> BTreeSet<u64> {
         events.iter().filter_map(|event| Some(origins.of_event(event)?.operation.id)).collect()
     };
-    let (leading, beside_event) = (behind(&shown.all), behind(&shown.with_request));
+    let (causing, beside_event) = (requests_of(&shown.all), requests_of(&shown.with_request));
     // A story that is not about an id does not know which requests matter.
-    let sets_up = |operation| !shown.all.is_empty() && !leading.contains(&operation) && origins.has_events(operation);
+    let sets_up = |operation| !shown.all.is_empty() && !causing.contains(&operation) && origins.has_events(operation);
     let (mut lines, mut set_up) = (Vec::new(), Vec::new());
     for ListedRequest { operation, is_plain, is_harmless, target, line } in listed {
         if (is_plain && beside_event.contains(&operation)) || (is_harmless && !shown.all.is_empty()) {
@@ -127,15 +127,15 @@ pub(super) fn requests(
     heading.brief = match (set_up.is_empty(), has_list) {
         (true, true) => Some("Requests:".to_owned()),
         (true, false) => Some(String::new()),
-        (false, true) => Some(format!("{}. Others:", setting_up(&set_up))),
-        (false, false) => Some(format!("{}.", setting_up(&set_up))),
+        (false, true) => Some(format!("{}. Others:", describe_setup(&set_up))),
+        (false, false) => Some(format!("{}.", describe_setup(&set_up))),
     };
     lines.insert(0, heading);
     lines
 }
 
-/// `4 requests set things up: POST /users (3 times), POST /accounts`
-fn setting_up(targets: &[String]) -> String {
+/// Summarises such requests: `4 requests set things up: POST /users (3 times), POST /accounts`.
+fn describe_setup(targets: &[String]) -> String {
     let mut named = Vec::new();
     for alike in targets.chunk_by(|one, next| one == next) {
         named.push(if let [only] = alike { only.clone() } else { format!("{} ({} times)", alike[0], alike.len()) });

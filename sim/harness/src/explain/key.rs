@@ -1,11 +1,11 @@
-//! The story of a key: what it held, who decided what on which version, and what they demanded.
+//! The story of a key: what it held, which instance decided what on which version, and which version each demanded.
 
 use dacapo_core::{Event, Key, Version, timer, trace::What};
 use dacapo_picture::{run::Knew, words::span};
 
 use super::{Past, calls, writes::SendRecord};
 
-/// Events of a key that are told one by one, the last ones before the violation.
+/// At most this many events of a key are described one by one: the last ones before the violation.
 const EVENTS_MAX: usize = 4;
 
 /// Two decisions on one key, of which the later did not know the earlier, and did not demand its version.
@@ -47,7 +47,7 @@ impl<'a> History<'a> {
         let log = || past.writes.log.values().copied();
         let named = log().rev().find(|event| past.names(&format!("{}@{}", event.key, event.version)));
         // A message begins with its subject, and may go on to list other keys.
-        let first_named = || log().filter_map(|event| Some((past.place_of(event.key.as_str())?, &event.key))).min();
+        let first_named = || log().filter_map(|event| Some((past.offset_of(event.key.as_str())?, &event.key))).min();
         let key = named.map(|event| &event.key).or_else(|| first_named().map(|(_, key)| key)).cloned();
         let key = key.or_else(|| {
             let is_commit = matches!(past.at(past.violation.step)?.what, What::CommitDurable { .. });
@@ -77,12 +77,12 @@ impl<'a> History<'a> {
         commit.events.iter().any(|event| event.id == last.id).then_some(last)
     }
 
-    /// The outcome of a call demands no version, and races with nothing.
+    /// Whether the last event was decided without knowing an earlier one. A call's outcome demands no version, and never races.
     pub(super) fn is_race(&self) -> bool {
-        self.overtaken().is_some() && self.events.last().is_some_and(|last| calls::answered(self.past, last).is_none())
+        self.find_missed().is_some() && self.events.last().is_some_and(|last| calls::call_of(self.past, last).is_none())
     }
 
-    /// Whether the event that violates has lost such a race.
+    /// Whether the violating event is the later decision of such a race.
     pub(super) fn is_violating_race(&self) -> bool {
         self.violating().is_some() && self.is_race()
     }
@@ -95,7 +95,7 @@ impl<'a> History<'a> {
 
     /// The events that its sentences name.
     pub(super) fn shown(&self) -> Vec<&'a Event> {
-        let first = self.overtaken().map_or(0, |(first, ..)| first);
+        let first = self.find_missed().map_or(0, |(first, ..)| first);
         self.events[first.max(self.events.len().saturating_sub(EVENTS_MAX))..].to_vec()
     }
 
@@ -107,11 +107,11 @@ impl<'a> History<'a> {
             let version = self.events[first - 1].version;
             sentences.push(match self.state(first) {
                 Some(state) => format!("{state} (version {version} of {key})."),
-                None => format!("{key} was at version {version}, after {}.", self.words(first - 1)),
+                None => format!("{key} was at version {version}, after {}.", self.describe(first - 1)),
             });
         }
         if let (Some(Race { decisions: [one, other], .. }), Some((_, earlier, later)), 2) =
-            (&race, self.overtaken(), shown.len())
+            (&race, self.find_missed(), shown.len())
         {
             let when = match earlier.at.0.abs_diff(later.at.0) {
                 0..1_000 => "At the same moment".to_owned(),
@@ -119,7 +119,7 @@ impl<'a> History<'a> {
             };
             sentences.push(format!("{when}: {}, and {}.", one.what, other.what));
         } else {
-            sentences.extend((first..self.events.len()).map(|index| self.decided(index)));
+            sentences.extend((first..self.events.len()).map(|index| self.describe_write(index)));
         }
         sentences.extend(race.map(|race| race.why));
         sentences.extend(self.state(self.events.len()).map(|state| format!("Then {state}.")));
@@ -127,9 +127,9 @@ impl<'a> History<'a> {
     }
 
     pub(super) fn race(&self) -> Option<Race> {
-        let (first, earlier, later) = self.overtaken()?;
-        let (version, one, other) = (later.ground()?, earlier.node, later.node);
-        let is_same = earlier.ground() == Some(version);
+        let (first, earlier, later) = self.find_missed()?;
+        let (version, one, other) = (later.base_version()?, earlier.node, later.node);
+        let is_same = earlier.base_version() == Some(version);
         let who = match (is_same, one == other) {
             (true, false) => format!("Two instances, {one} and {other}, decided on the same state (version {version})"),
             (true, true) => format!("{one} decided twice on the same state (version {version})"),
@@ -147,7 +147,7 @@ impl<'a> History<'a> {
         };
         let decisions = [(first, one), (self.events.len() - 1, other)].map(|(index, by)| Decision {
             by: by.to_string(),
-            what: self.words(index),
+            what: self.describe(index),
             after: self.state(index + 1),
         });
         Some(Race {
@@ -159,20 +159,20 @@ impl<'a> History<'a> {
         })
     }
 
-    /// If the last event was decided without knowing an earlier one: the place of the first such, and both sendings.
-    fn overtaken(&self) -> Option<(usize, SendRecord<'a>, SendRecord<'a>)> {
+    /// If the last event was decided without knowing an earlier one: (index of the first such event, its send, the last's send).
+    fn find_missed(&self) -> Option<(usize, SendRecord<'a>, SendRecord<'a>)> {
         let later = self.past.writes.sending(self.events.last()?).filter(|later| later.demanded.is_none())?;
-        let ground = later.ground()?;
-        // No state is folded from the requests of timers, so nobody misses those.
+        let known = later.base_version()?;
+        // Requests for timers are folded into no state, so a decision cannot miss them.
         let is_missed =
-            |event: &Event| event.version > ground && !later.holds(event) && !timer::is_request(&event.event_type);
+            |event: &Event| event.version > known && !later.holds(event) && !timer::is_request(&event.event_type);
         let first = self.events.iter().position(|event| is_missed(event))?;
         Some((first, self.past.writes.sending(self.events[first])?, later))
     }
 
-    /// An event, with who wrote it and what they demanded.
-    fn decided(&self, index: usize) -> String {
-        let what = self.words(index);
+    /// Describes an event, with its writer and the version that was demanded.
+    fn describe_write(&self, index: usize) -> String {
+        let what = self.describe(index);
         match self.past.writes.sending(self.events[index]) {
             None => format!("{what}."),
             Some(sending) if index > 0 && sending.holds(self.events[index - 1]) => {
@@ -190,11 +190,11 @@ impl<'a> History<'a> {
         }
     }
 
-    fn words(&self, index: usize) -> String {
+    fn describe(&self, index: usize) -> String {
         self.past.writes.words(self.past.scenario, self.events[index])
     }
 
-    /// What the key held after so many events.
+    /// What the key held after this many events.
     fn state(&self, events: usize) -> Option<String> {
         self.past.scenario.tell_state(&self.key, &self.events[..events])
     }

@@ -1,5 +1,5 @@
 //! The story of some events and requests, message by message: what was sent, delivered, completed and lost, and which
-//! faults came between.
+//! faults came between. The events that the story follows are its *subjects*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,69 +25,69 @@ use crate::{
     plan::{Plan, requests::INSPECTIONS_FROM},
 };
 
-/// A longer story loses its middle, but for the faults in it.
+/// In a longer story the middle is left out, except for its faults.
 const SENTENCES_MAX: usize = 12;
-/// Events whose course is told.
+/// At most this many events are followed.
 const SUBJECTS_MAX: usize = 2;
-/// Of the body of a request or an answer.
+/// The body of a request or response is cut at this length.
 const BODY_CHARS_MAX: usize = 80;
 
-/// Tells the steps of the violation, and what happened to the events that it names.
+/// Describes the steps of the violation, and what happened to the events that it names.
 pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
-    let mut subjects = named(past);
+    let mut subjects = named_events(past);
     if subjects.is_empty() {
         subjects.extend(past.at(past.violation.step).and_then(position_of));
     }
-    let mut own: BTreeSet<u64> = past.violation.steps.iter().copied().chain([past.violation.step]).collect();
+    let mut own_steps: BTreeSet<u64> = past.violation.steps.iter().copied().chain([past.violation.step]).collect();
     if subjects.is_empty() {
-        own.extend(steps(past.violation, past.records));
+        own_steps.extend(steps(past.violation, past.records));
     }
-    own.extend(past.at(past.violation.step).and_then(|answer| request_of(past, answer)));
-    own.extend(answers(past, &own));
-    let mut course = MessageStory::of(past, plan, subjects);
-    // A message is told once, when it is sent.
-    let own: BTreeSet<u64> =
-        own.into_iter().map(|step| course.messages.get(&step).map_or(step, |it| it.sent)).collect();
+    own_steps.extend(past.at(past.violation.step).and_then(|answer| request_of(past, answer)));
+    own_steps.extend(response_steps(past, &own_steps));
+    let mut story = MessageStory::of(past, plan, subjects);
+    // A message is described once, at the step at which it is sent.
+    let own_steps: BTreeSet<u64> =
+        own_steps.into_iter().map(|step| story.messages.get(&step).map_or(step, |it| it.sent)).collect();
     let mut shown: Vec<&Record> =
-        past.records.iter().filter(|record| own.contains(&record.step) || course.belongs(record)).collect();
-    // Only those count that there are words for.
-    shown.retain(|record| course.words(record).is_some());
-    course.introduced.clear();
+        past.records.iter().filter(|record| own_steps.contains(&record.step) || story.belongs(record)).collect();
+    // Records that have no description do not count towards the limit.
+    shown.retain(|record| story.sentence_for(record).is_some());
+    story.introduced.clear();
     if shown.len() <= SENTENCES_MAX + 1 {
-        return course.describe(&shown);
+        return story.describe(&shown);
     }
     let (mut sentences, mut left_out) = (Vec::new(), 0);
     for (index, record) in shown.iter().enumerate() {
         let is_middle = (SENTENCES_MAX / 3..shown.len() - SENTENCES_MAX * 2 / 3).contains(&index);
-        if is_middle && !(course.with_faults && matches!(record.what, What::FaultBegun { .. })) {
+        if is_middle && !(story.with_faults && matches!(record.what, What::FaultBegun { .. })) {
             left_out += 1;
             continue;
         }
         if left_out > 0 {
             sentences.push(format!("({} more in between.)", std::mem::take(&mut left_out)));
         }
-        sentences.extend(course.describe(&[record]));
+        sentences.extend(story.describe(&[record]));
     }
     sentences
 }
 
-/// Tells what went wrong around these events, and the answer that violates, if it is one.
+/// Describes what went wrong around these events, and the violating response if there is one.
 pub(super) fn mishaps(past: &Past<'_>, plan: &Plan, events: &[&Event]) -> Vec<String> {
     let is_cause = |cause: &&&Event| events.iter().any(|event| event.causation.as_ref() == Some(&cause.id));
     let subjects = past.writes.log.values().filter(is_cause).chain(events).map(|event| event.position).collect();
-    let mut course = MessageStory::of(past, plan, subjects);
-    course.services = events.iter().map(|event| event.source.to_string()).collect();
+    let mut story = MessageStory::of(past, plan, subjects);
+    story.services = events.iter().map(|event| event.source.to_string()).collect();
     let is_shown = |record: &&Record| match record.what {
-        What::OperationAnswered { .. } => record.step == past.violation.step || course.belongs(record),
-        What::FaultBegun { .. } | What::OperationSent { .. } | What::OperationUnknown { .. } => course.belongs(record),
-        _ => course.is_lost(record) && course.belongs(record),
+        What::OperationAnswered { .. } => record.step == past.violation.step || story.belongs(record),
+        What::FaultBegun { .. } | What::OperationSent { .. } | What::OperationUnknown { .. } => story.belongs(record),
+        _ => story.is_lost(record) && story.belongs(record),
     };
     let shown: Vec<&Record> = past.records.iter().filter(is_shown).collect();
-    course.describe(&shown[shown.len().saturating_sub(SENTENCES_MAX / 2)..])
+    story.describe(&shown[shown.len().saturating_sub(SENTENCES_MAX / 2)..])
 }
 
 /// The events that the message of the violation names.
-fn named(past: &Past<'_>) -> BTreeSet<Position> {
+fn named_events(past: &Past<'_>) -> BTreeSet<Position> {
     let is_named = |event: &&&Event| {
         let Event { id, key, version, position, .. } = event;
         [format!("position {position}"), format!("{key}@{version}"), id.to_string()].iter().any(|name| past.names(name))
@@ -102,18 +102,18 @@ fn named(past: &Past<'_>) -> BTreeSet<Position> {
         .collect()
 }
 
-/// The epoch of a token; once the bus was restarted, with its term.
+/// Formats the epoch of a token, with its term if the bus has been restarted.
 fn epoch(Token { epoch, term, .. }: Token) -> String {
     if term.0 > 1 { format!("epoch {epoch} of term {term}") } else { format!("epoch {epoch}") }
 }
 
-/// Whether the bus or an instance wrote it for itself.
+/// Whether the bus or an instance wrote the event for its own use.
 fn is_bookkeeping(event: &Event) -> bool {
     bookkeeping::is_bookkeeping(&event.event_type)
 }
 
-/// The steps of the answers to the requests among these steps.
-fn answers(past: &Past<'_>, steps: &BTreeSet<u64>) -> Vec<u64> {
+/// The steps of the responses to the requests among these steps.
+fn response_steps(past: &Past<'_>, steps: &BTreeSet<u64>) -> Vec<u64> {
     let mut asked = BTreeSet::new();
     let answers = past.records.iter().filter(|record| {
         if let What::OperationSent { operation, .. } = record.what
@@ -163,12 +163,12 @@ struct MessageStory<'a> {
     past: &'a Past<'a>,
     plan: &'a Plan,
     subjects: BTreeSet<Position>,
-    /// The services that the violation names; if none, all count.
+    /// The services that the violation names. If it is empty, all services are included.
     services: Vec<String>,
     with_faults: bool,
-    /// By the step of their sending, and by that of their arrival.
+    /// Each message, both under the step of its sending and under that of its arrival.
     messages: BTreeMap<u64, Message>,
-    /// Events that were put into words already.
+    /// The events that have been described in full already.
     introduced: BTreeSet<Position>,
 }
 
@@ -209,7 +209,7 @@ impl<'a> MessageStory<'a> {
         before.any(|it| it.node == record.node && matches!(&it.what, What::FrameSent { frame, .. } if frame == sent))
     }
 
-    /// The end of a frame that is not the bus.
+    /// The name of a frame's sender or receiver, whichever is not the bus.
     fn client(&self, record: &Record, frame: &Frame) -> String {
         let message = self.messages.get(&record.step);
         let client = match frame {
@@ -219,11 +219,11 @@ impl<'a> MessageStory<'a> {
         client.map_or_else(|| "a client".to_owned(), NodeName::to_string)
     }
 
-    fn counts(&self, service_or_instance: &str) -> bool {
+    fn includes(&self, service_or_instance: &str) -> bool {
         self.services.is_empty() || self.services.iter().any(|service| service_or_instance.starts_with(service))
     }
 
-    /// Whether a record is part of the course of the subjects.
+    /// Whether a record is part of the subjects' story.
     fn belongs(&self, record: &Record) -> bool {
         let is_about = position_of(record).is_some_and(|position| self.subjects.contains(&position));
         match &record.what {
@@ -243,15 +243,15 @@ impl<'a> MessageStory<'a> {
                     || commit
                         .completions
                         .iter()
-                        .any(|done| self.subjects.contains(&done.position) && self.counts(done.service.as_str()))
+                        .any(|done| self.subjects.contains(&done.position) && self.includes(done.service.as_str()))
             }
-            // The commit says it.
+            // The sentence for the commit says that already.
             What::FrameSent { frame: Frame::FromBus(frame), .. }
                 if matches!(&**frame, FromBus::Completed(_)) && !self.is_lost(record) =>
             {
                 false
             }
-            What::FrameSent { frame, .. } => is_about && self.counts(&self.client(record, frame)),
+            What::FrameSent { frame, .. } => is_about && self.includes(&self.client(record, frame)),
             What::Applied { .. } => {
                 let last = self.past.at(self.past.violation.step);
                 is_about
@@ -266,12 +266,12 @@ impl<'a> MessageStory<'a> {
         for record in records {
             let again = if self.is_repeated(record) { ", as it did before" } else { "" };
             let lost = if self.is_lost(record) { "; that message was lost" } else { "" };
-            sentences.extend(self.words(record).map(|words| format!("At {} {words}{again}{lost}.", record.at)));
+            sentences.extend(self.sentence_for(record).map(|words| format!("At {} {words}{again}{lost}.", record.at)));
         }
         sentences
     }
 
-    /// `event 7`, and the first time what it says.
+    /// Names an event, as in `event 7`. The first mention also describes it.
     fn event(&mut self, position: Position) -> String {
         match self.past.writes.at(position).filter(|_| self.introduced.insert(position)) {
             Some(event) => format!("event {position} ({})", self.past.writes.words(self.past.scenario, event)),
@@ -279,8 +279,8 @@ impl<'a> MessageStory<'a> {
         }
     }
 
-    /// None for what the message of the violation says itself.
-    fn words(&mut self, record: &Record) -> Option<String> {
+    /// Describes a record. Returns `None` for what the violation's message says itself.
+    fn sentence_for(&mut self, record: &Record) -> Option<String> {
         let node = &record.node;
         let with = |text: String, body: &str| format!("{text} {}", clipped(body, BODY_CHARS_MAX)).trim_end().to_owned();
         let as_recorded = || format!("{node} {}", narrate::line(record).text);
@@ -289,11 +289,11 @@ impl<'a> MessageStory<'a> {
                 let fault = self.plan.faults.iter().find(|planned| planned.id == *fault)?;
                 format!("a fault begins: {}", fault.what.describe())
             }
-            // What is looked at in the end is told with its answer.
+            // A final read is described together with its response.
             What::OperationSent { operation: INSPECTIONS_FROM.., .. } => return None,
-            What::OperationAnswered { operation: looked @ INSPECTIONS_FROM.., status, body, .. } => {
+            What::OperationAnswered { operation: read @ INSPECTIONS_FROM.., status, body, .. } => {
                 self.past.records.iter().rev().find_map(|record| match &record.what {
-                    What::OperationSent { operation, service, method, path, .. } if operation == looked => {
+                    What::OperationSent { operation, service, method, path, .. } if operation == read => {
                         Some(with(format!("{service} responds to {method} {path} with {status}"), body))
                     }
                     _ => None,
@@ -304,7 +304,7 @@ impl<'a> MessageStory<'a> {
                 body,
             ),
             What::OperationAnswered { status, body, .. } => with(format!("{node} gets a response: {status}"), body),
-            What::CommitDurable { commit } => self.committed(commit)?,
+            What::CommitDurable { commit } => self.describe_commit(commit)?,
             What::Recovered { recovered } => {
                 let bus = if record.node == crate::cast::bus() { "the bus" } else { record.node.as_str() };
                 format!("{bus} starts term {}, with {} events in its log", recovered.term, recovered.position)
@@ -316,8 +316,8 @@ impl<'a> MessageStory<'a> {
             What::FrameSent { frame, .. } | What::FrameReceived { frame, .. } => {
                 let client = self.client(record, frame);
                 let words = match frame {
-                    Frame::ToBus(frame) => self.asked(&client, frame),
-                    Frame::FromBus(frame) => self.answered(&client, frame),
+                    Frame::ToBus(frame) => self.describe_to_bus(&client, frame),
+                    Frame::FromBus(frame) => self.describe_from_bus(&client, frame),
                 };
                 words.unwrap_or_else(as_recorded)
             }
@@ -342,7 +342,7 @@ impl<'a> MessageStory<'a> {
         })
     }
 
-    fn asked(&mut self, client: &str, frame: &ToBus) -> Option<String> {
+    fn describe_to_bus(&mut self, client: &str, frame: &ToBus) -> Option<String> {
         let (events, guards) = batch(frame);
         let written = events.first().map(|event| {
             let version =
@@ -370,7 +370,7 @@ impl<'a> MessageStory<'a> {
         })
     }
 
-    fn answered(&mut self, client: &str, frame: &FromBus) -> Option<String> {
+    fn describe_from_bus(&mut self, client: &str, frame: &FromBus) -> Option<String> {
         Some(match frame {
             FromBus::Deliver(deliver) => {
                 let (event, token) = (self.event(deliver.event.position), deliver.token);
@@ -403,8 +403,8 @@ impl<'a> MessageStory<'a> {
         })
     }
 
-    /// What a commit holds of the subjects; if there are none, its first event.
-    fn committed(&mut self, commit: &Commit) -> Option<String> {
+    /// Describes what a commit holds of the subjects or, if there are none, its first event.
+    fn describe_commit(&mut self, commit: &Commit) -> Option<String> {
         let mut parts = Vec::new();
         for (index, event) in commit.events.iter().filter(|event| !is_bookkeeping(event)).enumerate() {
             if self.subjects.contains(&event.position) || (self.subjects.is_empty() && index == 0) {
@@ -412,7 +412,7 @@ impl<'a> MessageStory<'a> {
             }
         }
         for done in &commit.completions {
-            if self.subjects.contains(&done.position) && self.counts(done.service.as_str()) {
+            if self.subjects.contains(&done.position) && self.includes(done.service.as_str()) {
                 let event = self.event(done.position);
                 parts.push(match &done.instance {
                     Some(instance) => format!("that {instance} has completed {event} in epoch {}", done.epoch),

@@ -1,8 +1,8 @@
-//! A lost or stale value in a history: the write that was acknowledged, the read that misses it, who served each, and the
+//! Explains a lost or stale value in a history: the acknowledged write, the read that misses it, who served each, and the
 //! fault between them.
 //!
-//! Only shrinking shows which fault is needed. Of several, the one is named that parts the two servers or stops the writer's,
-//! and then the one that is nearest to the acknowledgement.
+//! Only shrinking shows which fault is needed. Among several, the story prefers one that separates the two servers or stops
+//! the writer's, and then the one that is nearest to the acknowledgement.
 
 use std::ops::Range;
 
@@ -28,11 +28,11 @@ pub(super) struct MissedWrite<'a> {
     pub(super) write: &'a Operation,
     read: &'a Operation,
     /// The faults that were on at some time from the write to the read, the likeliest cause first.
-    between: Vec<Stretch<'a>>,
+    between: Vec<FaultSpan<'a>>,
 }
 
-/// A fault, with the time in which it was on.
-struct Stretch<'a> {
+/// A fault, with the time span in which it was active.
+struct FaultSpan<'a> {
     fault: &'a Fault,
     span_us: Range<u64>,
 }
@@ -47,25 +47,25 @@ impl<'a> MissedWrite<'a> {
         let read = *named.iter().max_by_key(|it| it.succeeded())?;
         let is_missed = |write: &&Operation| {
             // An earlier read may stand for the write whose value it has shown.
-            let is_shown = named.iter().any(|it| it.is("read") && has_left(write, it.result()));
+            let is_shown = named.iter().any(|it| it.is("read") && has_written(write, it.result()));
             WRITES.iter().any(|f| write.is(f))
                 && write.invoked.key == read.invoked.key
                 && write.succeeded().is_some_and(|step| step < read.began.step)
                 && (is_named(write) || is_shown)
-                && !has_left(write, read.result())
+                && !has_written(write, read.result())
         };
         let write = history.operations.iter().filter(is_missed).max_by_key(|it| it.succeeded())?;
-        let mut between = stretches(past, plan);
-        between.retain(|it| it.span_us.start <= ended(read).0 && it.span_us.end >= write.began.at.0);
+        let mut between = fault_spans(past, plan);
+        between.retain(|it| it.span_us.start <= end_time(read).0 && it.span_us.end >= write.began.at.0);
         between.sort_by_key(|it| {
-            let at_us = ended(write).0;
+            let at_us = end_time(write).0;
             let distance_us = it.span_us.start.saturating_sub(at_us).max(at_us.saturating_sub(it.span_us.end));
             (remoteness(&it.fault.what, servers(past, write), servers(past, read)), distance_us)
         });
         Some(Self { write, read, between })
     }
 
-    /// The place of a fault among those between the two operations. All others come after them.
+    /// A fault's rank among those between the two operations, from 0. All other faults rank last.
     pub(super) fn rank(&self, fault: &Fault) -> usize {
         self.between.iter().position(|it| it.fault.id == fault.id).unwrap_or(usize::MAX)
     }
@@ -73,7 +73,7 @@ impl<'a> MissedWrite<'a> {
     pub(super) fn story(&self, past: &Past<'_>) -> Vec<Line> {
         let fault = match self.between.split_first() {
             None => "no fault between them".to_owned(),
-            Some((Stretch { fault, span_us }, others)) => {
+            Some((FaultSpan { fault, span_us }, others)) => {
                 let (from, to) = (Timestamp(span_us.start), Timestamp(span_us.end));
                 let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
                 format!("between them, fault #{}: {}, from {from} to {to}{more}", fault.id, fault.what.describe())
@@ -90,12 +90,12 @@ impl<'a> MissedWrite<'a> {
 }
 
 /// Whether a write has put this value into a register.
-fn has_left(write: &Operation, value: &str) -> bool {
+fn has_written(write: &Operation, value: &str) -> bool {
     (write.is("write") && write.argument() == value)
         || (write.is("cas") && write.argument().ends_with(&format!(",{value}]")))
 }
 
-fn ended(operation: &Operation) -> Timestamp {
+fn end_time(operation: &Operation) -> Timestamp {
     operation.ended.as_ref().map_or(operation.began.at, |(_, moment)| moment.at)
 }
 
@@ -103,9 +103,9 @@ fn servers<'a>(past: &Past<'a>, operation: &Operation) -> &'a [NodeName] {
     past.detail.servers.get(&operation.began.step).map_or(&[], Vec::as_slice)
 }
 
-/// ` by db-1 at 3.200s`
+/// Says who served an operation and when, such as ` by db-1 at 3.200s`.
 fn served(past: &Past<'_>, operation: &Operation) -> String {
-    let at = ended(operation);
+    let at = end_time(operation);
     match servers(past, operation) {
         [] => format!(" at {at}"),
         [server] => format!(" by {server} at {at}"),
@@ -113,7 +113,7 @@ fn served(past: &Past<'_>, operation: &Operation) -> String {
     }
 }
 
-/// How little a fault has to do with the servers of a write and of a read, from 0 to 2.
+/// How unrelated a fault is to the servers of a write and of a read, from 0 (closely related) to 2.
 fn remoteness(harm: &Harm, writers: &[NodeName], readers: &[NodeName]) -> u8 {
     let is_server = |host: &NodeName| writers.contains(host) || readers.contains(host);
     let is_close = match harm {
@@ -123,22 +123,22 @@ fn remoteness(harm: &Harm, writers: &[NodeName], readers: &[NodeName]) -> u8 {
             smaller.iter().any(is_server)
         }
         Harm::Isolate { host } | Harm::Leave { host } => is_server(host),
-        // Whoever is paused may act on what it knew before.
+        // A paused host may act on what it knew before.
         Harm::Pause { .. } => return 1,
         _ => writers.iter().chain(readers).any(|host| harm.takes_down(host)),
     };
     if is_close { 0 } else { 2 }
 }
 
-fn stretches<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<Stretch<'a>> {
-    let mut all: Vec<Stretch<'a>> = Vec::new();
+fn fault_spans<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<FaultSpan<'a>> {
+    let mut all: Vec<FaultSpan<'a>> = Vec::new();
     for record in past.records {
         let at_us = record.at.0;
         match record.what {
             What::FaultBegun { fault: id } => {
                 let fault = plan.faults.iter().find(|fault| fault.id == id);
                 all.extend(
-                    fault.map(|fault| Stretch { fault, span_us: at_us..at_us.saturating_add(fault.duration_us) }),
+                    fault.map(|fault| FaultSpan { fault, span_us: at_us..at_us.saturating_add(fault.duration_us) }),
                 );
             }
             What::FaultEnded { fault: id } => {

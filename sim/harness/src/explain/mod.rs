@@ -1,23 +1,23 @@
-//! What led to a violation, in sentences. All facts come from the trace; the scenario lends its words for events and
-//! states.
+//! Writes the *story* of a violation: what led to it, in sentences. All facts come from the trace. The scenario supplies
+//! the wording for events and states.
 //!
 //! | module | what lives there |
 //! |---|---|
 //! | `steps` | the steps that belong to a violation |
-//! | `writes` | who wrote each event, knowing and demanding which version |
+//! | `writes` | who wrote each event, which version the writer knew, and which it demanded |
 //! | `subject` | the id that fails, and the events that its invariant saw |
-//! | `breach` | that id as the page of its run draws it |
+//! | `breach` | the data with which the page of a run draws that id |
 //! | `rule` | the request and the states of a violated rule |
 //! | `named_id` | the id in a message that names no key |
 //! | `origins` | the request behind each event |
 //! | `failing_id` | what shrinking must keep of that id |
 //! | `needs` | whether a violation needs a fault or a jump of a clock |
-//! | `handlings` | how events were handled, and at which lines: for what services promise |
-//! | `brief` | what a campaign's report leaves to a replay |
+//! | `handlings` | how events were handled, and at which lines of code; for promises of services |
+//! | `brief` | the short form of a story, for a campaign's report |
 //! | `key` | the versions of a key, and decisions that raced on it |
 //! | `calls` | calls to other systems, and their outcomes |
-//! | `messages` | the story of some events and requests, message by message: for what the bus promises |
-//! | `timeline` | the requests with their answers, and the faults: beside the story, and for programs in its place |
+//! | `messages` | the story of some events and requests, message by message; for promises of the bus |
+//! | `timeline` | the requests with their responses, and the faults; shown beside the story, or instead of it for programs |
 //! | `time` | jumps of the clocks, and the timers that still wait |
 //! | `trial`, `trial_events` | a request of a recorded test, and how its trial differs from calm runs |
 //! | `missed_write` | a lost or stale value of a history: who served each side, and the fault between them |
@@ -56,7 +56,7 @@ use dacapo_picture::{detail::Detail, run::has_bus, words::clipped};
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
 pub(crate) use self::{
-    breach::of as breach_of,
+    breach::build_breach as breach_of,
     brief::text as brief_text,
     cause::add_undone,
     failing_id::FailingId,
@@ -70,13 +70,13 @@ pub use self::{
 };
 use crate::{engine::phases::BEYOND_LIMITS, judging::properties, plan::Plan};
 
-/// With more faults than this, few of them have to do with it.
+/// With more faults than this, few of them are related to the violation.
 const FAULTS_MAX: usize = 4;
 
 const TITLE_CHARS_MAX: usize = 160;
 
-/// What is judged of every program.
-const OF_PROCESSES: [&str; 5] = ["no_panic", "keeps_running", "starts_again", "everything_ends", BEYOND_LIMITS];
+/// The properties that apply to every program's process.
+const PROCESS_PROPERTIES: [&str; 5] = ["no_panic", "keeps_running", "starts_again", "everything_ends", BEYOND_LIMITS];
 
 /// A run up to its violation.
 struct Past<'a> {
@@ -105,12 +105,12 @@ impl<'a> Past<'a> {
         }
     }
 
-    /// Whether the story is one of events. That of a program which crashes or does not answer is not, also on a bus.
+    /// Whether the story is about events. The story of a program that crashes or does not respond is not, even on a bus.
     fn is_about_events(&self) -> bool {
-        self.has_bus && !(self.scenario.has_programs_on_bus() && OF_PROCESSES.contains(&self.violation.property))
+        self.has_bus && !(self.scenario.has_programs_on_bus() && PROCESS_PROPERTIES.contains(&self.violation.property))
     }
 
-    /// Whether the violation is of a promise about services, and not about the bus or the check of a handler.
+    /// Whether the violated promise is one about services, rather than one of the bus or a handler's own check.
     fn is_of_service(&self) -> bool {
         let mut promises = PROMISES.iter().chain(cluster::PROMISES).chain(of_programs::PROMISES);
         let is_of_bus = promises.any(|promise| promise.name == self.violation.property);
@@ -119,7 +119,7 @@ impl<'a> Past<'a> {
         !is_of_bus && !is_of_handler
     }
 
-    /// Whether the application itself has stated what is violated, on a bus.
+    /// Whether the violated property is an invariant that the application itself has stated, on a bus.
     fn is_of_invariant(&self) -> bool {
         self.is_about_events() && self.is_of_service() && properties::named(self.violation.property).is_none()
     }
@@ -134,31 +134,32 @@ impl<'a> Past<'a> {
         self.violation.property == "everything_ends"
     }
 
+    /// The record of a step.
     fn at(&self, step: u64) -> Option<&'a Record> {
         self.records.get(usize::try_from(step.checked_sub(1)?).ok()?)
     }
 
-    /// Whether the message of the violation has this name, and not just a longer one.
+    /// Whether the violation's message contains this name as a whole word.
     fn names(&self, name: &str) -> bool {
-        self.place_of(name).is_some()
+        self.offset_of(name).is_some()
     }
 
-    /// Where the message first has this name.
-    fn place_of(&self, name: &str) -> Option<usize> {
+    /// The offset at which the message first contains this name as a whole word.
+    fn offset_of(&self, name: &str) -> Option<usize> {
         let message = &self.violation.message;
-        let goes_on = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_');
+        let in_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_');
         let is_whole =
-            |at: usize| !message[..at].ends_with(goes_on) && !message[at + name.len()..].starts_with(goes_on);
+            |at: usize| !message[..at].ends_with(in_word) && !message[at + name.len()..].starts_with(in_word);
         message.match_indices(name).map(|(at, _)| at).find(|at| is_whole(*at))
     }
 }
 
-/// Tells what led to the violation of a run with these records, which are all of it.
+/// Describes what led to a violation. `records` must be the whole trace of its run.
 pub fn explain(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     as_text(&explain_with(scenario, plan, records, Detail::NONE, violation))
 }
 
-/// Tells it with what the detail of the run says of the cause. A detail whose cause is marked has its story already.
+/// Like `explain`, and also uses the run's detail. A detail whose cause has been marked already holds the story.
 pub(crate) fn explain_with(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -172,7 +173,7 @@ pub(crate) fn explain_with(
     explain_knowing(scenario, plan, (records, detail), violation, &Needs::default())
 }
 
-/// Tells it with what further runs have shown.
+/// Builds the story, using what further runs have shown that the violation needs.
 pub(crate) fn explain_knowing(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -193,8 +194,8 @@ pub(crate) fn explain_knowing(
     }
     let subject = if past.is_of_service() { Subject::of(&past, plan) } else { None };
     let mut shown = ShownEvents::default();
-    let of_handlings = handlings::story::of(&past, plan, subject.as_ref(), needs, &mut shown);
-    let mut story = of_handlings.unwrap_or_else(|| {
+    let handlings_story = handlings::story::of(&past, plan, subject.as_ref(), needs, &mut shown);
+    let mut story = handlings_story.unwrap_or_else(|| {
         let sentences = messages::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text));
         sentences.chain(handlings::story::of_fold(&past)).collect()
     });
@@ -205,8 +206,8 @@ pub(crate) fn explain_knowing(
     story.extend(rule::lines(&past, plan));
     story.extend(pattern);
     if past.is_of_invariant() && !plan.has_trial() {
-        story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref(), &shown)].concat());
-        entitle_by_message(&mut story, violation);
+        story.splice(..0, [needs.opening(&past, plan), request_lines(&past, plan, subject.as_ref(), &shown)].concat());
+        title_from_message(&mut story, violation);
     }
     if !detail.secrets.is_empty() {
         for line in &mut story {
@@ -218,8 +219,8 @@ pub(crate) fn explain_knowing(
     made_readable(story)
 }
 
-fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, shown: &ShownEvents<'_>) -> Vec<Line> {
-    // Of a large plan, a race needs only its two decisions.
+fn request_lines(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, shown: &ShownEvents<'_>) -> Vec<Line> {
+    // In a large plan, a race is explained by its two decisions alone.
     let is_race = key::History::of(past).is_some_and(|history| history.is_violating_race());
     if is_race && plan.operations.len() > timeline::IN_ORDER_MAX {
         return Vec::new();
@@ -230,8 +231,8 @@ fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, show
     brief::requests(heading, listed, &origins, shown)
 }
 
-/// A story that has shown no mistake gets the invariant's message as its title.
-fn entitle_by_message(story: &mut [Line], violation: &Violation) {
+/// Uses the invariant's message as the title of a story that has identified no mistake.
+fn title_from_message(story: &mut [Line], violation: &Violation) {
     if story.iter().all(|line| line.mistake.is_none())
         && let Some(last) = story.last_mut()
     {
@@ -239,7 +240,7 @@ fn entitle_by_message(story: &mut [Line], violation: &Violation) {
     }
 }
 
-/// Marks the actions behind what [`explain_with`] tells.
+/// Marks the programs' actions that appear in the story of [`explain_with`].
 pub(crate) fn mark_actions(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -271,13 +272,13 @@ fn made_readable(mut story: Vec<Line>) -> Vec<Line> {
     story
 }
 
-/// The requests with their answers, and the faults, a line each; nothing where [`explain`] tells just that.
+/// The requests with their responses, and the faults, one per line. It is empty if the story of [`explain`] is just that.
 pub(crate) fn timeline(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     let past = Past::of(scenario, records, violation);
     if past.is_about_events() { as_text(&made_readable(Timeline::of(&past, plan).story())) } else { Vec::new() }
 }
 
-/// The steps behind what [`explain`] tells of a run without a bus, and the violation's own.
+/// The steps that [`explain`] describes for a run without a bus, and the violation's own step.
 pub(crate) fn listed_steps(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -295,7 +296,7 @@ pub(crate) fn named_operations(scenario: &dyn Scenario, records: &[Record], viol
     timeline::named_operations(&Past::of(scenario, records, violation))
 }
 
-/// The decisions that overtook each other, if that is what led to the violation.
+/// The decisions that raced with each other, if a race led to the violation.
 pub fn race(scenario: &dyn Scenario, records: &[Record], violation: &Violation) -> Option<Race> {
     key::History::of(&Past::of(scenario, records, violation))?.race()
 }

@@ -1,7 +1,7 @@
-//! The id that a message names, if it names no key. That chooses a story and the first tries of shrinking, and never a verdict.
+//! Guesses the id in a message that names no key. The guess guides the story and shrinking's first tries, but never a verdict.
 //!
-//! * A word is an id if it ends a key, as `pay_7f` ends `payment-pay_7f`. With a digit, it may also be a text in an event's data.
-//! * A number may be an amount, so it counts only behind its kind: `order 3` and `/orders/3` name `order-3`.
+//! * A word is an id if it ends a key, as `pay_7f` ends `payment-pay_7f`. A word with a digit may also be a string in event data.
+//! * A number may be an amount, so it counts only after its kind: `order 3` and `/orders/3` name `order-3`.
 //! * An id in a path comes first, since that request has shown the violation. Otherwise a message begins with its subject.
 
 use dacapo_core::Event;
@@ -12,15 +12,15 @@ use super::{Past, steps::words, subject::is_fact};
 const LETTERS_MIN: usize = 3;
 
 /// Returns the id, and its events in the order of the log. There is at least one.
-pub(super) fn of<'a>(past: &Past<'a>) -> Option<(String, Vec<&'a Event>)> {
+pub(super) fn find<'a>(past: &Past<'a>) -> Option<(String, Vec<&'a Event>)> {
     let message = &past.violation.message;
     let all: Vec<&str> = words(message).collect();
-    let mut places: Vec<usize> = (0..all.len()).collect();
-    places.sort_by_key(|place| !message.contains(&format!("/{}", all[*place])));
-    for place in places {
-        let (word, before) = (all[place], all[..place].last().copied().unwrap_or_default());
+    let mut indices: Vec<usize> = (0..all.len()).collect();
+    indices.sort_by_key(|index| !message.contains(&format!("/{}", all[*index])));
+    for index in indices {
+        let (word, before) = (all[index], all[..index].last().copied().unwrap_or_default());
         let facts = past.writes.log.values().copied().filter(|event| is_fact(event));
-        let events: Vec<&Event> = facts.filter(|event| is_of(event, word, before)).collect();
+        let events: Vec<&Event> = facts.filter(|event| is_named_by(event, word, before)).collect();
         if !events.is_empty() {
             return Some((word.to_owned(), events));
         }
@@ -28,7 +28,7 @@ pub(super) fn of<'a>(past: &Past<'a>) -> Option<(String, Vec<&'a Event>)> {
     None
 }
 
-fn is_of(event: &Event, word: &str, word_before: &str) -> bool {
+fn is_named_by(event: &Event, word: &str, word_before: &str) -> bool {
     let kind = kind_in(event.key.as_str(), word);
     if word.bytes().all(|byte| byte.is_ascii_digit()) {
         return kind
@@ -40,7 +40,7 @@ fn is_of(event: &Event, word: &str, word_before: &str) -> bool {
     kind.is_some() && word.len() >= LETTERS_MIN
 }
 
-/// `order` of the key `order-3` and the id `3`.
+/// The kind in a key that ends with this id: `order` for the key `order-3` and the id `3`.
 fn kind_in<'k>(key: &'k str, id: &str) -> Option<&'k str> {
     key.strip_suffix(id)?.strip_suffix(|separator: char| !separator.is_alphanumeric())
 }

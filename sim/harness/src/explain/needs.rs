@@ -1,4 +1,4 @@
-//! What a violation needs. A story begins with that, and claims it only where a run without the thing has shown it.
+//! Finds out whether a violation needs faults or jumps of a clock. A story begins with that, if a run without them has shown it.
 
 use dacapo_core::{
     finding::{Line, LineKind},
@@ -15,35 +15,35 @@ use crate::{
     run::{End, Outcome, RunOptions, Runner},
 };
 
-/// The default knows of no further run.
+/// What further runs have shown. The default value stands for no further runs.
 #[derive(Default)]
 pub(crate) struct Needs {
-    /// The run without faults, if it passes and the plan has so few that they are the difference.
+    /// The run without faults, if it passes and the plan has so few faults that they explain the difference.
     pub(super) baseline: Option<(Vec<Record>, Detail)>,
     fails_without_faults: bool,
     /// The faults that move clocks, if the plan passes without them.
     clock_faults: Vec<Fault>,
-    has_needed_jumps: bool,
+    has_time_jumps: bool,
     is_ended_by_bound: bool,
 }
 
 impl Needs {
-    /// Makes up to three runs. The outcome has all its records.
+    /// Makes up to three further runs. `outcome` must hold all its records.
     pub(crate) fn of(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome) -> Option<Self> {
         let past = Past::of(runner.scenario(), &outcome.records, outcome.violation.as_deref()?);
         if !past.is_of_invariant() || plan.has_trial() {
             return None;
         }
-        Some(Self { is_ended_by_bound: outcome.end == End::Stuck, ..Self::tried(runner, plan, engine, &past) })
+        Some(Self { is_ended_by_bound: outcome.end == End::Stuck, ..Self::by_rerunning(runner, plan, engine, &past) })
     }
 
-    fn tried(runner: &dyn Runner, plan: &Plan, engine: Engine, past: &Past<'_>) -> Self {
+    fn by_rerunning(runner: &dyn Runner, plan: &Plan, engine: Engine, past: &Past<'_>) -> Self {
         let options = RunOptions { engine, ..RunOptions::default() };
         let passes = |plan: &Plan| runner.run(plan, &options).is_ok_and(|outcome| outcome.passed());
         let (mut needs, begun) = (Self::default(), begun_faults(past, plan));
         let without_faults = Plan { faults: Vec::new(), ..plan.clone() };
         if !begun.is_empty()
-            && let Ok((outcome, detail)) = recording::observed(runner, &without_faults, engine)
+            && let Ok((outcome, detail)) = recording::run_observed(runner, &without_faults, engine)
         {
             needs.fails_without_faults =
                 outcome.violation.as_ref().is_some_and(|it| it.property == past.violation.property);
@@ -52,19 +52,19 @@ impl Needs {
             }
         }
 
-        let of_clocks: Vec<&Fault> = begun.into_iter().filter(|fault| moves_clock(fault)).collect();
-        if !of_clocks.is_empty() && !needs.fails_without_faults {
+        let clock_faults: Vec<&Fault> = begun.into_iter().filter(|fault| moves_clock(fault)).collect();
+        if !clock_faults.is_empty() && !needs.fails_without_faults {
             let mut steady = plan.clone();
             steady.faults.retain(|fault| !moves_clock(fault));
             if (steady.faults.is_empty() && needs.baseline.is_some()) || passes(&steady) {
-                needs.clock_faults = of_clocks.into_iter().cloned().collect();
+                needs.clock_faults = clock_faults.into_iter().cloned().collect();
             }
         }
 
         if plan.describe_time_jumps(past.records.last().map_or(0, |record| record.at.0)).is_some() {
             let mut steady = plan.clone();
             steady.set_details(&PlanDetails { time_jumps: Vec::new(), ..plan.details() });
-            needs.has_needed_jumps = passes(&steady);
+            needs.has_time_jumps = passes(&steady);
         }
         needs
     }
@@ -80,14 +80,14 @@ impl Needs {
         }
         let mut lines: Vec<Line> = sentences.drain(..).map(|text| LineKind::Sentence.line(text)).collect();
         if !self.clock_faults.is_empty() {
-            lines.push(needing(&self.clock_faults, plan));
+            lines.push(clock_faults_line(&self.clock_faults, plan));
         }
         if self.fails_without_faults {
             sentences.push("No fault is needed: the plan violates this without its faults too.".to_owned());
         } else if plan.faults.is_empty() {
             sentences.push("No fault is needed.".to_owned());
         }
-        if self.has_needed_jumps {
+        if self.has_time_jumps {
             sentences
                 .push("This run needs a jump of the clocks: it passes if the workload lets no time pass.".to_owned());
         }
@@ -96,14 +96,14 @@ impl Needs {
     }
 }
 
-/// A fault that only lets a deadline pass moves the clocks too. But that happens in production with good clocks.
-fn needing(clock_faults: &[Fault], plan: &Plan) -> Line {
+/// Says that the run needs these faults. Faults of deadlines get other words, since deadlines also pass with correct clocks.
+fn clock_faults_line(clock_faults: &[Fault], plan: &Plan) -> Line {
     let are_of_deadlines = clock_faults.iter().all(Fault::awaits_workflow);
     let needed = if are_of_deadlines { "time to pass at a bad moment" } else { "a jump of a clock" };
     let faults: Vec<String> = clock_faults.iter().map(|it| format!("#{} ({})", it.id, it.what.describe())).collect();
     let mut line =
         LineKind::Sentence.line(format!("This run needs {needed}: it passes without fault {}.", faults.join(" and ")));
-    // The story tells a plan's only fault where it begins.
+    // If the plan has only this fault, the story describes it where it begins.
     line.brief = (plan.faults.len() == 1).then(|| format!("This run needs {needed}."));
     line
 }

@@ -1,4 +1,4 @@
-//! Which request each event comes of, and which requests belong to some keys.
+//! Finds the request that caused each event, and the requests that belong to some keys.
 //!
 //! A service's record of a request has the correlation of all that follows from it. Programs may keep no such record. So a request
 //! also belongs to a key that it names, as `/orders/3` names `order-3`.
@@ -18,11 +18,12 @@ pub(super) struct Origins<'a> {
     by_correlation: BTreeMap<&'a CorrelationId, u64>,
 }
 
+/// A request, with what is known of its effects.
 pub(super) struct Origin<'a> {
     pub(super) operation: &'a Operation,
-    /// Its path, if no service has recorded its route.
+    /// The route that a service has recorded for it, or else its path.
     pub(super) route: String,
-    /// The keys that it has read, and those of the events that have come of it.
+    /// The keys that it has read, and those of the events that it has caused.
     keys: BTreeSet<String>,
     has_events: bool,
 }
@@ -57,7 +58,7 @@ impl<'a> Origins<'a> {
         self.all.get(self.by_correlation.get(&event.correlation)?)
     }
 
-    /// Whether an event is known to have come of a request.
+    /// Whether a request is known to have caused an event.
     pub(super) fn has_events(&self, operation: u64) -> bool {
         self.all.get(&operation).is_some_and(|origin| origin.has_events)
     }

@@ -9,11 +9,11 @@ use crate::{
     plan::Plan,
 };
 
-/// So many states are told, and so much of each value.
+/// At most this many states are shown, and this many characters of each.
 pub(super) const LOOKUPS_MAX: usize = 6;
 pub(super) const VALUE_CHARS_MAX: usize = 300;
 
-/// There are none unless a rule is violated.
+/// Returns no lines unless a rule is violated.
 pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
     let has_rules = past.scenario.declarations().rules().next().is_some();
     let retelling = has_rules.then(|| Retelling::of(past.scenario, plan, past.records, past.violation)).flatten();

@@ -11,14 +11,14 @@ use dacapo_properties::Violation;
 use super::FAULTS_MAX;
 use crate::narrate::line;
 
-/// The steps that belong to a violation, oldest first, its own last. If the property does not say: those that name what
-/// its message names, such as `order-17`; if it names nothing, all that customers and the log saw.
+/// The steps that belong to a violation, oldest first, its own last. If the property lists none, they are those that name
+/// what its message names, such as `order-17`. If it names nothing, they are all that customers and the log saw.
 pub fn steps(violation: &Violation, records: &[Record]) -> Vec<u64> {
     let mut steps = violation.steps.clone();
     if steps.is_empty() {
         let before = |record: &&Record| violation.step == 0 || record.step < violation.step;
         let before: Vec<&Record> = records.iter().take_while(before).collect();
-        steps = naming(&names(&violation.message), &before);
+        steps = steps_naming(&names(&violation.message), &before);
         if steps.is_empty() {
             steps = before.iter().filter(|record| is_relevant(&record.what)).map(|record| record.step).collect();
         }
@@ -27,13 +27,13 @@ pub fn steps(violation: &Violation, records: &[Record]) -> Vec<u64> {
     steps
 }
 
-/// Records that name one of these things, and the faults before the last of them.
-fn naming(names: &BTreeSet<&str>, records: &[&Record]) -> Vec<u64> {
+/// The steps of the records that contain one of these names, and of the faults before the last of them.
+fn steps_naming(names: &BTreeSet<&str>, records: &[&Record]) -> Vec<u64> {
     let is_fault = |record: &&&Record| matches!(record.what, What::FaultBegun { .. });
     let with_faults = records.iter().filter(is_fault).count() <= FAULTS_MAX;
-    let asks = |record: &&&Record| matches!(record.what, What::OperationSent { .. });
-    let customers: BTreeSet<&NodeName> = records.iter().filter(asks).map(|record| &record.node).collect();
-    // What carries a customer's request says the same as the request.
+    let is_request = |record: &&&Record| matches!(record.what, What::OperationSent { .. });
+    let customers: BTreeSet<&NodeName> = records.iter().filter(is_request).map(|record| &record.node).collect();
+    // A customer's message only repeats its request.
     let names_it = |record: &&Record| {
         !matches!(record.what, What::Message { .. } if customers.contains(&record.node))
             && words(&line(record).text).any(|word| names.contains(word))
@@ -43,8 +43,8 @@ fn naming(names: &BTreeSet<&str>, records: &[&Record]) -> Vec<u64> {
     shown.map(|record| record.step).collect()
 }
 
-/// What a message names: words with a digit. Plain numbers may be amounts, so that they count only if there is nothing
-/// else.
+/// The names in a message, which are its words with a digit. Plain numbers may be amounts, so they count only if there
+/// is nothing else.
 pub(super) fn names(message: &str) -> BTreeSet<&str> {
     let is_number = |word: &&str| word.bytes().all(|byte| byte.is_ascii_digit());
     let with_digits = words(message).filter(|word| word.len() > 2 && word.bytes().any(|byte| byte.is_ascii_digit()));

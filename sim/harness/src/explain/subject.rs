@@ -1,4 +1,4 @@
-//! The id that a violation is about, and the events of it that its invariant saw.
+//! The *subject* of a violation: the id that it is about, and the events of that id that its invariant saw.
 //!
 //! A declared workflow or invariant names both. For any other property, the id is the first key in its message,
 //! or else [an id](super::named_id) in it. If that message names the type of one of its events, the story leads to that event.
@@ -16,24 +16,24 @@ pub(super) struct Subject<'a> {
     pub(super) events: Vec<&'a Event>,
     /// The last event that counts for the violation.
     pub(super) last: &'a Event,
-    /// The message names its type. Later events of the id may follow it.
+    /// Whether the message names the type of `last`. Later events of the id may follow it.
     pub(super) is_last_named: bool,
     pub(super) ending: Ending,
     /// If a step of a workflow violates: the step before it. Either may be the wrong one.
     pub(super) step_before: Option<&'a Event>,
-    /// Its states only name its steps.
+    /// Whether it is a workflow, whose states only name its steps.
     pub(super) is_workflow: bool,
-    /// Only a declaration has states, and a line.
+    /// The state after each event, and the line of code. Only a declaration has them.
     pub(super) states: BTreeMap<Position, String>,
     pub(super) line: Option<String>,
-    /// A rule has objected, and [its lines](super::rule) end the story.
+    /// Whether a rule is violated. [Its lines](super::rule) then end the story.
     pub(super) is_of_rule: bool,
 }
 
 /// What the last event has to do with the violation.
 #[derive(PartialEq, Eq)]
 pub(super) enum Ending {
-    /// It is the violation, or asks for the call that is.
+    /// The event is the violation, or requests the call that is.
     Violates,
     /// A further step of a workflow has to follow it. These are the types of all steps.
     Stuck(BTreeSet<String>),
@@ -46,7 +46,7 @@ impl<'a> Subject<'a> {
         Self::of_declaration(past, plan).or_else(|| Self::of_message(past)).or_else(|| Self::of_named_id(past))
     }
 
-    /// All that a key holds.
+    /// A subject with all events of a key.
     pub(super) fn of_key(past: &Past<'a>, key: &Key) -> Option<Self> {
         let mut events: Vec<&Event> = past.writes.log.values().copied().filter(|event| event.key == *key).collect();
         let last = *events.iter().rfind(|event| is_fact(event)).or(events.last())?;
@@ -54,7 +54,7 @@ impl<'a> Subject<'a> {
         Some(Self::of_events(key.to_string(), events, last))
     }
 
-    /// Events that no declaration explains.
+    /// A subject with events that no declaration explains.
     fn of_events(id: String, events: Vec<&'a Event>, last: &'a Event) -> Self {
         let (ending, states) = (Ending::Precedes, BTreeMap::new());
         Self {
@@ -112,14 +112,14 @@ impl<'a> Subject<'a> {
     }
 
     fn of_message(past: &'a Past<'a>) -> Option<Self> {
-        if let Some(call) = calls::violating(past) {
+        if let Some(call) = calls::violating_call(past) {
             return Some(Self { last: call, ending: Ending::Violates, ..Self::of_key(past, &call.key)? });
         }
         let history = History::of(past)?;
         let mut subject = Self::of_key(past, history.key())?;
         if let Some(event) = history.violating() {
             (subject.last, subject.ending) = (event, Ending::Violates);
-        } else if let Some((event, types)) = subject.without_follower(past) {
+        } else if let Some((event, types)) = subject.unfollowed_event(past) {
             (subject.last, subject.ending) = (event, Ending::Stuck(types));
         } else {
             subject.end_at_named_event(past);
@@ -135,7 +135,7 @@ impl<'a> Subject<'a> {
     }
 
     fn of_named_id(past: &Past<'a>) -> Option<Self> {
-        let (id, events) = named_id::of(past).filter(|_| past.is_of_invariant())?;
+        let (id, events) = named_id::find(past).filter(|_| past.is_of_invariant())?;
         let last = *events.last()?;
         let mut subject = Self::of_events(id, events, last);
         subject.end_at_named_event(past);
@@ -143,7 +143,7 @@ impl<'a> Subject<'a> {
     }
 
     /// The event that violates a `followed_by`, and the types of that rule.
-    fn without_follower(&self, past: &Past<'a>) -> Option<(&'a Event, BTreeSet<String>)> {
+    fn unfollowed_event(&self, past: &Past<'a>) -> Option<(&'a Event, BTreeSet<String>)> {
         let violation = past.violation;
         let (0, [step]) = (violation.step, &violation.steps[..]) else { return None };
         let What::CommitDurable { commit } = &past.at(*step)?.what else { return None };

@@ -15,30 +15,30 @@ use crate::{
     plan::{Plan, time_jump},
 };
 
-/// So many jumps are told, and so many timers.
+/// At most this many jumps are described, and this many timers.
 const SHOWN_MAX: usize = 3;
 
 pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let end_us = past.records.last().map_or(0, |record| record.at.0);
     let mut sentences = jumps(past, plan);
     sentences.extend(plan.describe_time_jumps(end_us));
-    // Otherwise the story begins with them.
+    // If a waiting timer may be the cause, the story begins with the timers instead.
     if !past.may_lack_timer() {
         sentences.extend(waiting_timers(past));
     }
     sentences
 }
 
-/// Adds a sentence that the story lacks: at its time if the story is told by the clock, or else at the end.
+/// Adds a sentence that the story lacks: at its time if the story's sentences have times, or else at the end.
 pub(super) fn insert(story: &mut Vec<Line>, sentence: String) {
     if story.iter().any(|line| line.text == sentence) {
         return;
     }
     let first_after =
         |own: f64| story.iter().position(|line| line.kind == LineKind::Sentence && seconds_of(&line.text) > Some(own));
-    let is_by_the_clock = story.first().is_some_and(|line| seconds_of(&line.text).is_some());
-    let place = seconds_of(&sentence).filter(|_| is_by_the_clock).and_then(first_after).unwrap_or(story.len());
-    story.insert(place, LineKind::Sentence.line(sentence));
+    let has_times = story.first().is_some_and(|line| seconds_of(&line.text).is_some());
+    let index = seconds_of(&sentence).filter(|_| has_times).and_then(first_after).unwrap_or(story.len());
+    story.insert(index, LineKind::Sentence.line(sentence));
 }
 
 /// The time of a sentence that begins like `At 1.500s`.
@@ -46,7 +46,7 @@ fn seconds_of(sentence: &str) -> Option<f64> {
     sentence.strip_prefix("At ")?.split_once("s ")?.0.parse().ok()
 }
 
-/// Jumps for the keys that the violation names matter most, then those of faults. Only without such are the latest told.
+/// Describes the jumps for keys that the violation names, then those of faults. If there are none, it takes the latest jumps.
 fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let mut jumps: Vec<_> = past.records.iter().filter_map(|it| Some((it.at, time_jump::recorded(it)?))).collect();
     let is_key = |word: &&str| word.contains(char::is_alphabetic) && word.contains(char::is_numeric);
@@ -64,7 +64,7 @@ fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     sentences
 }
 
-/// Those of the keys that the violation names come first.
+/// Describes the timers that still wait at the end. Those of keys that the violation names come first.
 pub(super) fn waiting_timers(past: &Past<'_>) -> Option<String> {
     if past.violation.step > 0 {
         return None;

@@ -1,5 +1,5 @@
-//! The requests of a run with their answers, and its faults: in order, a line each. Of many, those that touch what the
-//! violation names.
+//! Lists the requests of a run with their responses, and its faults, in order and one per line. If there are many, it lists
+//! only those that touch what the violation names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,27 +30,27 @@ use crate::{
     plan::{Plan, requests::INSPECTIONS_FROM},
 };
 
-/// Requests and faults that are all listed.
+/// Up to this many requests and faults are all listed.
 const LINES_MAX: usize = 12;
-/// Requests that are listed at the beginning of a story.
+/// At most this many requests are listed at the beginning of a story.
 pub(super) const IN_ORDER_MAX: usize = 14;
-/// Faults that are listed among more than that.
+/// At most this many faults are listed in a longer timeline.
 const FAULTS_MAX: usize = 4;
-/// Exits of programs that are listed, and files that a power cut has changed.
+/// At most this many exits of programs are listed, and this many files that a power cut has changed.
 const INCIDENTS_MAX: usize = 3;
-/// Operations of clients that are listed where the violation names none.
+/// How many of the clients' last operations are listed if the violation names none.
 const LAST_OPERATIONS_MAX: usize = 5;
-/// Requests without a certain outcome that are listed besides.
+/// At most this many requests without a certain outcome are listed in addition.
 const UNKNOWN_MAX: usize = 2;
-/// Of the body of a request or an answer.
+/// The body of a request or response is cut at this length.
 const BODY_CHARS_MAX: usize = 60;
 
-/// Something that is listed.
+/// One entry of a timeline.
 pub(super) struct Line {
-    /// Its records; the first says where it stands.
+    /// The steps of its records. The first decides its position.
     pub(super) steps: Vec<u64>,
     pub(super) text: String,
-    /// What belongs to it, such as the last output of a program.
+    /// Lines that are shown below it, such as the last output of a program.
     pub(super) below: Vec<String>,
 }
 
@@ -63,7 +63,7 @@ impl Line {
 /// What is listed of a run.
 pub(super) struct Timeline {
     lines: Vec<Line>,
-    /// Requests and faults that are not listed.
+    /// How many (requests, faults) are not listed.
     left_out: (usize, usize),
     /// The lines about the cause, and the actions behind them.
     cause: Vec<finding::Line>,
@@ -90,7 +90,7 @@ impl Timeline {
         let cause = Cause::of(past, &named, None);
         named.extend(cause.requests.iter().map(|request| request.step));
         if is_long || !cause.lines.is_empty() {
-            // What stops a host is the likelier cause, and of those the one that is nearest to the told requests.
+            // A fault that stops a host is the likelier cause, and among those the one that is nearest to the listed requests.
             let stops_host = |fault: &Fault| fault.what.hosts().into_iter().any(|host| fault.what.takes_down(host));
             let near = cause.requests.first().map_or(u64::MAX, |request| request.step);
             faults
@@ -112,9 +112,9 @@ impl Timeline {
         lines.extend(faults.into_iter().map(|(_, line)| line));
         lines.extend(output::lines(past, INCIDENTS_MAX, &cause));
         lines.sort_by_key(|line| line.steps[0]);
-        let mut of_cause = missed.map(|missed| missed.story(past)).unwrap_or_default();
-        of_cause.extend(cause.lines);
-        Self { lines, left_out, cause: of_cause, shown: cause.shown, deciding: cause.deciding }
+        let mut cause_lines = missed.map(|missed| missed.story(past)).unwrap_or_default();
+        cause_lines.extend(cause.lines);
+        Self { lines, left_out, cause: cause_lines, shown: cause.shown, deciding: cause.deciding }
     }
 
     pub(super) fn story(self) -> Vec<finding::Line> {
@@ -141,7 +141,7 @@ impl Timeline {
     }
 }
 
-/// The requests of a run in their order, and their heading. Of many, it has the last of those that are `wanted`.
+/// Returns a heading and the requests of a run in order. If there are many, only the last of the `wanted` or named ones.
 pub(super) fn requests_in_order(
     past: &Past<'_>,
     wanted: &BTreeSet<u64>,
@@ -162,14 +162,14 @@ pub(super) fn requests_in_order(
 
 /// The operations that touch what the violation names, the closest first.
 pub(super) fn named_operations(past: &Past<'_>) -> Vec<u64> {
-    named(past, &requests(past))
+    most_related(past, &requests(past))
 }
 
-/// The first steps of the requests that are listed. If there is `room` for only some: those that touch what the violation
-/// names, or else the last ones; and beyond it the last that may have changed something without an answer.
+/// The first steps of the requests to list. If there is `room` for only some, they are those that touch what the violation
+/// names, or else the last ones. The last requests that may have changed something without a response are added.
 fn worth_listing(past: &Past<'_>, requests: &[Request<'_>], room: Option<usize>) -> Vec<u64> {
     let Some(room) = room else { return requests.iter().map(|request| request.sent.step).collect() };
-    let (mut kept, last) = (named(past, requests), requests.iter().rev());
+    let (mut kept, last) = (most_related(past, requests), requests.iter().rev());
     if kept.is_empty() {
         kept.extend(last.clone().map(|request| request.operation));
     }
@@ -188,7 +188,7 @@ fn operations_of_clients(past: &Past<'_>, history: &History, steps: &[u64]) -> V
     if listed.is_empty() {
         listed.extend(history.operations.iter().rev().take(LAST_OPERATIONS_MAX));
     }
-    // A short number may be any count, so it names only what has no certain outcome on the same key.
+    // A short number may be any count, so it names only an operation on the same key that has no certain outcome.
     let is_named = |it: &&Operation| {
         let (value, is_unknown) = (&it.invoked.value, it.outcome() == EntryType::Info);
         let has_key = || listed.iter().any(|other| other.invoked.key == it.invoked.key && it.began < other.began);
@@ -218,15 +218,15 @@ struct Request<'a> {
     body: &'a str,
     /// The records of how its attempts ended.
     outcomes: Vec<&'a Record>,
-    is_under_way: bool,
+    is_in_flight: bool,
 }
 
 fn requests<'a>(past: &Past<'a>) -> Vec<Request<'a>> {
-    let (mut all, mut places): (Vec<Request<'a>>, BTreeMap<u64, usize>) = Default::default();
+    let (mut all, mut indices): (Vec<Request<'a>>, BTreeMap<u64, usize>) = Default::default();
     for record in past.records {
         match &record.what {
             What::OperationSent { operation, service, method, path, body, .. } => {
-                let place = *places.entry(*operation).or_insert_with(|| {
+                let index = *indices.entry(*operation).or_insert_with(|| {
                     let (operation, service, outcomes) = (*operation, service.as_str(), Vec::new());
                     all.push(Request {
                         operation,
@@ -236,16 +236,16 @@ fn requests<'a>(past: &Past<'a>) -> Vec<Request<'a>> {
                         path,
                         body,
                         outcomes,
-                        is_under_way: true,
+                        is_in_flight: true,
                     });
                     all.len() - 1
                 });
-                all[place].is_under_way = true;
+                all[index].is_in_flight = true;
             }
             What::OperationAnswered { operation, .. } | What::OperationUnknown { operation, .. } => {
-                if let Some(request) = places.get(operation).map(|place| &mut all[*place]) {
+                if let Some(request) = indices.get(operation).map(|index| &mut all[*index]) {
                     request.outcomes.push(record);
-                    request.is_under_way = false;
+                    request.is_in_flight = false;
                 }
             }
             _ => {}
@@ -262,7 +262,7 @@ impl Request<'_> {
         }
     }
 
-    /// `At 1.200s customer-0: PUT /items/3 7 → no answer, again → 201 at 2.900s`
+    /// Formats the request, such as `At 1.200s customer-0: PUT /items/3 7 → no response, again → 201 at 2.900s`.
     fn line(&self, past: &Past<'_>, names_service: bool) -> Line {
         let Self { operation, sent, service, method, path, body, .. } = self;
         let whom = if names_service { format!(" asks {service}") } else { String::new() };
@@ -315,11 +315,11 @@ impl Request<'_> {
         let times =
             |(words, times): (String, usize)| if times > 1 { format!("{words} ({times} times)") } else { words };
         let shown = shown.into_iter().map(times).collect::<Vec<_>>().join(", again → ");
-        if self.is_under_way { shown + ", again" } else { shown }
+        if self.is_in_flight { shown + ", again" } else { shown }
     }
 }
 
-/// A body behind a space, on one line.
+/// Returns a body on one line, with a space before it unless it is empty.
 fn spaced(body: &str) -> String {
     let body = clipped(&body.split_whitespace().take(BODY_CHARS_MAX).collect::<Vec<_>>().join(" "), BODY_CHARS_MAX);
     if body.is_empty() { body } else { format!(" {body}") }
@@ -328,7 +328,7 @@ fn spaced(body: &str) -> String {
 /// The faults that began, each with what it did to files.
 fn faults<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<(&'a Fault, Line)> {
     let mut faults: Vec<(&Fault, Line)> = Vec::new();
-    let mut folded: BTreeMap<(usize, &NodeName), u64> = BTreeMap::new();
+    let mut database_files: BTreeMap<(usize, &NodeName), u64> = BTreeMap::new();
     let mut lost: Vec<(usize, &NodeName, String)> = Vec::new();
     for record in past.records {
         match &record.what {
@@ -342,7 +342,7 @@ fn faults<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<(&'a Fault, Line)> {
                 let cut = faults.iter().rposition(|(fault, _)| fault.what.takes_down(&record.node));
                 let Some(cut) = cut.or(faults.len().checked_sub(1)) else { continue };
                 if is_databases_own(past, &record.node, file) {
-                    *folded.entry((cut, &record.node)).or_default() += 1;
+                    *database_files.entry((cut, &record.node)).or_default() += 1;
                 } else {
                     lost.push((cut, &record.node, format!("{file} {change}")));
                 }
@@ -351,7 +351,7 @@ fn faults<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<(&'a Fault, Line)> {
             _ => {}
         }
     }
-    lost.extend(folded.into_iter().map(|((cut, host), files)| {
+    lost.extend(database_files.into_iter().map(|((cut, host), files)| {
         (cut, host, format!("{} of the database lost what was not synced", count(files, "file", "files")))
     }));
     for (index, (fault, line)) in faults.iter_mut().enumerate() {
@@ -374,7 +374,7 @@ fn is_databases_own(past: &Past<'_>, host: &NodeName, file: &str) -> bool {
     own.peek().is_some() && !own.any(|it| it.object == file && it.cause.is_some_and(changes))
 }
 
-/// On the bus: the operations that led to an event on a key that the violation names, the latest first. A service's record
+/// On a bus: the operations that led to an event on a key that the violation names, the latest first. A service's record
 /// of a request has the correlation of those events.
 fn writing_named_keys(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
     let events = || {
@@ -391,16 +391,16 @@ fn writing_named_keys(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
     requests.iter().rev().map(|it| it.operation).filter(|it| keys.contains(&asking::idempotency_key(*it))).collect()
 }
 
-/// The operations of these requests that touch what the violation names, the closest first: the one at which it was seen,
-/// and those that wrote a key that it names; or else those that it names by number or by path, and those that share rare
-/// words with its message.
-fn named(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
+/// The operations that touch what the violation names, the closest first. The one at which the violation was seen leads.
+/// Then come those that wrote a key that it names; or, if there are none, those that it names by number or by path, and
+/// those that share rare words with its message.
+fn most_related(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
     let message = past.violation.message.lines().next().unwrap_or_default();
     // `workload.lua:21` names no item.
-    let is_place = |token: &&str| {
+    let is_source = |token: &&str| {
         token.rsplit_once(':').is_some_and(|(file, line)| file.contains('.') && line.starts_with(char::is_numeric))
     };
-    let named: BTreeSet<&str> = message.split_whitespace().filter(|token| !is_place(token)).flat_map(words).collect();
+    let named: BTreeSet<&str> = message.split_whitespace().filter(|token| !is_source(token)).flat_map(words).collect();
     let shared: Vec<BTreeSet<&str>> = requests
         .iter()
         .map(|it| {
@@ -433,7 +433,7 @@ fn named(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
     let mut close =
         Some(writing_named_keys(past, requests)).filter(|all| !all.is_empty()).unwrap_or_else(|| close.collect());
     close.retain(|operation| seen_at.is_none_or(|it| it.operation != *operation));
-    // Alone it says too little: the requests before it are the better guess.
+    // That request alone says too little. An empty result makes the caller list the last requests, which is a better guess.
     if let Some(seen_at) = seen_at.filter(|_| !close.is_empty()) {
         close.insert(0, seen_at.operation);
     }

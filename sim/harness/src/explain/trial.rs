@@ -9,7 +9,7 @@ use dacapo_picture::story::lines_of;
 use super::{Past, cause::Cause, trial_events};
 use crate::plan::Plan;
 
-/// None unless the violation is the result of such a comparison.
+/// Returns `None` unless the violation is the result of such a comparison.
 pub(super) fn story(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
     let What::Program(InProgram::Compared { done, difference, warning: None, .. }) =
         &past.at(past.violation.step)?.what
@@ -32,12 +32,12 @@ pub(super) fn story(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
     Some(story)
 }
 
-/// What the tried requests did, if the violation is one of a trial.
+/// What the requests under test did, if the violation is a trial's.
 pub(super) fn cause<'a>(past: &Past<'a>, plan: &Plan) -> Option<Cause<'a>> {
     let What::Program(InProgram::Compared { .. }) = &past.at(past.violation.step)?.what else { return None };
     let trial = plan.trial_outline().unwrap_or_default();
     let is_race = trial.kind().is_race();
-    // The reads that differ come after them.
+    // The requests under test come first. The reads that differ come after them.
     let is_sent = |step: &u64| past.at(*step).is_some_and(|it| matches!(it.what, What::OperationSent { .. }));
     // A delay counts as a race, but has no rival.
     let is_tried = |step: &u64| is_sent(step) && past.detail.differing.iter().all(|it| it.request != Some(*step));
@@ -46,7 +46,7 @@ pub(super) fn cause<'a>(past: &Past<'a>, plan: &Plan) -> Option<Cause<'a>> {
     Some(Cause::of(past, &tried, Some(&trial)))
 }
 
-/// The record of a finding follows that of its violation.
+/// The finding in a record, if it holds one. Such a record directly follows that of its violation.
 pub(super) fn finding_in(record: &Record) -> Option<&Finding> {
     match &record.what {
         What::Program(InProgram::Found(finding)) => Some(finding),

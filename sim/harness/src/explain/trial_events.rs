@@ -1,6 +1,7 @@
-//! The events of a trial on the bus, from its tried request on.
+//! Lists the events of a trial on the bus, from its request under test on.
 //!
-//! They end with the last event of a type that differs from the baselines. Of many, those of these types are told, with their causes.
+//! The list ends with the last event of a type that differs from the baselines. If there are too many, events of those
+//! types and their causes are preferred.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ use crate::{
 const EVENTS_MAX: usize = 12;
 const DATA_CHARS_MAX: usize = 60;
 
-/// Nothing if the run has no bus, or no such events.
+/// Returns no lines if the run has no bus, or no such events.
 pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
     let mut events = since_tried_request(past);
     if events.is_empty() {
@@ -32,11 +33,11 @@ pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
     if let Some(last) = events.iter().rposition(|event| differs(event)) {
         events.truncate(last + 1);
     }
-    let shown = chosen(&events, &differs);
+    let shown = choose_events(&events, &differs);
     let secrets = plan.details().trial.map(|trial| trial.secrets).unwrap_or_default();
     let mut lines = vec![LineKind::Heading.line("The log from that request on:")];
     for (event, source) in shown.iter().zip(handlings::story::lines_of(past, &shown)) {
-        let mut line = LineKind::Detail.line(in_words(past, event, &secrets));
+        let mut line = LineKind::Detail.line(describe_event(past, event, &secrets));
         line.is_deciding = differs(event);
         line.role = (line.is_deciding && source.is_some()).then_some(Role::Emit);
         line.source = source.map(Box::new);
@@ -72,7 +73,7 @@ fn differing_types<'a>(past: &Past<'a>) -> BTreeSet<&'a str> {
     types
 }
 
-fn chosen<'a>(events: &[&'a Event], differs: &dyn Fn(&Event) -> bool) -> Vec<&'a Event> {
+fn choose_events<'a>(events: &[&'a Event], differs: &dyn Fn(&Event) -> bool) -> Vec<&'a Event> {
     let mut wanted = BTreeSet::new();
     for event in events.iter().rev() {
         if differs(event) || wanted.contains(&event.id) {
@@ -87,8 +88,8 @@ fn chosen<'a>(events: &[&'a Event], differs: &dyn Fn(&Event) -> bool) -> Vec<&'a
     shown
 }
 
-/// Such as `#7 Taken {"count":1} on pen, by shop-0 for #5`.
-fn in_words(past: &Past<'_>, event: &Event, secrets: &BTreeSet<String>) -> String {
+/// Describes an event, such as `#7 Taken {"count":1} on pen, by shop-0 for #5`.
+fn describe_event(past: &Past<'_>, event: &Event, secrets: &BTreeSet<String>) -> String {
     let data = match event.data.as_str() {
         "null" => String::new(),
         data => format!(" {}", clipped(&masked(data, secrets), DATA_CHARS_MAX)),

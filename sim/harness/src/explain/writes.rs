@@ -1,4 +1,4 @@
-//! Who wrote each event, which version of its key they knew, and which versions they demanded.
+//! Reconstructs who wrote each event, which version of its key the writer knew, and which versions it demanded.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,20 @@ use dacapo_core::{
 use dacapo_picture::words::clipped;
 use dacapo_properties::Scenario;
 
-/// Of the data of an event that the scenario has no words for.
+/// The data of an event that the scenario cannot describe is cut at this length.
 const DATA_CHARS_MAX: usize = 60;
 
 /// How an event was sent to the bus.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SendRecord<'a> {
     pub(super) node: &'a NodeName,
-    /// When it was decided.
+    /// When the event was decided.
     pub(super) at: Timestamp,
     /// The version of its key that the sender knew then.
     pub(super) known: Option<Version>,
     /// The version of its key that it demanded.
     pub(super) demanded: Option<Version>,
-    /// What an earlier sending of the same event demanded, if this one demands nothing.
+    /// The version that an earlier send of the same event demanded, if this one demands nothing.
     pub(super) given_up: Option<Version>,
     /// The whole batch.
     events: &'a [NewEvent],
@@ -35,13 +35,13 @@ pub(super) struct SendRecord<'a> {
 pub(super) struct Writes<'a> {
     /// The log as it is in the end.
     pub(super) log: BTreeMap<Position, &'a Event>,
-    /// Also what was only delivered, or is gone since.
+    /// The log, and also events that were only delivered, or have been lost since.
     shown: BTreeMap<Position, &'a Event>,
-    /// The sending that the bus received last before the event was durable.
+    /// For each event, the send that the bus received last before the event was durable.
     sendings: BTreeMap<&'a EventId, SendRecord<'a>>,
 }
 
-/// What a frame wants to be written.
+/// The events and guards that a frame asks the bus to write.
 pub(super) fn batch(frame: &ToBus) -> (&[NewEvent], &[Guard]) {
     match frame {
         ToBus::Complete(complete) => (&complete.events, &complete.guards),
@@ -62,7 +62,7 @@ fn shown_by(frame: &FromBus) -> Vec<(&Key, Version)> {
     }
 }
 
-/// The version of a key that a batch demands. Its later events on the key rest on the first.
+/// The version of a key that a batch demands. The batch's later events on that key build on its first.
 pub(super) fn demanded(events: &[NewEvent], guards: &[Guard], key: &Key) -> Option<Version> {
     let expected = events.iter().filter(|event| event.key == *key).find_map(|event| match event.expectation {
         Expectation::Version(version) => Some(version),
@@ -71,20 +71,20 @@ pub(super) fn demanded(events: &[NewEvent], guards: &[Guard], key: &Key) -> Opti
     expected.or_else(|| guards.iter().find(|guard| guard.key == *key).map(|guard| guard.version))
 }
 
-/// An event that has no place in the log yet, for those who put it into words.
+/// Converts an event that is not in the log yet, so that it can be described.
 pub(super) fn as_event(event: &NewEvent) -> Event {
     let source = event.source.clone().unwrap_or_else(|| Source::of("unknown"));
     event.clone().with_source(source).accepted(Position::ZERO, Version(0), WallTime(0))
 }
 
 impl<'a> Writes<'a> {
-    /// Programs do not record what they apply, so they are taken to know what the bus has shown them.
+    /// Programs do not record what they apply, so they are assumed to know whatever the bus has sent them.
     pub(super) fn of(records: &'a [Record], are_programs: bool) -> Self {
         let mut writes = Self::default();
         let mut known: BTreeMap<&NodeName, BTreeMap<&Key, Version>> = BTreeMap::new();
-        // A completion may be sent long after its handler has looked.
+        // The time and the known versions at which each handler began. Its completion may be sent much later.
         let mut handled = BTreeMap::new();
-        // Until an event is durable: each of its sendings, with the frame.
+        // Every send of each event, with its frame.
         let mut sent: BTreeMap<&EventId, Vec<(&ToBus, SendRecord<'_>)>> = BTreeMap::new();
         let mut received: BTreeMap<&EventId, SendRecord<'_>> = BTreeMap::new();
         for Record { node, at, what, .. } in records {
@@ -102,15 +102,15 @@ impl<'a> Writes<'a> {
                     handled.insert((node, *position), (*at, known.get(node).cloned().unwrap_or_default()));
                 }
                 What::FrameSent { frame: Frame::ToBus(frame), .. } => {
-                    // Of a key without events nothing is applied: whoever has read it knows version 0.
+                    // Nothing is applied for a key without events, so a host that has read the key knows at least version 0.
                     if let ToBus::Read(Read { what: ReadWhat::Key { key, .. }, .. }) = &**frame {
                         known.entry(node).or_default().entry(key).or_default();
                     }
-                    let then = match &**frame {
+                    let begun = match &**frame {
                         ToBus::Complete(complete) => handled.remove(&(node, complete.position)),
                         _ => None,
                     };
-                    let (at, known) = then.as_ref().map_or((*at, known.get(node)), |(at, known)| (*at, Some(known)));
+                    let (at, known) = begun.as_ref().map_or((*at, known.get(node)), |(at, known)| (*at, Some(known)));
                     let (events, guards) = batch(frame);
                     for event in events {
                         let (demanded, known) =
@@ -118,10 +118,10 @@ impl<'a> Writes<'a> {
                         let sending =
                             SendRecord { node, at, known: known.copied(), demanded, given_up: None, events, guards };
                         let all = sent.entry(&event.id).or_default();
-                        let former = all.iter().rev().map(|(_, former)| *former).find(|former| former.node == node);
+                        let prior = all.iter().rev().map(|(_, prior)| *prior).find(|prior| prior.node == node);
                         all.push((
                             frame,
-                            former.filter(|_| then.is_none()).map_or(sending, |former| sending.after(former)),
+                            prior.filter(|_| begun.is_none()).map_or(sending, |prior| sending.after(prior)),
                         ));
                     }
                 }
@@ -145,7 +145,7 @@ impl<'a> Writes<'a> {
                         writes.sendings.extend(received.remove_entry(&event.id));
                     }
                 }
-                What::LogReplaced { position, .. } => writes.log.retain(|kept, _| kept <= position),
+                What::LogReplaced { position, .. } => writes.log.retain(|stored, _| stored <= position),
                 _ => {}
             }
         }
@@ -168,7 +168,7 @@ impl<'a> Writes<'a> {
         })
     }
 
-    /// The words that the scenario has for an event.
+    /// The scenario's own description of an event, if it has one.
     pub(super) fn own_words(&self, scenario: &dyn Scenario, event: &Event) -> Option<String> {
         let batch = self.sending(event).map_or(&[][..], |sending| sending.events);
         let together: Vec<Event> = batch.iter().filter(|other| other.id != event.id).map(as_event).collect();
@@ -177,26 +177,26 @@ impl<'a> Writes<'a> {
 }
 
 impl SendRecord<'_> {
-    /// Joins an earlier send of this event by the same instance. What is only sent again was decided then.
-    fn after(self, former: Self) -> Self {
-        if self.events == former.events && self.guards == former.guards {
-            return former;
+    /// Combines this with an earlier send of the event by the same instance. A mere repeat was decided at the earlier time.
+    fn after(self, previous: Self) -> Self {
+        if self.events == previous.events && self.guards == previous.guards {
+            return previous;
         }
-        Self { given_up: former.demanded.filter(|_| self.demanded.is_none()), ..self }
+        Self { given_up: previous.demanded.filter(|_| self.demanded.is_none()), ..self }
     }
 
-    /// The version of the key on which it was decided.
-    pub(super) fn ground(&self) -> Option<Version> {
+    /// The version of the key on which the event was decided.
+    pub(super) fn base_version(&self) -> Option<Version> {
         self.demanded.or(self.given_up).or(self.known)
     }
 
-    /// How many events of its batch have the type and the key of this one, and come before it.
+    /// How many earlier events of its batch have the same type and key as `event`.
     pub(super) fn alike_before(&self, event: &Event) -> usize {
         let before = self.events.iter().take_while(|own| own.id != event.id);
         before.filter(|own| own.event_type == event.event_type && own.key == event.key).count()
     }
 
-    /// Whether this event was sent with it.
+    /// Whether `event` is in the same batch.
     pub(super) fn holds(&self, event: &Event) -> bool {
         self.events.iter().any(|own| own.id == event.id)
     }

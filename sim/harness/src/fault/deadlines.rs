@@ -1,4 +1,4 @@
-//! The faults that let deadlines pass, as a plan has them. [`engine::deadlines`](crate::engine::deadlines) carries them out.
+//! Describes the faults that let deadlines pass, for plans. [`engine::deadlines`](crate::engine::deadlines) carries them out.
 //!
 //! A plan names no timer and no time to jump to, since only the run knows them.
 
@@ -11,7 +11,7 @@ use crate::{draw::Stream, plan::Plan};
 
 const MS: u64 = 1_000;
 
-/// Such a fault ends by then, even if other faults keep its timer from firing.
+/// Such a fault lasts at most this long, even if other faults keep its timer from firing.
 const DURATION_MAX_US: u64 = 4_000 * MS;
 
 /// What waits while a deadline passes.
@@ -37,7 +37,7 @@ impl Waits {
         }
     }
 
-    /// Whether the calls to this external service are meant.
+    /// Whether it is the calls to this external service that wait.
     #[doc(hidden)]
     pub fn is_outside(&self, outside: &ServiceName) -> bool {
         matches!(self, Self::Outside(name) if name.as_ref().is_none_or(|name| name == outside))
@@ -45,7 +45,7 @@ impl Waits {
 }
 
 impl Fault {
-    /// Whether it waits from the time of its trigger for an event or a request, and begins only there.
+    /// Whether the fault, once triggered, waits for an event or a request before it begins.
     pub(crate) fn awaits_workflow(&self) -> bool {
         matches!(self.what, Harm::DeadlinePasses { .. } | Harm::TimerFirst { .. })
     }
@@ -55,7 +55,7 @@ impl Fault {
 pub(crate) fn draw(family: Family, stream: &mut Stream, run_us: u64) -> (Trigger, u64, Harm) {
     // Some workloads send everything at once.
     let us = if stream.chance(250) { 0 } else { stream.between(0, run_us / MS * 2 / 3) * MS };
-    // With a small share, it also meets the later steps of a workflow.
+    // With a small share, the fault also reaches the later steps of a workflow.
     let (share_permille, lag_us) = (*stream.pick(&[250, 500]), stream.between(100, 700) * MS);
     let what = if family == Family::TimerFirst {
         Harm::TimerFirst { share_permille, lag_us, handled: stream.chance(333) }
@@ -67,7 +67,7 @@ pub(crate) fn draw(family: Family, stream: &mut Stream, run_us: u64) -> (Trigger
 }
 
 impl Plan {
-    /// Names the external service of each drawn fault that keeps one waiting. Those of programs may be unknown.
+    /// Picks the external service for each drawn fault that delays calls. The external services of programs may be unknown.
     #[doc(hidden)]
     pub fn name_waiting_outsides(&mut self, scenario: &dyn Scenario) {
         for fault in &mut self.faults {

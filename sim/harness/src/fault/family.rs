@@ -1,4 +1,4 @@
-//! Families of faults: what the swarm switches on and off, and what marks say they need. Each name stands here, once.
+//! Defines the families of faults, which the `swarm` profile switches on and off. Each name is written only here.
 
 use serde::{Deserialize, Serialize};
 
@@ -206,7 +206,7 @@ families! {
 }
 
 impl Family {
-    /// Whether it is a fault of the simulated disk, and nothing without one.
+    /// Whether it is a fault of the simulated disk, and so has no effect without one.
     pub const fn is_of_disk(self) -> bool {
         matches!(
             self,
@@ -225,26 +225,26 @@ impl Family {
         )
     }
 
-    /// Whether only the event engine can do it: the network of the full stack knows no single packet, and its
-    /// connections no end that is gone without the other hearing of it. Elsewhere such a fault begins and does nothing.
+    /// Whether only the event engine can inject it. The network of the full stack has no single packets, and no half-open
+    /// connections. There, such a fault begins but has no effect.
     pub const fn needs_event_engine(self) -> bool {
         matches!(self, Self::PacketLoss | Self::HalfOpen | Self::SlowReader)
     }
 
-    /// Whether only services that call other systems can meet it.
+    /// Whether it affects only services that call external services.
     pub const fn is_of_outsides(self) -> bool {
         matches!(self, Self::OutsideSlow | Self::OutsideFails | Self::OutsideAnswerLost | Self::OutsideTwice)
             || matches!(self, Self::OutsideBreaksOff)
             || self.is_of_providers()
     }
 
-    /// Whether it happens within another system, and not on the way there.
+    /// Whether it happens inside an external service, rather than on the way there.
     #[doc(hidden)]
     pub const fn is_of_providers(self) -> bool {
         matches!(self, Self::OutsideBusy | Self::OutsideThrottles | Self::OutsideErrorStored | Self::OutsideLate)
     }
 
-    /// Whether it lets time jump to a deadline. Only services on a bus that have timers or calls can meet it.
+    /// Whether it lets time jump to a deadline. It affects only services on a bus that have timers or calls.
     #[doc(hidden)]
     pub const fn is_of_deadlines(self) -> bool {
         matches!(self, Self::DeadlinePasses | Self::TimerFirst)
@@ -255,12 +255,12 @@ impl Family {
         Self::Cluster as u32 <= self as u32 && self as u32 <= Self::LossyFailover as u32
     }
 
-    /// Whether only simulated programs can meet it.
+    /// Whether it affects only simulated programs.
     pub const fn is_of_programs(self) -> bool {
         matches!(self, Self::Lookup | Self::SectorNoise | Self::UnorderedNames)
     }
 
-    /// Whether it takes away what no store can do without: then it must be noticed, and nothing else is promised.
+    /// Whether it breaks a guarantee that every store needs. Such a fault must be detected, and nothing else is promised.
     pub const fn is_destructive(self) -> bool {
         matches!(self, Self::FsyncLies | Self::BitRot)
     }

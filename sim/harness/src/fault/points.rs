@@ -1,5 +1,5 @@
-//! The names of the points that plans are drawn with. A plan may name any other point that a driver or the engine asks
-//! at.
+//! Names of *points*: places in the code at which a fault can be triggered. Random plans use the points listed here.
+//! A plan may also name any other point that a driver or the engine checks.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::Trigger;
 
 /// The bus is about to hand a commit to its store.
 pub const COMMIT: &str = "bus commit";
-/// The commit is durable, and the bus has not heard of it. The engine's own: the store's wrapper asks here.
+/// The commit is durable, and the bus does not know that yet. The engine's wrapper of the store checks this point.
 pub const COMMIT_DURABLE: &str = "store commit durable";
 /// The bus is about to send receipts.
 pub const SEND_RECEIPTS: &str = "bus send receipts";
@@ -25,29 +25,29 @@ pub const DISK_SYNC: &str = "disk sync";
 pub const BACKUP_WRITE: &str = "backup write";
 /// An instance is about to send a completion.
 pub const SEND_COMPLETE: &str = "instance send complete";
-/// An instance is about to ask for the past.
+/// An instance is about to request past events for a rebuild.
 pub const SEND_REBUILD: &str = "instance send rebuild";
-/// An instance is about to ask for a further page of the past, or of what it follows.
+/// An instance is about to request another page of past events, or of the events that it follows.
 pub const SEND_CREDIT: &str = "instance send credit";
-/// An instance is about to say that it takes deliveries: the past is played.
+/// An instance has replayed the past events, and is about to report that it is ready for deliveries.
 pub const SEND_READY: &str = "instance send ready";
 /// An instance is about to publish what a request decided.
 pub const SEND_PUBLISH: &str = "instance send publish";
 /// An instance is about to answer a request.
 pub const RESPOND: &str = "instance respond";
 
-/// A point of programs: the host has sent something to another, at that time or later. The message is then on its way.
+/// A point for programs: the host has sent a message to `to`, at `after_us` or later. The message is then in flight.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// The receiver.
     pub to: NodeName,
-    /// A time of the plan. The name of the point has whole milliseconds.
+    /// A time in the plan. The point's name contains it in whole milliseconds.
     pub after_us: u64,
 }
 
 impl Message {
-    /// The point of this name, if it is one of these.
+    /// Parses the name of a point. Returns `None` for any other kind of point.
     pub fn read(point: &str) -> Option<Self> {
         let (to, after) = point.strip_prefix("message to ")?.split_once(" after ")?;
         Some(Self { to: to.parse().ok()?, after_us: duration::parse(after)?.as_micros() as u64 })
@@ -60,7 +60,7 @@ impl fmt::Display for Message {
     }
 }
 
-/// No fault with this trigger begins before that time.
+/// The earliest time at which a fault with this trigger can begin.
 #[doc(hidden)]
 pub fn earliest_us(trigger: &Trigger) -> u64 {
     match trigger {

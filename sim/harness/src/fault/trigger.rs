@@ -18,10 +18,10 @@ pub enum Trigger {
         host: NodeName,
         /// The point's name.
         point: String,
-        /// Only where the point is about this; none: whatever it is about.
+        /// If set, the point counts only when it concerns this identity.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         identity: Option<Identity>,
-        /// From 1.
+        /// Which occurrence of the point triggers the fault, counted from 1.
         nth: u64,
     },
 }

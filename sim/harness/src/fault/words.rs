@@ -5,7 +5,7 @@ use dacapo_core::NodeName;
 use super::{Harm, seconds};
 
 impl Harm {
-    /// In words, without times.
+    /// Describes the fault in words, without saying when it begins or ends.
     pub fn describe(&self) -> String {
         let list = |hosts: &[NodeName]| hosts.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         match self {

@@ -1,22 +1,22 @@
-//! Whether a trial with one finding shows that another is not there. A trial has only one verdict, which may hide a second.
+//! Decides whether a trial with one finding proves that another is absent. A trial has one verdict, which may hide a second.
 //!
-//! | the other finding is about | it is not there if |
+//! | the other finding is about | it is absent if |
 //! |---|---|
-//! | a 500 or a missing response in a race | no racer has got that |
-//! | two racers that both succeed | one has not |
+//! | a 500 or a missing response in a race | no request of the race got that result |
+//! | two racing requests that both succeed | one of them did not succeed |
 //! | a call without a timeout | always, since that is judged first |
-//! | a 5xx of a calm run | never, since that is judged last |
-//! | a wrong value | none of its places differs, and the responses that show it have their usual status |
+//! | a 5xx in a baseline | never, since that is judged last |
+//! | a wrong value | none of its locations differs, and the responses that show it have their usual status |
 //! | a property of every program | always, since the run has come to its end |
 //!
-//! A trial that was not compared with calm runs shows nothing.
+//! A trial that was not compared with baselines proves nothing.
 
 use dacapo_core::finding::{Finding, Location, Verdict};
 
 use super::{Identity, Occurrence};
 
 impl Occurrence {
-    /// Whether its trial shows that an earlier finding is not there.
+    /// Whether the trial of this occurrence proves that an earlier finding is absent.
     pub fn rules_out(&self, earlier: &Identity) -> bool {
         let Some(finding) = self.finding.as_ref().filter(|finding| was_compared(finding)) else { return false };
         if earlier.route.is_none() {
@@ -39,14 +39,14 @@ impl Occurrence {
 
 fn was_compared(finding: &Finding) -> bool {
     match finding.verdict {
-        // This is ruled only if a calm run explains the state.
+        // This verdict is given only if a baseline explains the state.
         Verdict::NoErrorInRace => true,
         Verdict::NoErrorInTurn => false,
         _ => !finding.differs.is_empty(),
     }
 }
 
-/// The fields of a response with a wrong status are not compared.
+/// Whether `wrong` is a wrong status that hides `earlier`. The fields of a response with a wrong status are not compared.
 fn conceals(wrong: &Location, earlier: &Identity) -> bool {
     let Location::Status { route } = wrong else { return false };
     earlier.locations().filter_map(Location::request).any(|own| own.is(route))

@@ -1,7 +1,7 @@
-//! Whether two failures are the same.
+//! Decides whether two failures are the same.
 //!
-//! One property may be broken by several mistakes. What tells them apart is the shape of the message: the places in the
-//! code that it names and its words, without the names, numbers and values of this one run.
+//! One property may be broken by several mistakes. They are told apart by the *shape* of the message: its source locations and
+//! its words, without the names, numbers and values of the particular run.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +17,10 @@ use crate::{
     plan::Plan,
 };
 
-/// Errors of scripts: each line of a script is one mistake, whatever values it fails with.
+/// The property that script errors violate. Each line of a script counts as one mistake, whatever values it fails with.
 const SCRIPT_ERRORS: &str = "handlers_do_not_fail";
 
-/// What a smaller plan must still break: a property, in the same way.
+/// A kind of failure: a property, and the way in which it is broken. A shrunk plan must still fail in this way.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Failing {
     /// The property.
@@ -42,36 +42,36 @@ impl Failing {
     }
 }
 
-/// Tells the failures of some plans, and of those that were made of them, apart.
+/// Classifies the failures of some plans, and of the plans derived from them.
 #[derive(Debug, Clone, Default)]
 pub struct Kinds {
-    /// What customers brought: names of theirs say nothing about the kind of a failure.
-    names: BTreeSet<String>,
+    /// Words that come from customers' requests. They say nothing about the kind of a failure.
+    request_words: BTreeSet<String>,
     services: BTreeSet<String>,
     /// The routes of trials. All findings of one route and property are of one kind.
     routes: BTreeSet<String>,
 }
 
 impl Kinds {
-    /// For the failures of these plans.
+    /// Creates a classifier for the failures of these plans.
     pub fn in_plans(scenario: &dyn Scenario, plans: &[&Plan]) -> Self {
         let routes = routes(scenario);
         let fixed = routes.values().flatten().flat_map(|route| words(route.path)).collect();
         let mut kinds = Self { services: routes.keys().map(ToString::to_string).collect(), ..Self::default() };
         for operation in plans.iter().flat_map(|plan| &plan.operations) {
-            kinds.note(operation.target(), &operation.body, &fixed);
+            kinds.add_request(operation.target(), &operation.body, &fixed);
         }
         kinds.routes = plans.iter().filter_map(|plan| Some(plan.trial_outline()?.route)).collect();
         kinds
     }
 
-    /// Notes the names in a request. Words of routes and the names of fields are the code's, not the customer's.
-    fn note(&mut self, path: &str, body: &str, fixed: &BTreeSet<&str>) {
-        self.names.extend(words(path).filter(|word| !fixed.contains(word)).map(str::to_owned));
+    /// Collects the words in a request, except the `fixed` words of routes and the names of fields, which come from the code.
+    fn add_request(&mut self, path: &str, body: &str, fixed: &BTreeSet<&str>) {
+        self.request_words.extend(words(path).filter(|word| !fixed.contains(word)).map(str::to_owned));
         let mut values = vec![serde_json::from_str(body).unwrap_or_else(|_| Value::from(body))];
         while let Some(value) = values.pop() {
             match value {
-                Value::String(text) => self.names.extend(words(&text).map(str::to_owned)),
+                Value::String(text) => self.request_words.extend(words(&text).map(str::to_owned)),
                 Value::Array(items) => values.extend(items),
                 Value::Object(fields) => values.extend(fields.into_values()),
                 _ => {}
@@ -90,7 +90,7 @@ impl Kinds {
             && failing.class.as_ref().is_none_or(|class| *class == self.shape(violation.property, &violation.message))
     }
 
-    /// The places and words of a message, each once, so that a list is as good as one of its items.
+    /// The sorted source locations and words of a message. Each occurs once, so a list has the same shape as one of its items.
     fn shape(&self, property: &str, message: &str) -> String {
         if let Some(route) = self.route_of(property, message) {
             return format!("{route} ");
@@ -101,20 +101,20 @@ impl Kinds {
         let mut shape: BTreeSet<&str> = tokens(&text).filter(|token| is_place(token)).collect();
         let plain = without_values(&text);
         if property != SCRIPT_ERRORS || shape.is_empty() {
-            // The bus treats all types of events and all services alike, and a place says more than either.
-            let any_cast =
+            // Ignore names of event types and services if the bus failed, which treats all alike, or if there is a source location.
+            let skip_names =
                 !shape.is_empty() || PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == property);
-            let is_cast = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
+            let is_named = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
             let counts =
-                |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || any_cast && is_cast(token));
+                |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || skip_names && is_named(token));
             shape.extend(tokens(&plain).filter(counts).map(|word| word.trim_end_matches('s')));
         }
         shape.into_iter().collect::<Vec<_>>().join(" ")
     }
 
-    /// None unless a comparison with calm runs has found it.
+    /// The route of a failure that a comparison with baselines has found, and otherwise `None`.
     fn route_of(&self, property: &str, message: &str) -> Option<&String> {
-        // `starts_again` is also judged of every program.
+        // `starts_again` is also checked for every program, outside of such comparisons.
         if Verdict::named(property)? != Verdict::StartsAgain && self.routes.len() == 1 {
             return self.routes.first();
         }
@@ -122,7 +122,7 @@ impl Kinds {
     }
 
     fn is_name(&self, token: &str) -> bool {
-        token.contains(char::is_numeric) || words(token).any(|word| self.names.contains(word))
+        token.contains(char::is_numeric) || words(token).any(|word| self.request_words.contains(word))
     }
 }
 
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn what_customers_call_things_makes_no_other_failure() {
         let mut kinds = Kinds::default();
-        kinds.note("/purses/ann/empty", r#"{"gone":["lou gold"]}"#, &["purses", "empty"].into());
+        kinds.add_request("/purses/ann/empty", r#"{"gone":["lou gold"]}"#, &["purses", "empty"].into());
         let ann = kinds.of("no_overdraft", "the purse of ann is empty");
         assert!(kinds.is(&ann, &violation("no_overdraft", "the purse of lou-gold is empty")));
         assert!(!kinds.is(&ann, &violation("no_overdraft", "the purse of eve is empty")), "nobody brought that name");

@@ -1,4 +1,4 @@
-//! A violation together with its finding, for which the released types of violations and bugs have no field.
+//! Pairs a violation with its finding. The already released types for violations and bugs have no field for a finding.
 
 use std::sync::mpsc::{self, Receiver};
 
@@ -21,15 +21,15 @@ use crate::{
 pub struct Occurrence {
     pub identity: Identity,
     pub message: String,
-    /// None unless a comparison with calm runs has found it.
+    /// Present only if a comparison with baselines found the violation.
     pub finding: Option<Finding>,
 }
 
-/// Gets the finding of a run, whichever records that keeps.
+/// Captures the finding of a run, regardless of which records the run retains.
 pub(crate) struct FindingTap(Receiver<Finding>);
 
 impl Occurrence {
-    /// A violation in this plan. Without a finding, its message is read as that of an earlier release.
+    /// Describes a violation in this plan. Without `finding`, the message is parsed in the format of earlier releases.
     pub fn new(plan: &Plan, property: &str, message: &str, finding: Option<Finding>) -> Self {
         let trial = plan.trial_outline();
         let finding = finding.or_else(|| released::finding(trial.as_ref()?, property, message));
@@ -46,7 +46,7 @@ impl Occurrence {
         plan: &Plan,
         options: &RunOptions,
     ) -> Result<(Outcome, Option<Self>), PlanError> {
-        let (tap, options) = FindingTap::on(options);
+        let (tap, options) = FindingTap::attach(options);
         let outcome = runner.run(plan, &options)?;
         let finding = tap.of_violation(&outcome);
         let occurrence = outcome.violation.as_ref().map(|it| Self::new(plan, it.property, &it.message, finding));
@@ -72,8 +72,8 @@ impl Occurrence {
 }
 
 impl FindingTap {
-    /// Also returns the options for the run.
-    pub(crate) fn on(options: &RunOptions) -> (Self, RunOptions) {
+    /// Creates a tap, and the options with which the run must be started to feed it.
+    pub(crate) fn attach(options: &RunOptions) -> (Self, RunOptions) {
         let (sender, receiver) = mpsc::channel();
         let options = tapped(options, move |record| {
             if let What::Program(InProgram::Found(finding)) = &record.what {
@@ -88,7 +88,7 @@ impl FindingTap {
         self.0.try_iter().last().filter(|finding| finding.severity != Severity::Violation)
     }
 
-    /// The finding behind the run's violation. It has no story, since a tap sees that before the run's own tokens are masked.
+    /// The finding behind the run's violation. Its story is removed, since a tap sees it before the run's tokens are masked.
     pub(crate) fn of_violation(&self, outcome: &Outcome) -> Option<Finding> {
         let property = outcome.violation.as_ref()?.property;
         // A runner may repeat a run, and the last one counts.

@@ -1,6 +1,6 @@
-//! The words in which findings were released. Nothing else reads a finding from its words.
+//! Writes and parses the text format in which released versions store findings. No other module parses a finding's text.
 //!
-//! They are read where no [`Finding`] comes along: in the `differs` of acceptances; in the bugs, regressions and journals of
+//! The text is parsed where no [`Finding`] is available: in the `differs` of acceptances; in the bugs, regressions and journals of
 //! earlier releases; and in released functions that are given only a message.
 
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ pub(super) const LAST_LINE: &str = "\nDiffers: ";
 const BETWEEN_VALUES: &str = " · ";
 const BETWEEN_PLACES: &str = " = ";
 
-/// A place in a journal.
+/// A location as stored in a journal: structured, or as text.
 #[derive(Deserialize)]
 #[serde(untagged)]
 pub(super) enum StoredPlace {
@@ -50,7 +50,7 @@ pub fn message(finding: &Finding) -> String {
     format!("{finding}{}", last_line(&values))
 }
 
-/// The record in which users' taps and properties see a finding. Dacapo reads the one that follows it.
+/// The record in which users' taps and properties see a finding. Dacapo itself reads the record that follows it.
 pub fn in_words(finding: &Finding) -> InProgram {
     let heading = finding.story.iter().position(|line| line.kind == LineKind::DifferencesHeading);
     let (done, difference) = finding.story.split_at(heading.unwrap_or_default());
@@ -58,7 +58,7 @@ pub fn in_words(finding: &Finding) -> InProgram {
     InProgram::Compared { warning, text: finding.to_string(), done: as_text(done), difference: as_text(difference) }
 }
 
-/// What the message of a violation with these wrong values ends with.
+/// The last line of the message of a violation with these wrong values.
 pub fn last_line(values: &BTreeSet<BTreeSet<Place>>) -> String {
     let in_words = |places: &BTreeSet<Place>| places.iter().map(|place| place.0.to_string()).collect();
     let sorted: BTreeSet<BTreeSet<String>> = values.iter().map(in_words).collect();
@@ -71,12 +71,12 @@ pub fn told(message: &str) -> &str {
     message.rsplit_once(LAST_LINE).map_or(message, |(before, _)| before)
 }
 
-/// The summary in a message, if that is of a finding of this route.
+/// The summary in a message, if the message is about a finding of this route.
 pub(crate) fn summary<'a>(message: &'a str, route: &str) -> Option<&'a str> {
     Some(told(message).strip_prefix(route)?.trim_start())
 }
 
-/// The finding that a message tells of, without a story.
+/// Parses the finding in a message. The result has no story.
 pub(super) fn finding(trial: &TrialOutline, property: &str, message: &str) -> Option<Finding> {
     let (verdict, summary) = (Verdict::named(property)?, summary(message, &trial.route)?);
     let mut differs = Vec::new();
@@ -102,7 +102,7 @@ pub(crate) fn finding_with_story(plan: &Plan, violated: &Violated) -> Option<Fin
     Some(finding)
 }
 
-/// Reads `likes of GET /stats`. A field alone stands for that field in the responses of any route.
+/// Parses a location such as `likes of GET /stats`. A field alone stands for that field in the responses of any route.
 pub(super) fn location(text: &str) -> Location {
     // A route may name its service, as `GET /stats of api` does.
     let mut splits = text.rmatch_indices(" of ").map(|(at, of)| (&text[..at], &text[at + of.len()..]));
@@ -122,14 +122,14 @@ fn begins_with_route(text: &str) -> bool {
     text.split_once(" /").is_some_and(|(method, _)| method.bytes().all(|letter| letter.is_ascii_uppercase()))
 }
 
-/// `votes` of `was sent twice at once; GET /club: votes is 1, but 2`. A trial of revision 0 names no locations.
+/// Finds `votes` in `was sent twice at once; GET /club: votes is 1, but 2`. Trials of revision 0 name no locations.
 pub(super) fn quoted_field(summary: &str) -> Option<&str> {
     let (_, clause) = summary.split_once("; ")?.1.split_once(": ")?;
     let (field, rest) = clause.split_once(' ')?;
     (rest.starts_with("is ") || rest.starts_with("has ")).then_some(field)
 }
 
-/// The verdict in the heading of a mere warning.
+/// Parses the verdict in the heading of a warning.
 pub(crate) fn warned_of(heading: &str) -> Option<Verdict> {
     Verdict::named(heading.split_once([':', ' '])?.0)
 }

@@ -1,4 +1,4 @@
-//! What the invariants of a campaign have judged. None may pass by judging nothing.
+//! Counts what the invariants of a campaign have judged, so that none passes merely by judging nothing.
 //!
 //! | finding | means |
 //! |---|---|
@@ -6,9 +6,9 @@
 //! | a type of a declaration never came; most of its ids were undecided; an invariant reads a copy of a variable | a gap: inconclusive if strict |
 //! | a type of another invariant never came; a type never had an id; a field was never there; a timer outlasts `within` | a doubt: a warning |
 //!
-//! A type or a field that is named as untested is no finding.
+//! A type or a field that is declared as untested is not reported.
 //!
-//! A pass also says what nothing judges: unnoticed [lies](super::lies), types that nothing looks at, and rules without a verdict.
+//! A passing campaign also lists what nothing judges: unnoticed [lies](super::lies), unwatched types, and rules without a verdict.
 //! That is neither a gap nor a doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ use crate::{judging::pattern::is_exempt, text::within};
 const REMEDY: &str = "see docs/guides/invariants.md";
 const UNTRIED: &str = "no rule, and no lie tried: ";
 
-/// The sums over one run or many.
+/// The totals over one or more runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Coverage {
@@ -71,7 +71,7 @@ pub struct Row {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct RuleRow {
     name: String,
-    /// Those of the events that it judges.
+    /// The types of the events that the rule judges.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     types: BTreeSet<EventType>,
     #[serde(flatten)]
@@ -83,7 +83,7 @@ impl RuleRow {
         Self { name: rule.name.clone(), types: rule.types().cloned().collect(), tally: RuleTally::default() }
     }
 
-    /// `412 verdicts; none for 3, where a value is forgotten`
+    /// Formats the counts, as in `412 verdicts; none for 3, where a value is forgotten`.
     fn figures(&self) -> String {
         let skipped =
             self.tally.skipped.iter().map(|(why, n)| format!("; none for {}, where {}", grouped(*n), why.words()));
@@ -114,13 +114,13 @@ impl Row {
         self.types.contains_key(name) || self.aliases.contains(name) || of_rules.any(|it| it.as_str() == name)
     }
 
-    pub(super) fn note_type(&mut self, name: &str) {
+    pub(super) fn count_type(&mut self, name: &str) {
         if let Some(events) = self.types.get_mut(name) {
             *events += 1;
         }
     }
 
-    /// `120 ids judged, 3 undecided`
+    /// Formats the counts, as in `120 ids judged, 3 undecided`.
     pub fn figures(&self) -> String {
         let judged = count(self.ids.saturating_sub(self.undecided), "id", "ids");
         let mut parts = vec![format!("{judged} judged, {} undecided", grouped(self.undecided))];
@@ -162,7 +162,7 @@ impl Coverage {
         }
     }
 
-    /// Adds the types, fields and timers of another run, but not its ids.
+    /// Adds everything from another run except its counts of ids.
     pub(crate) fn add_reach(&mut self, other: &Self) {
         for more in other.rows.iter().skip(self.rows.len()) {
             let (ends, aliases) = (more.ends.clone(), more.aliases.clone());
@@ -173,8 +173,8 @@ impl Coverage {
                 *row.types.entry(name.clone()).or_default() += events;
             }
             row.long_timer = row.long_timer.take().max(more.long_timer.clone());
-            for (place, rule) in more.rules.iter().enumerate() {
-                match row.rules.get_mut(place) {
+            for (index, rule) in more.rules.iter().enumerate() {
+                match row.rules.get_mut(index) {
                     Some(known) => known.tally.add(&rule.tally),
                     None => row.rules.push(rule.clone()),
                 }
@@ -206,7 +206,7 @@ impl Coverage {
                 || self.reading.mentioned.contains(name)
         };
         let unwatched =
-            self.types.iter().filter(|name| !self.rows.is_empty() && is_of_service(name) && !is_watched(name));
+            self.types.iter().filter(|name| !self.rows.is_empty() && is_user_type(name) && !is_watched(name));
         unwatched.map(String::as_str).collect()
     }
 
@@ -228,7 +228,7 @@ impl Coverage {
         idle.map(|rule| readable(&rule.name).into_owned()).collect()
     }
 
-    /// Keeps those of these routes that have no rule, and about which no lie was told. It keeps none where nothing is declared.
+    /// The `routes` that have no rule, and for which no lie was tried. The result is empty if nothing is declared.
     pub(crate) fn untried_among(&self, routes: BTreeSet<String>) -> Vec<String> {
         let with_rules = self.rows.iter().flat_map(|row| &row.rules).map(|rule| rule.name.as_str());
         let tried: Vec<RoutePattern> =
@@ -240,8 +240,8 @@ impl Coverage {
         routes.into_iter().filter(is_untried).collect()
     }
 
-    /// What nothing judges, in at most two lines of this width. `types` are those that nothing looks at, and `hint` says how to see
-    /// all of it.
+    /// Summarises what nothing judges, in at most two lines of this width. `types` are the unwatched event types, and `hint`
+    /// says how to see the full list.
     pub fn unjudged(&self, untried: &[String], types: &[&str], width: usize, hint: &str) -> Vec<String> {
         let (mut lies, remedy) = (self.lies.line(width), format!("{REMEDY}{hint}"));
         let mut before = String::new();
@@ -259,7 +259,7 @@ impl Coverage {
         [lies, last].iter().filter(|line| !line.is_empty()).map(|line| readable(line).into_owned()).collect()
     }
 
-    /// All of it, with a line for each route.
+    /// The full list of what nothing judges, with a line for each route.
     pub fn all_unjudged(&self, untried: &[String]) -> Vec<String> {
         let (mut lines, types) = (self.lies.all_lines(), self.unwatched());
         lines.extend(untried.iter().map(|route| format!("{UNTRIED}{route}")));
@@ -293,7 +293,7 @@ impl Coverage {
         sentences
     }
 
-    /// These gaps show in a single run, too.
+    /// The gaps that are about an invariant reading a copy of a variable. Even a single run shows these.
     pub(crate) fn copies(&self) -> Vec<String> {
         self.reading.copies()
     }
@@ -323,19 +323,20 @@ impl Coverage {
         missing.map(|(name, _)| name)
     }
 
-    /// A function may compare any field called `type`. So a name must resemble a real type, at least by its first letter's case.
+    /// Whether `name` may be an event type. A function may compare any field called `type`, so the name must resemble a real
+    /// type, at least in the case of its first letter.
     fn may_be_missing(&self, name: &str) -> bool {
         let is_capital = |name: &str| name.starts_with(char::is_uppercase);
-        let has_peer = self.types.iter().any(|real| is_of_service(real) && is_capital(real) == is_capital(name));
+        let has_peer = self.types.iter().any(|real| is_user_type(real) && is_capital(real) == is_capital(name));
         (has_peer || !Reading::hint(name, &self.types).is_empty()) && !is_exempt(&self.untested, name)
     }
 
     fn never_came(&self, invariant: &str, role: &str, name: &str) -> String {
-        let real = self.types.iter().filter(|it| is_of_service(it) == is_of_service(name)).cloned().collect();
+        let real = self.types.iter().filter(|it| is_user_type(it) == is_user_type(name)).cloned().collect();
         format!("`{invariant}` names {role}{name}, which no run had{}", Reading::hint(name, &real))
     }
 }
 
-fn is_of_service(name: &str) -> bool {
+fn is_user_type(name: &str) -> bool {
     !name.starts_with(CALL_REQUESTED) && EventType::new(name.to_owned()).is_ok_and(|it| !is_bookkeeping(&it))
 }

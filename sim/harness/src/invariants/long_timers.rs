@@ -1,11 +1,11 @@
 //! Finds the timers that an id waits for, and that are longer than its `within`. On a real log each such id would be stuck.
 //!
-//! * The id must be unsatisfied from the commit that sets the timer, without a break.
-//! * A timer that fires counts if the id's next step is its event, or follows from it. It does not if other work for its key or
-//!   correlation was open, since only a fault may have let it come first.
-//! * A timer that is cancelled counts if a step of the id has cancelled it, on a key that no other id has. It does not if that key had
-//!   a shorter timer too, or if a step of `waits_after` may have been ahead.
-//! * Only a timer's own delay counts. That of a timer with a fixed time is known only before the first fault, which may move a clock.
+//! * The id must be unsatisfied continuously from the commit that sets the timer.
+//! * A timer that fires counts if the id's next step is the timer's event, or is caused by it. It does not count if other work for
+//!   its key or correlation was pending, since it may have come first only because of a fault.
+//! * A cancelled timer counts if a step of the id cancelled it, on a key that no other id uses. It does not count if that key also
+//!   had a shorter timer, or if a step of `waits_after` may still have been to come.
+//! * Only a timer's own delay counts. For a timer with a fixed time, that is known only until a fault may have moved a clock.
 //!
 //! A run is judged at rest only once. So a run with a long timer is folded again here, commit by commit.
 
@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::panics;
 
-/// A timer that an id has waited for. The greatest is the longest.
+/// A timer that an id has waited for. Timers are ordered by their delay.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct LongTimer {
     delay: Duration,
@@ -50,9 +50,9 @@ impl LongTimer {
 pub(super) struct RunTimers {
     /// The step of the run in which its first fault began.
     first_fault: Option<u64>,
-    /// Those that may count, by the rules that need no id.
+    /// The timers that may count, judged by the rules that need no id.
     candidates: Vec<Timer>,
-    /// It is empty if there is no candidate.
+    /// The events of the run. They are stored only if there is a candidate.
     log: Vec<LoggedEvent>,
 }
 
@@ -80,7 +80,7 @@ struct LoggedEvent {
     cause: Option<Position>,
 }
 
-/// What one declaration has made of the log.
+/// The steps of each id, as one declaration sees the log.
 #[derive(Default)]
 struct Histories {
     steps: BTreeMap<String, Vec<Step>>,
@@ -91,7 +91,7 @@ struct Histories {
 struct Step {
     position: Position,
     commit: u64,
-    /// If the id was unsatisfied before this commit, the commit since which it had been so.
+    /// If the id was unsatisfied before this commit, the commit at which it became so.
     unsatisfied_from: Option<u64>,
 }
 
@@ -100,7 +100,7 @@ impl RunTimers {
         self.first_fault.get_or_insert(step);
     }
 
-    /// Takes the log at the end of the run.
+    /// Collects the candidates from the log at the end of the run.
     pub(super) fn read(&mut self, log: &Log, declarations: &[Declaration]) {
         let Some(shortest_within) = declarations.iter().filter_map(|it| it.within).min() else { return };
         let timers = self.timers_in(log);
@@ -180,10 +180,10 @@ impl RunTimers {
             }
             quietly(|| evaluator.settle(&mut memory));
             for id in changed {
-                let former = unsatisfied.remove(&id);
+                let previous = unsatisfied.remove(&id);
                 let Some(entry) = memory.entries.get(&(0, id.clone())) else { continue };
                 let Some(since) = entry.unsatisfied.as_ref().map(|it| it.since) else { continue };
-                unsatisfied.insert(id, former.filter(|(former, _)| *former == since).unwrap_or((since, commit)));
+                unsatisfied.insert(id, previous.filter(|(previous, _)| *previous == since).unwrap_or((since, commit)));
             }
         }
         histories
@@ -219,7 +219,7 @@ impl RunTimers {
 }
 
 impl Timer {
-    /// Whether it is shorter than another timer of its key, and has waited at the same time. An unknown delay may be shorter.
+    /// Whether this timer is shorter than `other`, has the same key, and waited at the same time. An unknown delay counts as shorter.
     fn is_shorter_beside(&self, other: &Self) -> bool {
         let ends_before = |one: &Self, next: &Self| one.ended.is_some_and(|(end, _)| end <= next.set_at);
         let overlaps = !ends_before(self, other) && !ends_before(other, self);
@@ -240,14 +240,14 @@ impl Ending {
 }
 
 impl Histories {
-    /// The steps of the id that has this key for itself.
+    /// The steps of the id that uses this key, if only one id does.
     fn only_id_of(&self, key: &Key) -> Option<&[Step]> {
         let ids = self.ids_of_key.get(key).filter(|ids| ids.len() == 1)?;
         Some(&self.steps[ids.first()?])
     }
 }
 
-/// A fixed time was computed a moment before its commit, so its delay is rounded to seconds.
+/// A timer's delay, if it is known. A fixed time was computed just before its commit, so its delay is rounded to seconds.
 fn delay_of(set: &SetTimer, committed: WallTime, are_clocks_right: bool) -> Option<Duration> {
     let delay = set.due(committed).since(committed);
     let has_fixed_time = set.due(WallTime(0)) == set.due(WallTime(1));
@@ -257,7 +257,7 @@ fn delay_of(set: &SetTimer, committed: WallTime, are_clocks_right: bool) -> Opti
     are_clocks_right.then(|| Duration::from_secs((delay + Duration::from_millis(500)).as_secs()))
 }
 
-/// Whether a delivery or a call of its key or correlation was open when a timer fired.
+/// Whether a delivery or a call for the timer's key or correlation was pending when the timer fired.
 fn overtakes_work(log: &Log, fired: &Entry) -> bool {
     let is_related = |event: &Event| event.key == fired.event.key || event.correlation == fired.event.correlation;
     let earlier = log.entries().iter().map(|entry| &*entry.event).take_while(|it| it.position < fired.event.position);
@@ -271,7 +271,7 @@ fn overtakes_work(log: &Log, fired: &Entry) -> bool {
     false
 }
 
-/// What these functions print or panic with was told when they first ran.
+/// Calls declared functions again without reporting their output or panics, which were reported when they first ran.
 fn quietly<T>(call: impl FnOnce() -> T) -> T {
     underway::repeating(|| panics::unwatched(call))
 }

@@ -1,22 +1,22 @@
 //! How a simulation judges [declared workflows and invariants](dacapo_service::invariants).
 //!
-//! * A violation of one does not end its run, so a wrong invariant hides no other. The earliest is the run's violation.
-//! * At the end, an unsatisfied id is *stuck*. It is *undecided* instead if work for it is pending.
-//! * `within` decides nothing. A timer that outlasts it is a warning.
-//! * After a restore, the present log is folded anew. What a run finds in its store is folded, and never accused.
-//! * A mistake in a function makes the run unusable. After a violation, that of a rule may be its result, and does not.
-//! * The run's log keeps the values that a forgetting takes from the services. So no rule is violated after one.
+//! * A violation does not end the run, so one wrong invariant hides no other. The earliest violation is reported for the run.
+//! * At the end, an unsatisfied id is *stuck*, or *undecided* if work for it is pending.
+//! * `within` affects no verdict. A timer that is longer than it causes a warning.
+//! * After a restore, the current log is folded again. Events that were in the store before the run are folded, but never blamed.
+//! * An error in a declared function makes the run unusable, except in a rule after a violation, which may have caused it.
+//! * The run's log keeps the values that services lose when a person is forgotten. So no rule counts as violated after that.
 //!
 //! | module | content |
 //! |---|---|
 //! | `judge` | follows the log of one run |
-//! | `requests` | joins what customers were told with that log, for the rules of routes |
+//! | `requests` | matches customers' responses with that log, for the rules of routes |
 //! | `long_timers` | the timers that ids wait for, and that are longer than `within` |
-//! | `paths` | the paths that declared workflows take in it |
-//! | `pending` | the work that is left at its end |
+//! | `paths` | the paths that declared workflows take in a run |
+//! | `pending` | the work that is left at the end of a run |
 //! | `retelling` | what a violated declaration saw, for its story |
 //! | `coverage` | what the invariants of a campaign have judged, and what they have not |
-//! | `lies` | which wrong responses none of them would notice |
+//! | `lies` | which wrong responses no invariant would notice |
 
 mod coverage;
 mod judge;

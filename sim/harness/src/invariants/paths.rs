@@ -1,8 +1,8 @@
 //! The paths of the declared workflows in one run, and which of them have broken an invariant.
 //!
-//! * A violation belongs to the cases that have its id, whichever declaration has objected.
-//! * A case that is still on its way when the run ends is left out. It would make a stuck one look simulated.
-//! * A user's invariant without ids is given those that its message names, among the ids with a step in the commits that it names.
+//! * A violation is attributed to all cases with its id, whichever declaration was violated.
+//! * A case that is still in progress when the run ends is left out. Otherwise a stuck case would seem to have been simulated.
+//! * A user's invariant without ids is attributed to the ids that its message names and that have a step in one of its commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,11 +21,11 @@ pub(crate) struct DeclaredVariant {
 }
 
 #[derive(Default)]
-pub(crate) struct RunPaths(BTreeMap<String, OfId>);
+pub(crate) struct RunPaths(BTreeMap<String, IdPaths>);
 
 #[derive(Default)]
-struct OfId {
-    /// By the place of the workflow.
+struct IdPaths {
+    /// By the index of the workflow's declaration.
     cases: BTreeMap<usize, Cases>,
     ended: Vec<(usize, Case)>,
     /// The steps of the run in which its events were committed.
@@ -35,7 +35,7 @@ struct OfId {
 }
 
 impl RunPaths {
-    /// Takes an event that the evaluator has just taken.
+    /// Records an event that the evaluator has just processed.
     pub(crate) fn observe(
         &mut self,
         all: &[Declaration],
@@ -54,19 +54,19 @@ impl RunPaths {
         }
     }
 
-    pub(crate) fn accuse(&mut self, id: &str, invariant: &str) {
+    pub(crate) fn blame(&mut self, id: &str, invariant: &str) {
         if let Some(of_id) = self.0.get_mut(id) {
-            of_id.accuse(invariant);
+            of_id.blame(invariant);
         }
     }
 
-    /// `other` is the run's violation of a property that is no declaration.
+    /// Counts the cases of each variant. `other` is the run's violation of a property that is not a declaration.
     pub(crate) fn count(self, all: &[Declaration], other: Option<&Violation>) -> BTreeMap<DeclaredVariant, u64> {
         let other = other.filter(|violation| properties::named(violation.property).is_none());
         let mut variants = BTreeMap::new();
         for (id, mut of_id) in self.0 {
             if let Some(violation) = other.filter(|violation| of_id.is_named_by(&id, violation)) {
-                of_id.accuse(violation.property);
+                of_id.blame(violation.property);
             }
             for (workflow, cases) in of_id.cases {
                 for (index, case) in cases.list().iter().enumerate() {
@@ -86,8 +86,8 @@ impl RunPaths {
     }
 }
 
-impl OfId {
-    fn accuse(&mut self, invariant: &str) {
+impl IdPaths {
+    fn blame(&mut self, invariant: &str) {
         self.broken.get_or_insert_with(|| invariant.to_owned());
         self.cases.values_mut().for_each(Cases::mark_violated);
     }

@@ -1,4 +1,4 @@
-//! The deliveries, calls and timers that still wait when a run ends. An open call is a delivery to its courier.
+//! The deliveries, calls and timers that are still pending when a run ends. A pending call is a delivery to its courier.
 
 use std::collections::BTreeSet;
 

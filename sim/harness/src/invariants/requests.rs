@@ -1,10 +1,10 @@
-//! Joins what a customer was told with the log, for the rules of its route.
+//! Matches each response that a customer got with the log, so that the rules of its route can judge it.
 //!
-//! * A request is judged when its response comes, and by that response. A record may tell less, or another status.
-//! * Its events are those of its record, or those that a client has numbered after its idempotency key.
-//!   Its states are those just before them.
-//! * Without such events, each id may have any state between the sending and the response. A program may have written any
-//!   of the events meanwhile that have no cause and no other request, so each group of those is tried.
+//! * A request is judged when its response arrives, by that response. Its record in the log may have less, or another status.
+//! * Its events are those of its record, or those whose ids a client derived from its idempotency key.
+//!   Its states are those just before these events.
+//! * Without such events, each id may have any state that it had between the request and the response. A program may have written
+//!   any events of that time that have no cause and belong to no other request. Each group of them is tried as an *alternative*.
 //! * Operations with one `Idempotency-Key` are attempts of one request. If they differ, none of them is judged.
 //! * The records of requests that no customer has sent are left to the evaluator, as on a real log.
 
@@ -36,25 +36,25 @@ pub(super) struct Requests {
     headers: BTreeMap<u64, BTreeMap<String, String>>,
     /// By idempotency key.
     sent: BTreeMap<String, SentRequest>,
-    /// What the present log has of each.
+    /// What each request has written to the current log, by idempotency key.
     written: BTreeMap<String, RequestWrites>,
-    /// The positions of all those events.
+    /// The positions of all events in `written`.
     claimed: BTreeSet<Position>,
     has_programs: bool,
-    /// A bus that has been replaced as the leader may not know that yet, and responds to reads.
-    is_of_cluster: bool,
+    /// In a cluster, a bus that is no longer the leader may not know that yet, and still respond to reads.
+    is_cluster: bool,
     has_update: bool,
 }
 
 struct SentRequest {
-    /// It has no response yet.
+    /// The request, without its response so far.
     request: AnsweredRequest,
     at: Timestamp,
-    /// Where the log ended then, and how many logs it had replaced.
+    /// The end of the log when the request was sent. `replacements` is how often the log had been replaced by then.
     log_end: Position,
     replacements: usize,
-    was_sent_to_former_log: bool,
-    /// Each run of its route that has written nothing: the route, and the time that it saw.
+    was_sent_to_old_log: bool,
+    /// Each run of its route that wrote nothing: the route, and the time that it saw.
     runs: Vec<(String, WallTime)>,
 }
 
@@ -63,7 +63,7 @@ struct RequestWrites {
     first: Position,
     events: Vec<Arc<Event>>,
     record: Option<AnsweredRequest>,
-    /// An operator has brought it back, perhaps without the events on which it was decided.
+    /// An operator has brought the events back, perhaps without those on which their decision was based.
     is_brought_back: bool,
 }
 
@@ -73,7 +73,7 @@ impl Requests {
         let (sent, written, claimed) = Default::default();
         let headers = plan.operations.iter().filter(|_| has_programs).map(|it| (it.id, it.details().headers));
         let headers = headers.filter(|(_, headers)| !headers.is_empty()).collect();
-        Self { headers, sent, written, claimed, has_programs, is_of_cluster: plan.is_of_cluster(), has_update }
+        Self { headers, sent, written, claimed, has_programs, is_cluster: plan.is_of_cluster(), has_update }
     }
 
     fn header_of(&self, operation: u64, name: &str) -> Option<String> {
@@ -85,7 +85,7 @@ impl Requests {
         self.header_of(operation, "idempotency-key").unwrap_or_else(|| asking::idempotency_key(operation))
     }
 
-    /// Takes a record of a customer or a route. For a response, it returns the ways in which its request may have gone.
+    /// Processes a record of a customer or a route. For a response, returns the alternatives for what its request may have done.
     pub(super) fn observe(&mut self, known: &Known, record: &Record) -> Vec<Arc<AnsweredRequest>> {
         match &record.what {
             What::OperationSent { operation, service, method, path, body, .. } => {
@@ -95,9 +95,9 @@ impl Requests {
                 (request.service, request.caller) =
                     (service.to_string(), self.header_of(*operation, "caller").or(customer));
                 (request.method, request.target, request.body) = (method.clone(), path.clone(), body_value(body));
-                // The trace does not have what a reference in a header has become.
+                // The trace does not contain the value that a reference in a header resolved to.
                 request.excuse = request.caller.as_ref().filter(|it| it.contains("${")).map(|_| Skip::LeftOut);
-                self.note_sending(self.key_of(*operation), request, known, record.at);
+                self.record_sent(self.key_of(*operation), request, known, record.at);
             }
             What::RouteRan { idempotency_key, route, time } => {
                 if let Some(sent) = self.sent.get_mut(idempotency_key) {
@@ -106,7 +106,7 @@ impl Requests {
             }
             What::OperationAnswered { operation, status, body, .. } if asking::is_known(*status) => {
                 let key = self.key_of(*operation);
-                // A reference to a field that no response had is sent as it stands.
+                // A reference to a field that no response had is sent unresolved.
                 let Some(sent) = self.sent.get(&key).filter(|it| !it.request.target.contains("${")) else {
                     return Vec::new();
                 };
@@ -115,22 +115,22 @@ impl Requests {
                 if sent.replacements != known.replacements() {
                     request.unreadable = Some(Skip::Restore);
                 }
-                let ways = match self.written.get(&key) {
-                    Some(writing) => self.ways_with_events(request, sent, writing, known.log()),
-                    None => self.ways_without_record(request, sent, known, *operation >= INSPECTIONS_FROM),
+                let options = match self.written.get(&key) {
+                    Some(writing) => self.with_events(request, sent, writing, known.log()),
+                    None => self.without_events(request, sent, known, *operation >= INSPECTIONS_FROM),
                 };
-                return ways.into_iter().map(Arc::new).collect();
+                return options.into_iter().map(Arc::new).collect();
             }
             _ => {}
         }
         Vec::new()
     }
 
-    /// A further attempt keeps the window of the first, unless the log was replaced between them.
-    fn note_sending(&mut self, key: String, request: AnsweredRequest, known: &Known, at: Timestamp) {
-        let (replacements, was_sent_to_former_log) = (known.replacements(), self.sent.contains_key(&key));
-        if let Some(former) = self.sent.get_mut(&key).filter(|former| former.replacements == replacements) {
-            let first = &mut former.request;
+    /// Records a sent request. A retry keeps the window of the first attempt, unless the log was replaced in between.
+    fn record_sent(&mut self, key: String, request: AnsweredRequest, known: &Known, at: Timestamp) {
+        let (replacements, was_sent_to_old_log) = (known.replacements(), self.sent.contains_key(&key));
+        if let Some(earlier) = self.sent.get_mut(&key).filter(|former| former.replacements == replacements) {
+            let first = &mut earlier.request;
             let is_of_other_caller = self.has_programs && first.caller != request.caller;
             let is_to_other_route =
                 (&first.service, &first.method, &first.target) != (&request.service, &request.method, &request.target);
@@ -141,18 +141,18 @@ impl Requests {
         }
         let log_end = known.log().end();
         self.sent
-            .insert(key, SentRequest { request, at, log_end, replacements, was_sent_to_former_log, runs: Vec::new() });
+            .insert(key, SentRequest { request, at, log_end, replacements, was_sent_to_old_log, runs: Vec::new() });
     }
 
-    /// The log is folded anew.
+    /// Forgets the events of all requests, because the log is about to be folded again.
     pub(super) fn forget_log(&mut self) {
         (self.written, self.claimed) = Default::default();
     }
 
-    /// Takes the requests of customers out of the records, and finds the events of the others.
+    /// Attributes events to customers' requests, by event id or by record. Takes those requests out of `records`.
     pub(super) fn claim(&mut self, events: &[Arc<Event>], records: &mut [RecordedRequest], is_brought_back: bool) {
-        for event in events.iter().filter(|event| is_of_request(event)) {
-            // The clients for Python and TypeScript name an event of a decision SERVICE/ID/NUMBER.
+        for event in events.iter().filter(|event| is_by_request(event)) {
+            // The clients for Python and TypeScript give each event of a decision the id `SERVICE/ID/NUMBER`.
             if let Some(key) = event.id.as_str().rsplit('/').nth(1).filter(|key| self.sent.contains_key(*key)) {
                 let new = || RequestWrites { first: event.position, is_brought_back, ..RequestWrites::default() };
                 self.written.entry(key.to_owned()).or_insert_with(new).events.push(Arc::clone(event));
@@ -169,8 +169,8 @@ impl Requests {
         }
     }
 
-    /// A program may make further decisions for one request, under other ids.
-    fn ways_with_events(
+    /// The alternatives for a request with known events. A program may make further decisions for it, under other ids.
+    fn with_events(
         &self,
         mut request: AnsweredRequest,
         sent: &SentRequest,
@@ -195,7 +195,7 @@ impl Requests {
         vec![request, with_further]
     }
 
-    fn ways_without_record(
+    fn without_events(
         &self,
         mut request: AnsweredRequest,
         sent: &SentRequest,
@@ -205,26 +205,26 @@ impl Requests {
         let (log, is_write) = (known.log(), !is_safe(&request.method));
         request.window = self.window_of(sent, known, is_final);
         request.route = sent.runs.first().map(|(route, _)| route.clone());
-        if sent.was_sent_to_former_log && is_write && self.has_programs {
+        if sent.was_sent_to_old_log && is_write && self.has_programs {
             request.excuse = Some(Skip::Restore);
         } else if self.has_update && sent.runs.is_empty() && matches!(request.status, 404 | 405) && !is_final {
             request.excuse = Some(Skip::FormerRelease);
         }
-        let mut ways = Vec::new();
+        let mut options = Vec::new();
         if is_write && request.status < 400 && sent.runs.is_empty() {
-            ways = with_any_of(&request, &self.unclaimed_since(sent.log_end, log));
+            options = with_any_of(&request, &self.unclaimed_since(sent.log_end, log));
         }
         for (_, time) in sent.runs.iter().rev() {
             request.time = Some(*time);
-            ways.push(request.clone());
+            options.push(request.clone());
         }
-        ways.extend(sent.runs.is_empty().then_some(request));
-        ways
+        options.extend(sent.runs.is_empty().then_some(request));
+        options
     }
 
     fn window_of(&self, sent: &SentRequest, known: &Known, is_final: bool) -> Window {
         let log = known.log();
-        let first = if self.is_of_cluster && !is_final { Position::ZERO } else { sent.log_end.min(log.end()) };
+        let first = if self.is_cluster && !is_final { Position::ZERO } else { sent.log_end.min(log.end()) };
         let mut window = Window::between(first, log.end());
         if is_final {
             // A periodic job may still write, and a view gets the time to follow that.
@@ -238,12 +238,13 @@ impl Requests {
 
     fn unclaimed_since(&self, start: Position, log: &Log) -> Vec<Arc<Event>> {
         let events = log.entries().iter().skip(start.0 as usize).map(|entry| &entry.event);
-        events.filter(|event| is_of_request(event) && !self.claimed.contains(&event.position)).cloned().collect()
+        events.filter(|event| is_by_request(event) && !self.claimed.contains(&event.position)).cloned().collect()
     }
 }
 
 impl SentRequest {
-    /// A gateway may pass the idempotency key on to another route. A plain `decide` records no route.
+    /// Whether `recorded` is this request. A gateway may pass the idempotency key on to another route, and a plain `decide`
+    /// records no route.
     fn is_recorded_as(&self, recorded: &AnsweredRequest) -> bool {
         let path_of = |request: &AnsweredRequest| decoded(request.path().trim_end_matches('/'));
         let is_same = recorded.method == self.request.method && path_of(recorded) == path_of(&self.request);
@@ -251,27 +252,27 @@ impl SentRequest {
     }
 }
 
-/// The request with all of these events, and with each group that one writer has committed together.
+/// Alternatives in which the request wrote all of these events, or just one group that a writer committed together.
 fn with_any_of(request: &AnsweredRequest, events: &[Arc<Event>]) -> Vec<AnsweredRequest> {
     let are_together = |one: &Arc<Event>, next: &Arc<Event>| {
         let stem = |event: &Event| event.id.as_str().rsplit_once('/').map(|(stem, _)| stem.to_owned());
         (one.time, &one.source, stem(one)) == (next.time, &next.source, stem(next))
     };
-    let mut ways = Vec::new();
+    let mut options = Vec::new();
     if !events.is_empty() {
         let mut with_all = request.clone();
         (with_all.events, with_all.has_foreign_events) = (events.to_vec(), true);
-        ways.push(with_all);
+        options.push(with_all);
     }
     for group in events.chunk_by(are_together) {
         let mut with_group = request.clone();
         (with_group.events, with_group.window) = (group.to_vec(), Window::before(group[0].position));
-        ways.push(with_group);
+        options.push(with_group);
     }
-    ways
+    options
 }
 
-/// Whether a request may have written it.
-fn is_of_request(event: &Event) -> bool {
+/// Whether a request may have written the event.
+fn is_by_request(event: &Event) -> bool {
     event.causation.is_none() && !is_bookkeeping(&event.event_type) && !event.id.as_str().starts_with(timer::ID_PREFIX)
 }

@@ -1,4 +1,4 @@
-//! Judges the records of a failed run again, to learn what the violated declaration saw. So no other run keeps former states.
+//! Judges the records of a failed run again, to learn what the violated declaration saw. Thus no run has to keep old states.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(crate) struct Retelling {
 }
 
 impl Retelling {
-    /// The records end at the violation. Returns none if that is not of a declaration.
+    /// `records` must end at the violation. Returns `None` if the violated property is not a declaration.
     pub(crate) fn of(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Option<Self> {
         let declarations = scenario.declarations();
         let declaration = declarations.list().iter().find(|it| it.name == violation.property)?.clone();
@@ -47,7 +47,7 @@ fn states_of(declaration: &Declaration, breach: &Breach, known: &Known) -> BTree
         if breach.events.binary_search(&event.position).is_err() {
             continue;
         }
-        // The events of a violated rule are also those of the other ids that it has read.
+        // The events of a violated rule include those of the other ids that it has read.
         let entry = memory.entries.get(&(0, breach.id.clone()));
         let Some(entry) = entry.filter(|entry| breach.rule.is_none() || entry.position == event.position) else {
             continue;

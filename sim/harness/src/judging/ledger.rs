@@ -1,12 +1,13 @@
-//! What has become of each request of a test, and of each rival that was considered for one.
+//! Accounts for each request of a test, and each rival that was considered for one: was it tried, and if not, why?
 //!
-//! The choice of trials makes a [`Claim`] for each, which names the seeds that would try it. When the campaign has ended, each
+//! When trials are chosen, each gets a [`Claim`], which names the seeds that would try it. When the campaign has ended, each
 //! claim is settled into exactly one [`State`]:
 //!
 //! * It is *tried* only if one of those trials has run, and has done what it aimed at.
-//! * A pair whose holds have all missed their steps is a gap. A timing that has met does not try those steps.
-//! * Another *stands for* it only if that one was tried. Otherwise both are left out for one reason.
-//! * What is *left out* has a [`Reason`], whose [`Weight`] decides about the last line and the exit code.
+//! * A pair is a gap if all of its holds (trials that pause one request at a step) missed their steps. A trial in which the two
+//!   requests overlap merely by timing does not try those steps.
+//! * It is *stood for* if a similar one was tried in its place. If that one was not tried, both are left out for the same reason.
+//! * What is *left out* has a [`Reason`], whose [`Weight`] determines the campaign's last line and its exit code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use dacapo_core::readable::readable;
 use dacapo_picture::words::{count, shortened};
 use serde::{Deserialize, Serialize};
 
-/// So many names are shown in one line, each with so many characters.
+/// At most this many names are shown in one line.
 const NAMES_MAX: usize = 3;
 const NAME_CHARS_MAX: usize = 100;
 
@@ -30,7 +31,7 @@ pub enum Weight {
     Harmless,
     /// A longer campaign would try it.
     Pending,
-    /// The last line names it.
+    /// The campaign's last line mentions it.
     Named,
     /// It also makes a strict campaign inconclusive.
     Gap,
@@ -45,7 +46,7 @@ pub struct Reason {
     pub why: String,
 }
 
-/// What has become of a request or a rival.
+/// What happened to a request or a rival in a campaign.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
@@ -62,15 +63,15 @@ pub enum State {
 pub struct Claim {
     /// A route, or two that race.
     pub name: String,
-    /// For how many it is made.
+    /// How many requests or rivals the claim covers.
     pub count: u64,
     pub seeds: Vec<u64>,
-    /// Those of the seeds that hold one of two conflicting requests for the other.
+    /// The seeds that pause one of two conflicting requests to let the other pass.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<u64>,
-    /// The position of the claim that stands for it, and the name by which that is told. No chain of these is a cycle.
+    /// The index of the claim that stands for this one, and the name to show for it. These references form no cycle.
     pub stand_in: Option<(usize, String)>,
-    /// Its state without a trial and a stand-in.
+    /// The state if no trial has run and there is no stand-in.
     pub otherwise: State,
 }
 
@@ -102,7 +103,7 @@ pub struct Account {
     pub entries: Vec<Entry>,
 }
 
-/// All of one name and state.
+/// The number of requests or rivals with one name and state.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -112,7 +113,7 @@ pub struct Entry {
     pub state: State,
 }
 
-/// The trials that have run, by seed. One that does not count has a reason.
+/// The trials that have run, by seed. The value is `None` if the trial counts, and otherwise the reason why it does not.
 #[doc(hidden)]
 pub type Ran = BTreeMap<u64, Option<Reason>>;
 
@@ -121,7 +122,7 @@ impl Reason {
         Self { weight, why: why.into() }
     }
 
-    /// That of a route whose races with its copy cannot show a loss. `how` says how a second request should differ.
+    /// The reason for a route that races only with a copy, which cannot show a loss. `how` says how another request should differ.
     pub fn only_copy(how: &str) -> Self {
         Self::new(Weight::Named, format!("{ONLY_COPY}; let the test also send it {how}"))
     }
@@ -130,19 +131,19 @@ impl Reason {
         self.why.starts_with(ONLY_COPY)
     }
 
-    /// That of what the campaign has not reached. Plans and journals have these words, so they are reworded when shown.
+    /// The reason for what the campaign has not reached. Plans and journals store this text, so it is reworded only when shown.
     pub fn pending() -> Self {
         Self::new(Weight::Pending, "its turn has not come")
     }
 }
 
 impl Claim {
-    /// For one that has no trial yet.
+    /// Creates a claim that has no trial yet.
     pub fn new(name: impl Into<String>, otherwise: State) -> Self {
         Self { name: name.into(), count: 1, seeds: Vec::new(), holds: Vec::new(), stand_in: None, otherwise }
     }
 
-    /// Makes it a gap if each of its holds is among the seeds that have missed their steps.
+    /// Turns the claim into a gap if all of its holds are among the seeds that `missed` their steps.
     pub(crate) fn demand_a_hold(&mut self, missed: &BTreeSet<u64>) {
         if !self.holds.is_empty() && self.holds.iter().all(|seed| missed.contains(seed)) {
             self.seeds.clear();
@@ -185,7 +186,7 @@ impl Ledger {
         [("requests", &self.requests), ("pairs", &self.rivals)]
     }
 
-    /// The names of what is left out with at least this weight, by reason, the weightiest first.
+    /// The names of what is left out with at least this weight, grouped by reason, the heaviest first.
     pub(crate) fn omissions(&self, least: Weight) -> Vec<(&Reason, Vec<&str>)> {
         let mut names: BTreeMap<&Reason, Vec<&str>> = BTreeMap::new();
         for Entry { name, state, .. } in self.requests.entries.iter().chain(&self.rivals.entries) {

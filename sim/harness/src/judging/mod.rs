@@ -1,4 +1,4 @@
-//! What decides whether a run fails, and what a runner says of its trials.
+//! Decides whether a run fails, and collects what a runner reports about its trials.
 //!
 //! | module | content |
 //! |---|---|

@@ -1,21 +1,22 @@
 //! Patterns for the messages of violations, and for the names that a scenario exempts.
+//! In a pattern for a message, `*` matches within one word, and `**` matches any text.
 
-/// Panics and errors of scripts begin with their place; what comes after the second line are details.
+/// How many lines of a message count. Panics and script errors begin with their location, and later lines are details.
 pub(crate) const LINES: usize = 2;
 
-/// A number behind one of these words says what went wrong, and is the same in every run.
+/// A number after one of these words says what went wrong, and is the same in every run.
 const BEFORE_A_CODE: [&str; 5] = ["code", "errno", "error", "signal", "status"];
 
-/// The pattern for a message: with a star for each number and id, but not for codes and places in the source.
+/// The pattern for a message: each number and id becomes a star, except for error codes and source locations.
 pub(crate) fn of(message: &str) -> String {
-    let is_sign = |letter: char| !letter.is_alphanumeric();
+    let is_symbol = |letter: char| !letter.is_alphanumeric();
     let (mut pattern, mut is_code) = (Vec::new(), false);
     for word in words(message) {
-        let bare = word.trim_matches(is_sign);
-        // A line of a workload moves when an acceptance is written above it.
+        let bare = word.trim_matches(is_symbol);
+        // Line numbers of a workload change when an acceptance is written above them.
         let may_move = word.contains(".lua:");
         let stays = is_code || (!may_move && is_place(bare) && bare.contains(char::is_alphabetic));
-        let starred = word.split_inclusive(is_sign).map(|part| {
+        let starred = word.split_inclusive(is_symbol).map(|part| {
             if stays || !part.contains(char::is_numeric) {
                 return part.to_owned();
             }
@@ -32,10 +33,10 @@ pub(crate) fn of(message: &str) -> String {
     pattern
 }
 
-/// Whether a pattern stands for the whole message.
+/// Whether a pattern matches the whole message.
 pub(crate) fn matches(pattern: &str, message: &str) -> bool {
     let (pattern, text) = (words(pattern).join(" "), words(message).join(" ").into_bytes());
-    // For each length: whether the pattern so far stands for that much of the text.
+    // `fits[n]` says whether the pattern so far matches the first `n` bytes of the text.
     let mut fits: Vec<bool> = (0..=text.len()).map(|length| length == 0).collect();
     let mut pattern = pattern.bytes().peekable();
     while let Some(wanted) = pattern.next() {
@@ -58,7 +59,7 @@ fn words(message: &str) -> Vec<&str> {
     message.lines().take(LINES).flat_map(str::split_whitespace).collect()
 }
 
-/// `shop.lua:17` or `src/main.rs:12:5`.
+/// Whether a word is a source location, such as `shop.lua:17` or `src/main.rs:12:5`.
 pub(crate) fn is_place(word: &str) -> bool {
     let mut parts = word.split(':');
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());

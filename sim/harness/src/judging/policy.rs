@@ -1,8 +1,8 @@
-//! What fails a campaign, for `sim`, `cargo test`, `replay` and `bugs merge`.
+//! Decides which findings fail a campaign, for `sim`, `cargo test`, `replay` and `bugs merge`.
 //!
 //! * A [`Policy`] is what the user has asked for. A finding has [`Needs`], by default [those of its property](super::properties).
-//! * The finding fails if the policy lacks none of them. Otherwise its level and its advice follow from what is lacking.
-//! * A saved plan must fail again without its campaign. So the policy leaves marks in each plan, and runs are judged by those.
+//! * The finding fails the campaign if the policy meets all its needs. Otherwise the unmet needs determine its level and advice.
+//! * A saved plan must fail again without its campaign. So the policy sets flags (*marks*) in each plan, which runs are judged by.
 
 use dacapo_core::finding::{Severity, Verdict};
 use dacapo_properties::{Judge, Property, Scenario, of_programs::ticks};
@@ -20,7 +20,7 @@ pub struct Policy {
     strict: bool,
     named_faults: Vec<Family>,
     demanded: Option<Demand>,
-    /// Whether the first plan of a seed has the new kinds of faults, and the longer run.
+    /// Whether the first plan of a seed has the opt-in faults, and the longer run.
     pub draws_new_faults: bool,
 }
 
@@ -29,7 +29,7 @@ pub struct Policy {
 pub struct Needs {
     strict: bool,
     demand: Option<Demand>,
-    /// Naming this kind of fault stands in for being strict.
+    /// A campaign that names this kind of fault need not be strict.
     fault: Option<Family>,
 }
 
@@ -59,10 +59,10 @@ impl Policy {
     }
 
     pub fn fails(&self, needs: Needs) -> bool {
-        self.lacks(needs).severity() == Severity::Violation
+        self.unmet(needs).severity() == Severity::Violation
     }
 
-    fn lacks(&self, needs: Needs) -> Needs {
+    fn unmet(&self, needs: Needs) -> Needs {
         let is_named = needs.fault.is_some_and(|kind| self.named_faults.contains(&kind));
         let demand = needs.demand.filter(|_| needs.demand != self.demanded);
         Needs { strict: needs.strict && !self.strict && !is_named, demand, ..needs }
@@ -74,17 +74,17 @@ impl Policy {
         wider.unwrap_or_else(|| asked.clone())
     }
 
-    /// Gives its marks to the first plan of a seed.
+    /// Sets the policy's marks in the first plan of a seed.
     pub fn mark_drawn(&self, plan: Plan, scenario: &dyn Scenario) -> Plan {
         if plan.has_trial() {
             return if self.strict { plan.with_strict_trial() } else { plan };
         }
-        let is_of_programs = plan.is_of_programs();
-        let plan = if self.strict { self.mark_saved(plan, scenario, is_of_programs) } else { plan };
+        let has_programs = plan.is_of_programs();
+        let plan = if self.strict { self.mark_saved(plan, scenario, has_programs) } else { plan };
         if self.draws_new_faults { plan.with_strict_end(scenario) } else { plan }
     }
 
-    /// Replaces the marks of a plan, but for its end.
+    /// Replaces the marks of a plan, except for the mark of a strict end.
     pub fn mark_saved(&self, mut plan: Plan, scenario: &dyn Scenario, is_of_programs: bool) -> Plan {
         let mut details = plan.details();
         details.strict_folders = self.strict && is_of_programs && details.trial.is_none();
@@ -95,7 +95,7 @@ impl Policy {
         self.mark_update(plan).with_strict_keys(self.strict, scenario)
     }
 
-    /// Says in a plan of services with an update whether that is judged strictly.
+    /// Marks whether the rolling update in a plan of services is judged strictly.
     pub(crate) fn mark_update(&self, mut plan: Plan) -> Plan {
         if !plan.is_of_programs() && UpdateParksNoKey::of(&plan).is_some() {
             plan.set_details(&PlanDetails { strict_update: self.strict, ..plan.details() });
@@ -116,12 +116,12 @@ impl Needs {
         Self { demand: Some(demand), ..Self::NOTHING }
     }
 
-    /// A violation has needed a fault of this new kind.
+    /// The needs of a violation that depends on an opt-in fault of this kind.
     pub const fn new_fault(kind: Family) -> Self {
         Self { fault: Some(kind), ..Self::STRICT }
     }
 
-    /// The level of a finding whose campaign lacks all of this.
+    /// The level of a finding whose campaign meets none of these needs.
     pub const fn severity(self) -> Severity {
         match self.demand {
             Some(_) => Severity::Warning,
@@ -165,7 +165,7 @@ impl Needs {
 }
 
 impl Family {
-    /// Whether a user has chosen it or left it out. Saved plans have that only in the name of their profile.
+    /// Whether the user has explicitly included or excluded this family. Saved plans record that only in their profile's name.
     #[doc(hidden)]
     pub fn is_named_in(self, profile: &str) -> bool {
         profile.contains(self.name())
@@ -194,7 +194,7 @@ pub fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
         Verdict::AsIfInTurn | Verdict::CreatedTwice if trial.tries_refusal => Needs::STRICT,
         _ => properties::needs_of(verdict.name()),
     };
-    policy.lacks(needs).severity()
+    policy.unmet(needs).severity()
 }
 
 /// Adds the properties that the marks of a plan demand of programs on a bus.

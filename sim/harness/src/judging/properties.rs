@@ -1,6 +1,6 @@
-//! Every built-in property, whom it judges, and when it fails. `dacapo list properties` and the manual are made from this table.
+//! Lists every built-in property, its scope, and when it fails. `dacapo list properties` and the manual are generated from this.
 //!
-//! A property has a second row if another kind of campaign fails for it sooner. The first row is its default.
+//! A property has a second row if another kind of campaign fails for it more readily. The first row is its default.
 
 use std::sync::LazyLock;
 
@@ -57,7 +57,7 @@ const PROGRAMS_CHECK: &str = "no_uncaught_exception no_server_error no_unknown_h
 #[non_exhaustive]
 pub struct Row {
     pub name: &'static str,
-    /// It is empty for a warning about programs, whose own type has it.
+    /// Empty for a warning about programs, whose own type has the sentence.
     pub sentence: &'static str,
     /// The kind of campaign that judges it.
     pub scope: &'static str,
@@ -73,7 +73,7 @@ pub fn named(name: &str) -> Option<&'static Row> {
     all().iter().find(|row| row.name == name)
 }
 
-/// The default of a property. A warning that has no property fails nothing.
+/// The default needs of a property. A warning that is not a property never fails a campaign.
 pub(crate) fn needs_of(name: &str) -> Needs {
     named(name).map_or(Needs::NEVER, |row| row.needs)
 }

@@ -14,7 +14,7 @@ use crate::{
     simulation::Shape,
 };
 
-/// Draws the operations of one run from a number. The error says which request or action is wrong, and why.
+/// Draws the operations of one run from a seed. The error says which request or action is wrong, and why.
 pub fn draw(
     workload: &LuaWorkload,
     seed: u64,
@@ -27,7 +27,7 @@ pub fn draw(
         let with_line = |why: String| format!("{}: {why}", declared.line());
         let actions = read(declared, services).map_err(with_line)?;
         let bodies =
-            |place, draw: &mut dyn Draw, earlier: &[i64]| workload.body_of_action(place, draw.below(u64::MAX), earlier);
+            |index, draw: &mut dyn Draw, earlier: &[i64]| workload.body_of_action(index, draw.below(u64::MAX), earlier);
         let own = all.operations.len();
         let drawn =
             actions.draw_with(&mut Stream::new(seed, "actions"), shape, own as u64 + 1, &bodies).map_err(with_line)?;

@@ -1,4 +1,4 @@
-//! What the checks at the end of one run are given. It is converted once for all of them, and each gets its own copy in Lua.
+//! Gathers the inputs of the `bus:at_the_end` checks of one run. They are converted once, and each check gets its own copy in Lua.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,41 +9,41 @@ use serde_json::{Value, json};
 use super::mocks::MockCalls;
 use crate::simulation::{Exchange, Eye, Observation};
 
-/// One check's handle of what is gathered.
+/// One check's handle to the inputs that all checks share.
 #[derive(Clone)]
 pub(super) struct SharedGathering {
     gathered: Arc<Mutex<EndInputs>>,
-    /// How many records this check was shown. All checks are shown the same, and the first one to get a record takes it.
+    /// How many records this check was shown. All checks see the same records, and the first to get one adds it to the inputs.
     shown: u64,
 }
 
 pub(super) struct EndInputs {
     has_bus: bool,
     eye: Eye,
-    /// How many records it has taken.
-    taken: u64,
+    /// How many records have been added.
+    added: u64,
     pub(super) events: Vec<Value>,
-    /// The responses. Without a bus, also what programs have said and sent.
+    /// The responses. Without a bus, also what programs have printed and sent.
     pub(super) others: Vec<Value>,
     pub(super) mocks: MockCalls,
-    /// Of the last event.
+    /// The position of the last event.
     position: Position,
     pub(super) time: WallTime,
 }
 
 impl SharedGathering {
     pub(super) fn new(workload: &LuaWorkload, has_bus: bool) -> Self {
-        let (eye, taken, events, others, position, time) = Default::default();
+        let (eye, added, events, others, position, time) = Default::default();
         let gathered =
-            EndInputs { has_bus, eye, taken, events, others, mocks: MockCalls::of(workload), position, time };
+            EndInputs { has_bus, eye, added, events, others, mocks: MockCalls::of(workload), position, time };
         Self { gathered: Arc::new(Mutex::new(gathered)), shown: 0 }
     }
 
     pub(super) fn observe(&mut self, record: &Record) {
         self.shown += 1;
         let mut gathered = self.gathered();
-        if gathered.taken < self.shown {
-            gathered.take(record);
+        if gathered.added < self.shown {
+            gathered.add_record(record);
         }
     }
 
@@ -53,8 +53,8 @@ impl SharedGathering {
 }
 
 impl EndInputs {
-    fn take(&mut self, record: &Record) {
-        self.taken += 1;
+    fn add_record(&mut self, record: &Record) {
+        self.added += 1;
         let mut eye = std::mem::take(&mut self.eye);
         let looked = eye.look_closely(record, &mut |observation, exchange| {
             self.see(observation, exchange);
@@ -66,12 +66,12 @@ impl EndInputs {
 
     fn see(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>) {
         match (observation, exchange) {
-            // What was proved durable later comes once more.
+            // An event that was only later proved durable is observed a second time.
             (Observation::Event(event), _) if self.has_bus && event.position > self.position => {
                 (self.position, self.time) = (event.position, event.time);
                 self.events.extend(LuaWorkload::shown(event));
             }
-            (Observation::Called(called), _) => self.mocks.note(called),
+            (Observation::Called(called), _) => self.mocks.record(called),
             (_, Some(exchange)) => self.others.push(super::exchange(exchange)),
             _ if self.has_bus => {}
             (other, _) => self.others.extend(of_program(other)),
@@ -79,7 +79,7 @@ impl EndInputs {
     }
 }
 
-/// What a program has said or sent, as the functions of a workload see it.
+/// Converts what a program has printed or sent to the form in which a workload's functions see it.
 pub(super) fn of_program(observation: Observation<'_>) -> Option<Value> {
     match observation {
         Observation::Said(host, text) => Some(json!({ "type": "said", "host": host, "text": text })),

@@ -1,4 +1,4 @@
-//! What a workload in Lua says of a run, as properties.
+//! Turns the checks that a Lua workload declares into properties of a run.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::{
     simulation::{Exchange, Eye, Observation, at_most_one, followed_by},
 };
 
-/// The types of what is seen besides events, each with its fields.
+/// The types of observations other than events, each with its fields.
 const TYPES: [(&str, &str); 4] = [
     ("answer", "service method path sent status headers body customer at_the_end began ended attempts unanswered"),
     ("said", "host text"),
@@ -28,76 +28,76 @@ const TYPES: [(&str, &str); 4] = [
 ];
 const FIELDS_OF_EVENTS: &str = "key version position data correlation causation source id timestamp";
 
-/// Of the argument that is shown with a mistake.
+/// The maximum length of the argument that is shown when a function fails.
 const SEEN_CHARS_MAX: usize = 400;
 
-/// When a function of a workload is asked.
+/// When a function of a workload is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CallTime {
-    /// About each thing that is seen: `bus:invariant`.
-    OfEach,
-    /// Once, about all of them: `bus:at_the_end`.
-    InTheEnd,
-    /// Whether it has happened: `bus:sometimes`.
+    /// For each observation: `bus:invariant`.
+    ForEach,
+    /// Once, with all observations: `bus:at_the_end`.
+    AtTheEnd,
+    /// For each observation, to learn whether a situation has occurred: `bus:sometimes`.
     Sometimes,
 }
 
-/// A function of a workload that is asked about what is seen.
+/// A function of a workload that judges observations.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct Invariant {
     name: &'static str,
     sentence: &'static str,
-    asked: CallTime,
+    timing: CallTime,
     has_bus: bool,
-    /// Those of [`TYPES`] that it names, or whose fields it reads. With a bus it gets only these besides events, since a function that is
-    /// written for events may fail on anything else.
+    /// The [`TYPES`] that the function names, or whose fields it reads. With a bus it gets only these besides events, since a
+    /// function that is written for events may fail on anything else.
     about: Vec<&'static str>,
 }
 
 #[expect(clippy::unnecessary_box_returns, reason = "a verdict holds its violation in a box")]
 impl Invariant {
-    /// All of a workload, in runs with a bus or without one.
+    /// All invariants of a workload, for runs with or without a bus.
     pub fn all(workload: &LuaWorkload, has_bus: bool) -> Vec<Self> {
-        let of = |name: String, asked: CallTime| {
-            let about = if asked == CallTime::InTheEnd { Vec::new() } else { about(workload, &name, has_bus) };
+        let of = |name: String, timing: CallTime| {
+            let about = if timing == CallTime::AtTheEnd { Vec::new() } else { types_used(workload, &name, has_bus) };
             let invariant = |when: &str| intern(&format!("the workload's invariant {name}, asked {when}"));
-            let sentence = match asked {
-                CallTime::OfEach if has_bus && about.is_empty() => invariant("of every event"),
-                CallTime::OfEach => invariant("of all that is seen"),
-                CallTime::InTheEnd => invariant("when a run is over"),
+            let sentence = match timing {
+                CallTime::ForEach if has_bus && about.is_empty() => invariant("of every event"),
+                CallTime::ForEach => invariant("of all that is seen"),
+                CallTime::AtTheEnd => invariant("when a run is over"),
                 CallTime::Sometimes => "a situation that should be met now and then",
             };
-            Self { name: intern(&name), sentence, asked, has_bus, about }
+            Self { name: intern(&name), sentence, timing, has_bus, about }
         };
-        let each = workload.names().into_iter().map(|name| of(name, CallTime::OfEach));
-        let endings = workload.endings().into_iter().map(|name| of(name, CallTime::InTheEnd));
+        let each = workload.names().into_iter().map(|name| of(name, CallTime::ForEach));
+        let endings = workload.endings().into_iter().map(|name| of(name, CallTime::AtTheEnd));
         each.chain(endings).chain(workload.situations().into_iter().map(|name| of(name, CallTime::Sometimes))).collect()
     }
 
-    /// Its property for one run, which has variables of its own.
+    /// Creates its property for one run, with separate Lua variables.
     pub fn property(&self, workload: &LuaWorkload) -> Box<dyn Property> {
-        self.sharing(workload, &SharedGathering::new(workload, self.has_bus))
+        self.build(workload, &SharedGathering::new(workload, self.has_bus))
     }
 
-    /// The properties of all these for one run. The checks at the end share what is gathered for them.
+    /// Creates the properties of `all` for one run. The checks at the end share their inputs.
     pub fn properties(all: &[Self], workload: &LuaWorkload) -> Vec<Box<dyn Property>> {
         let gathering = SharedGathering::new(workload, all.iter().any(|invariant| invariant.has_bus));
-        all.iter().map(|invariant| invariant.sharing(workload, &gathering)).collect()
+        all.iter().map(|invariant| invariant.build(workload, &gathering)).collect()
     }
 
-    fn sharing(&self, workload: &LuaWorkload, gathering: &SharedGathering) -> Box<dyn Property> {
+    fn build(&self, workload: &LuaWorkload, gathering: &SharedGathering) -> Box<dyn Property> {
         let (eye, position, time) = Default::default();
         let (invariant, function) = (self.clone(), workload.audited(self.name));
-        let gathering = (self.asked == CallTime::InTheEnd).then(|| gathering.clone());
+        let gathering = (self.timing == CallTime::AtTheEnd).then(|| gathering.clone());
         Box::new(RunInvariant { invariant, function, eye, gathering, position, time, checks: 0, had_subject: false })
     }
 
     /// Whether its function can object to a response.
     pub fn sees_responses(&self, workload: &LuaWorkload) -> bool {
-        match self.asked {
-            CallTime::OfEach => self.about.contains(&"answer"),
-            CallTime::InTheEnd => workload.takes_responses(self.name),
+        match self.timing {
+            CallTime::ForEach => self.about.contains(&"answer"),
+            CallTime::AtTheEnd => workload.takes_responses(self.name),
             CallTime::Sometimes => false,
         }
     }
@@ -138,7 +138,7 @@ impl Invariant {
     }
 }
 
-fn about(workload: &LuaWorkload, name: &str, has_bus: bool) -> Vec<&'static str> {
+fn types_used(workload: &LuaWorkload, name: &str, has_bus: bool) -> Vec<&'static str> {
     let has = |read: &BTreeSet<String>, fields: &str| fields.split_whitespace().any(|field| read.contains(field));
     let mut about = Vec::new();
     for ((kind, fields), read) in TYPES.into_iter().zip(workload.fields_read(name, &TYPES.map(|(kind, _)| kind))) {
@@ -161,14 +161,14 @@ struct RunInvariant {
     invariant: Invariant,
     function: AuditedFunction,
     eye: Eye,
-    /// Only a check at the end has it, and then looks at nothing itself.
+    /// Only a check at the end has this, and it leaves all observing to it.
     gathering: Option<SharedGathering>,
-    /// Of the last event.
+    /// The position of the last event.
     position: Position,
     /// What `os.time()` is at the end.
     time: WallTime,
     checks: u64,
-    /// Whether it has seen anything of what it is about. Otherwise it has judged nothing, however often it was called.
+    /// Whether the function has seen anything that it is about. Otherwise it has judged nothing, however often it was called.
     had_subject: bool,
 }
 
@@ -185,7 +185,7 @@ impl RunInvariant {
     }
 
     fn see_event(&mut self, event: &Event) -> Verdict {
-        // What was proved durable later comes once more.
+        // An event that was only later proved durable is observed a second time.
         if event.position <= self.position || !self.invariant.has_bus {
             return Ok(());
         }
@@ -219,12 +219,12 @@ impl RunInvariant {
         let Self { invariant, function, checks, had_subject, .. } = self;
         *had_subject |= invariant.about.iter().all(|kind| *kind == "end")
             || invariant.about.iter().any(|kind| seen["type"] == *kind);
-        match invariant.asked {
-            CallTime::OfEach => {
+        match invariant.timing {
+            CallTime::ForEach => {
                 *checks += 1;
                 function.ask(seen, time).map_err(|objection| invariant.objects(objection, Some(seen)))
             }
-            CallTime::InTheEnd => Ok(()),
+            CallTime::AtTheEnd => Ok(()),
             CallTime::Sometimes => {
                 let is_met = function
                     .workload()
@@ -253,7 +253,7 @@ impl Property for RunInvariant {
     fn looks_at(&self) -> Kinds {
         let of_requests = Kinds::OPERATION_SENT.and(Kinds::OPERATION_ANSWERED).and(Kinds::OPERATION_UNKNOWN);
         let observed = of_requests.and(Kinds::COMMIT_DURABLE).and(Kinds::CALLED).and(Kinds::PROGRAM);
-        // Without a bus, each record tells the time.
+        // Without a bus, the current time is taken from every record.
         if self.invariant.has_bus { observed } else { Kinds::ALL }
     }
 
@@ -280,15 +280,15 @@ impl Property for RunInvariant {
     }
 
     fn finish(&mut self) -> Verdict {
-        let (asked, end) = (self.invariant.asked, json!({ "type": "end" }));
+        let (asked, end) = (self.invariant.timing, json!({ "type": "end" }));
         let judged = match self.gathering.clone() {
             Some(gathering) => self.ask_at_the_end(&gathering),
-            None if asked == CallTime::OfEach && self.takes("end") => self.function.ask(&end, self.time),
+            None if asked == CallTime::ForEach && self.takes("end") => self.function.ask(&end, self.time),
             None => return Ok(()),
         };
         self.checks += 1;
         self.had_subject |= judged.is_err();
-        judged.map_err(|objection| self.invariant.objects(objection, (asked == CallTime::OfEach).then_some(&end)))
+        judged.map_err(|objection| self.invariant.objects(objection, (asked == CallTime::ForEach).then_some(&end)))
     }
 
     fn checks(&self) -> u64 {
@@ -300,7 +300,7 @@ impl Property for RunInvariant {
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
-        (self.invariant.asked == CallTime::Sometimes)
+        (self.invariant.timing == CallTime::Sometimes)
             .then_some((self.invariant.name, self.checks))
             .into_iter()
             .collect()

@@ -1,4 +1,4 @@
-//! What each mock has really done, for `bus:at_the_end`. A fault may have told its caller something else.
+//! Records what each mock has really done, for `bus:at_the_end`. Because of a fault, its caller may have seen something else.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ impl MockCalls {
         Self { calls: workload.outsides().into_iter().map(|name| (name, Vec::new())).collect(), done: BTreeSet::new() }
     }
 
-    pub(super) fn note(&mut self, Called { outside, key, request, served, .. }: &Called) {
+    pub(super) fn record(&mut self, Called { outside, key, request, served, .. }: &Called) {
         let Served::Answered(status, body) = served else { return };
         let CallRequest { method, path, idempotency_key, body: sent, .. } = request;
         let effect = if !(200..300).contains(status) {

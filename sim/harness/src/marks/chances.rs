@@ -1,21 +1,21 @@
-//! Whether a mark was to be expected of a campaign. One that chance alone may have kept away says nothing against it.
+//! Decides whether a campaign should have reached a mark. A mark that may have been missed by mere chance does not count against it.
 
 use std::collections::BTreeSet;
 
 use super::{Mark, Needs, marks, one_in};
 use crate::engine::Engine;
 
-/// From so many seeds on, a mark that was not reached makes a campaign inconclusive.
+/// With at least this many seeds, a mark that was not reached makes a campaign inconclusive.
 pub const SEEDS_CONCLUSIVE: usize = 100;
 
-/// A mark with a stated frequency is expected after so many times the runs that it takes on average. Chance alone then
-/// keeps it away from one campaign in 22,000.
+/// A mark with a stated frequency is expected after this multiple of the runs that it takes on average. Only one campaign in
+/// 22,000 then misses it by chance.
 const TIMES: u64 = 10;
 
-/// The runs of a campaign, as one mark sees them.
+/// Counts of a campaign's runs for one mark.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Runs {
-    /// Those that had the engine and one of the faults that it needs.
+    /// The runs that had the engine and one of the faults that the mark needs.
     pub could: u64,
     /// Those that reached it.
     pub reached: u64,
@@ -57,13 +57,13 @@ impl Chances {
         }
     }
 
-    /// Whether these runs should have reached a mark that is in their reach.
+    /// Whether these runs should have reached a mark, provided that it is reachable.
     pub fn expect(&self, mark: &str) -> bool {
         let could = || self.runs().find(|(name, _)| *name == mark).map_or(0, |(_, runs)| runs.could);
         self.seeds >= SEEDS_CONCLUSIVE && one_in(mark, &self.profile).is_none_or(|runs| could() >= runs * TIMES)
     }
 
-    /// Whether a mark is so rare that these runs say nothing by not reaching it.
+    /// Whether a mark is so rare that it means nothing if these runs did not reach it.
     pub fn excuse(&self, mark: &str) -> bool {
         one_in(mark, &self.profile).is_some() && !self.expect(mark)
     }

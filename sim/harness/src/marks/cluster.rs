@@ -5,7 +5,7 @@ use crate::fault::Family;
 
 /// Recorded when a commit of a former leader found another row.
 pub const COMMIT_FENCED: &str = "commit of a deposed bus refused";
-/// Recorded when a commit entered for which its bus no longer waited.
+/// Recorded when a commit took effect after its bus had stopped waiting for it.
 pub const LATE_COMMIT: &str = "late commit entered";
 /// Recorded when a takeover had to wait for a write that hangs.
 pub const TAKEOVER_WAITED: &str = "takeover waited for a lock";

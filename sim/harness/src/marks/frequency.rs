@@ -1,15 +1,15 @@
-//! How often the bank reaches the marks that fewer than a tenth of its runs reach.
+//! The measured frequencies of rare marks: those that fewer than a tenth of the runs of the bank scenario reach.
 //!
 //! The figures are those of `runs` in `covered.json` after `dacapo sim --seeds 1000 --profile NAME --report DIR`,
 //! rounded up.
 
-/// The stated frequency of a mark in a profile: of the runs that can reach it, one in so many does.
+/// The stated frequency of a mark in a profile: `n` means that one in `n` of the runs that can reach it does so.
 pub fn one_in(mark: &str, profile: &str) -> Option<u64> {
     let rows = FREQUENCIES.iter().filter(|(marks, _)| marks.contains(&mark));
     rows.flat_map(|(_, by_profile)| *by_profile).find(|(name, _)| [profile, ANY].contains(name)).map(|(_, runs)| *runs)
 }
 
-/// Every profile that is not named before.
+/// Matches every profile that is not listed before it.
 const ANY: &str = "";
 
 /// For a mark that none of the measured runs reached. It is an assumption, which a campaign of a million runs tests.
@@ -18,7 +18,7 @@ const UNSEEN: u64 = 100_000;
 type ByProfile = &'static [(&'static str, u64)];
 
 const FREQUENCIES: &[(&[&str], ByProfile)] = &[
-    // With two operations a minute little meets. Two runs of a day each were measured.
+    // With two operations a minute, few of them overlap. Two runs of one day each were measured.
     (
         &[
             "a request was throttled",

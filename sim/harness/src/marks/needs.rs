@@ -1,9 +1,9 @@
-//! What each mark needs to be in reach. One that is not listed is in reach of every campaign.
+//! Lists the faults that each mark needs to be reachable. A mark that is not listed is reachable in every campaign.
 
 use super::{BUS_ENDS, Needs, SEPARATIONS, ZOMBIES};
 use crate::fault::Family;
 
-/// Whatever makes an instance leave, or a new one come.
+/// Faults that make an instance leave, or a new one join.
 const COMINGS_AND_GOINGS: &[Family] = &[
     Family::CrashInstance,
     Family::CrashLoop,
@@ -15,7 +15,7 @@ const COMINGS_AND_GOINGS: &[Family] = &[
     Family::Partition,
 ];
 
-/// Whatever makes a delivery fail.
+/// Faults that make a delivery fail.
 const FAILURES: &[Family] = &[
     Family::FailingHandler,
     Family::PoisonEvent,
@@ -24,23 +24,23 @@ const FAILURES: &[Family] = &[
     Family::MuteInstance,
 ];
 
-/// Whatever keeps an answer to a delivery back for longer than its deadline.
+/// Faults that delay the response to a delivery beyond its deadline.
 const LATE_ANSWERS: &[Family] = &[Family::CompletionLost, Family::CompletionLate, Family::MuteInstance];
 
-/// Whatever makes a connection look dead to the bus.
+/// Faults that make a connection look dead to the bus.
 const SILENCES: &[Family] =
     &[Family::Partition, Family::PartitionOneWay, Family::Isolate, Family::Hold, Family::Pause, Family::CrashInstance];
 
-/// Whatever makes an instance give a connection up that the bus still believes in.
+/// Faults that make an instance give up a connection that the bus still considers open.
 const CUTS: &[Family] = &[Family::Partition, Family::PartitionOneWay, Family::Isolate, Family::Hold];
 
-/// Whatever breaks a connection whose instance comes back soon.
+/// Faults that break a connection whose instance comes back soon.
 const SHORT_BREAKS: &[Family] = &[Family::Reset, Family::Hold, Family::Partition, Family::Isolate];
 
-/// Whatever makes the store, or the way to it, slow.
+/// Faults that slow down the store, or the path to it.
 const SLOWNESS: &[Family] = &[Family::SlowStore, Family::SlowDisk, Family::CompletionLate, Family::SlowHandler];
 
-/// Whatever makes an instance play the past while customers go on.
+/// Faults that make an instance replay past events while customers keep sending requests.
 const REBUILDS: &[Family] = &[
     Family::StateDestroyed,
     Family::RebuildsTogether,
@@ -49,7 +49,7 @@ const REBUILDS: &[Family] = &[
     Family::ScaleOut,
 ];
 
-/// Whatever makes a customer repeat a request whose first attempt took effect.
+/// Faults that make a customer repeat a request whose first attempt took effect.
 const REPEATED_REQUESTS: &[Family] = &[
     Family::CrashInstance,
     Family::CrashCustomer,
@@ -63,7 +63,7 @@ const REPEATED_REQUESTS: &[Family] = &[
     Family::Hold,
 ];
 
-/// By its name.
+/// What the mark with this name needs.
 pub(super) fn of(mark: &str) -> Needs {
     match mark {
         "duplicate receipt"

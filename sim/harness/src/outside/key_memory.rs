@@ -1,12 +1,12 @@
-//! Providers forget idempotency keys.
+//! Simulates that providers forget idempotency keys after a while.
 //!
-//! * A key is forgotten once it has not been used for the key lifetime that its call states. Without one, it never is.
-//! * The mock keeps the keys, so from then on it gets that one under a new name.
-//! * A jump of the clocks takes no time, and must not overtake a request. So an attempt counts by the time of its delivery.
-//! * A restore comes soon enough for the provider to know the keys of all lost calls. A simulated bus does not mark their
-//!   repeats as a real one does, so those keys are never forgotten.
-//! * Only plans with faults of deadlines have this, so it is a [new kind of fault](crate::campaign) as those are.
-//! * A provider with a key lifetime of 0 knows no keys. In all strict plans it acts on every request.
+//! * A key is forgotten once it has been unused for the key lifetime that its call states. Without a lifetime, it never is.
+//! * The mock never forgets a key, so from then on it is given that key under a new name.
+//! * A time jump is instantaneous, and must not overtake a request in flight. So an attempt counts at the time of its delivery.
+//! * A restore is assumed to come soon enough for the provider to know the keys of all lost calls. Unlike a real bus, a simulated
+//!   one does not mark their repeats, so those keys are never forgotten.
+//! * Only plans with faults of deadlines forget keys, so this is a [new kind of fault](crate::campaign), as those are.
+//! * A provider with a key lifetime of 0 has no idempotency keys. In all strict plans it acts on every request.
 
 use std::collections::BTreeMap;
 
@@ -23,27 +23,27 @@ use crate::{fault::Fault, plan::Plan};
 pub struct KeyMemory {
     forgets: bool,
     judges_keyless: bool,
-    /// False in older plans, where such a key ages from its next attempt.
+    /// False in older plans, where a key from before a restore ages from its next attempt.
     keeps_keys_after_restore: bool,
-    keys: BTreeMap<(ServiceName, String), Use>,
+    keys: BTreeMap<(ServiceName, String), KeyUse>,
 }
 
 #[derive(Debug, Default)]
-struct Use {
+struct KeyUse {
     last: Option<WallTime>,
     times_forgotten: u32,
-    is_kept: bool,
+    is_pinned: bool,
 }
 
 impl KeyMemory {
     pub fn of(plan: &Plan) -> Self {
         let forgets = plan.faults.iter().any(Fault::awaits_workflow);
-        let is_of_today = plan.behaviour().survives_waits;
-        let judges_keyless = is_of_today && plan.has_strict_end();
-        Self { forgets, judges_keyless, keeps_keys_after_restore: is_of_today, keys: BTreeMap::new() }
+        let is_current = plan.behaviour().survives_waits;
+        let judges_keyless = is_current && plan.has_strict_end();
+        Self { forgets, judges_keyless, keeps_keys_after_restore: is_current, keys: BTreeMap::new() }
     }
 
-    /// Takes an attempt of a call that was delivered at this time, and renames its key if that was forgotten.
+    /// Records an attempt of a call that was delivered at this time, and renames its key if that was forgotten.
     pub fn pass(&mut self, outside: &ServiceName, call: &Event, delivered: WallTime, request: &mut CallRequest) {
         let Some(lifetime) = key_lifetime(call).filter(|_| !is_safe(&request.method)) else { return };
         let knows_no_keys = self.judges_keyless && lifetime.is_zero();
@@ -51,7 +51,7 @@ impl KeyMemory {
             return;
         }
         let used = self.keys.entry((outside.clone(), request.idempotency_key.clone())).or_default();
-        if !used.is_kept && used.last.is_some_and(|last| knows_no_keys || delivered.since(last) > lifetime) {
+        if !used.is_pinned && used.last.is_some_and(|last| knows_no_keys || delivered.since(last) > lifetime) {
             used.times_forgotten += 1;
         }
         used.last = used.last.max(Some(delivered.max(call.time)));
@@ -60,10 +60,10 @@ impl KeyMemory {
         }
     }
 
-    /// A backup was restored.
+    /// Must be called when a backup is restored.
     pub fn restart_ages(&mut self) {
         for used in self.keys.values_mut() {
-            (used.last, used.is_kept) = (None, self.keeps_keys_after_restore);
+            (used.last, used.is_pinned) = (None, self.keeps_keys_after_restore);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What faults do to calls of external services, for services in every language.
 //!
-//! An attempt meets its [`Fate`] on the way, then the [`Provider`], and then the mock. Each engine carries it there and back.
+//! An attempt gets its [`Fate`] on the network, then passes the [`Provider`], and then reaches the mock. Each engine transports it.
 
 pub(crate) mod aim;
 mod key_memory;
@@ -22,7 +22,7 @@ pub use self::{
 };
 use crate::plan::Plan;
 
-/// What is judged where services make calls.
+/// The properties that are judged if services make calls.
 pub fn properties() -> Vec<Box<dyn Property>> {
     vec![Box::<CallsAreAnswered>::default(), Box::<RefusalIsCertain>::default()]
 }

@@ -1,14 +1,14 @@
-//! What a real provider has in front of its work: a rate limiter, queues, and a table of idempotency keys.
+//! Simulates what a real provider does before its actual work: rate limiting, queueing, and checking idempotency keys.
 //!
 //! The mock does the work. `docs/reference/providers.md` has the sources of these rules:
 //!
-//! * The rate limiter and the queues come first, so they also meet a repeat of what is done.
-//! * A key gets 409 or 422 while its work runs. That work ends whether its caller still waits, or lives.
-//! * A stored error is for good.
-//! * Only the first work under a key is slow or stores an error. Keys mean nothing in a request that only reads.
-//! * Any other repeat reaches the mock, which says whether the provider recognises it.
+//! * The rate limiter and the queues come first, so they also affect a repeat of a completed request.
+//! * A key gets 409 or 422 while its work runs. That work completes even if its caller has stopped waiting, or has died.
+//! * A stored error is permanent.
+//! * Only the first request with a key can be slow or store an error. Keys are ignored in a request that only reads.
+//! * Any other repeat reaches the mock, which decides whether the provider recognises it.
 //!
-//! It knows no engine, clock or chance. Its owner says what goes wrong and what time it is, and asks the mock.
+//! A `Provider` has no engine, clock or randomness. Its owner passes in the faults and the time, and calls the mock.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,9 +19,9 @@ use dacapo_service::outside::Reply;
 #[derive(Debug, Default)]
 pub struct Provider {
     keys: BTreeMap<String, KeyState>,
-    /// The requests whose work runs, each with its end.
+    /// The requests whose work is running, each with the time at which it ends.
     running: Vec<(Timestamp, Request)>,
-    /// At most one for each caller and event key, besides those that are overtaken.
+    /// The requests that are stuck in a queue: at most one for each caller and event key, besides those that were overtaken.
     queued: Vec<QueuedRequest>,
 }
 
@@ -39,7 +39,7 @@ pub struct Request {
 /// What goes wrong with a request.
 #[derive(Debug, Clone, Copy)]
 pub enum ProviderFault {
-    /// Its work takes so long. The caller gets a 504 at once, or no response. Repeats get the status meanwhile.
+    /// The work takes `work`. The caller gets a 504 at once, or no response. Meanwhile, repeats get `status`.
     Busy {
         work: Duration,
         gateway_timeout: bool,
@@ -52,7 +52,7 @@ pub enum ProviderFault {
         applied: bool,
         status: u16,
     },
-    /// It stays in a queue until the next call of its event key has passed. The caller gets a 504.
+    /// The request stays in a queue until the next call for its event key has passed. The caller gets a 504.
     Late,
 }
 
@@ -63,7 +63,7 @@ pub struct Decision {
     pub reaches_mock: bool,
     /// What is unusual, for the story of a run. Without a remark, the caller gets the mock's response.
     pub(super) remark: Option<String>,
-    /// What the caller gets instead.
+    /// The reply that the caller gets instead of the mock's.
     pub(super) reply: Option<Reply>,
 }
 
@@ -81,15 +81,15 @@ struct QueuedRequest {
 }
 
 impl Provider {
-    /// Takes a request. [Catch up](Self::catch_up) before and after it.
+    /// Receives a request. Call [`catch_up`](Self::catch_up) before and after this.
     pub fn receive(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Decision {
         if let Some(ProviderFault::Throttled { retry_after }) = fault {
             let reply = Reply { retry_after, ..reply(429) };
             let header = if retry_after.is_zero() { "" } else { " with Retry-After" };
             return Decision::without_work(Some(reply), &format!("the caller gets a 429{header}"));
         }
-        let is_of_lane = |it: &&mut QueuedRequest| it.request.caller == request.caller && it.request.key == request.key;
-        match self.queued.iter_mut().find(is_of_lane) {
+        let is_in_lane = |it: &&mut QueuedRequest| it.request.caller == request.caller && it.request.key == request.key;
+        match self.queued.iter_mut().find(is_in_lane) {
             Some(earlier) if earlier.request.http.idempotency_key != request.http.idempotency_key => {
                 earlier.is_overtaken = true;
             }
@@ -104,19 +104,19 @@ impl Provider {
         self.look_up_key(now, request, fault)
     }
 
-    /// Carries out one earlier request of this caller whose time has come. Without a time, all have.
+    /// Carries out one delayed request of this caller that is due. If `now` is `None`, all are due.
     pub fn catch_up(&mut self, now: Option<Timestamp>, caller: &ServiceName) -> Option<(Request, Decision)> {
         let has_ended = |(end, it): &(Timestamp, Request)| it.caller == *caller && now.is_none_or(|now| *end <= now);
-        if let Some(place) = self.running.iter().position(has_ended) {
-            let (_, request) = self.running.remove(place);
-            let decision = self.work(&request).unheard("this is the slow attempt, which ends only now, unheard");
+        if let Some(index) = self.running.iter().position(has_ended) {
+            let (_, request) = self.running.remove(index);
+            let decision = self.work(&request).no_reply("this is the slow attempt, which ends only now, unheard");
             return Some((request, decision));
         }
         let is_free = |it: &QueuedRequest| it.request.caller == *caller && (it.is_overtaken || now.is_none());
-        let place = self.queued.iter().position(is_free)?;
-        let request = self.queued.remove(place).request;
+        let index = self.queued.iter().position(is_free)?;
+        let request = self.queued.remove(index).request;
         let decision = self.look_up_key(now.unwrap_or_default(), &request, None);
-        Some((request, decision.unheard("this is the stuck attempt, which arrives only now, unheard")))
+        Some((request, decision.no_reply("this is the stuck attempt, which arrives only now, unheard")))
     }
 
     fn look_up_key(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Decision {
@@ -160,14 +160,14 @@ impl Decision {
     /// The mock gets the request, and responds.
     pub const WORK: Self = Self { reaches_mock: true, remark: None, reply: None };
 
-    /// The request has failed on its way.
+    /// The request failed before it reached the provider.
     pub const UNREACHED: Self = Self { reaches_mock: false, remark: None, reply: None };
 
     fn without_work(reply: Option<Reply>, remark: &str) -> Self {
         Self { reaches_mock: false, reply, remark: Some(remark.to_owned()) }
     }
 
-    fn unheard(self, remark: &str) -> Self {
+    fn no_reply(self, remark: &str) -> Self {
         Self { reaches_mock: self.reaches_mock, reply: None, remark: Some(remark.to_owned()) }
     }
 }

@@ -1,4 +1,4 @@
-//! Which faults an attempt meets, and what comes back to its caller.
+//! Decides which faults affect an attempt to call an external service, and what its caller gets back.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
     fault::{Fault, Harm, Waits},
 };
 
-/// What the draws for an attempt depend on: the event of its call, and its number within that call.
+/// Identifies an attempt for random draws: the event of its call, and its number within that call.
 #[derive(Debug, Clone)]
 pub struct AttemptId {
     pub key: Key,
@@ -64,9 +64,9 @@ pub struct CallFaults<'a> {
     pub chance: &'a Chance,
     /// In the order of the plan.
     pub active: Vec<&'a Fault>,
-    /// Whether those that were drawn spare most calls.
+    /// Whether the drawn faults spare most calls; see the module `aim`.
     pub are_aimed: bool,
-    /// Whether a provider without keys gets no copies. No service could make those harmless.
+    /// Whether a provider without idempotency keys is spared duplicated requests. No service could make those harmless.
     pub spares_keyless: bool,
 }
 
@@ -78,7 +78,7 @@ impl CallFaults<'_> {
         self
     }
 
-    fn meeting(&self, attempt: &AttemptId) -> Vec<&Fault> {
+    fn affecting(&self, attempt: &AttemptId) -> Vec<&Fault> {
         let mut faults = self.active.clone();
         if self.are_aimed {
             // A fault of deadlines has chosen its call when it began.
@@ -89,7 +89,7 @@ impl CallFaults<'_> {
         faults
     }
 
-    /// How many microseconds longer each way of an attempt takes, and what becomes of it and of its copies.
+    /// Returns an attempt's extra delay in each direction, in microseconds, and the fates of the attempt and of its copies.
     pub fn on_the_way(&self, attempt: &AttemptId, sender: Sender<'_>) -> (u64, Vec<Fate>) {
         let (may_break_off, may_be_copied) = match sender {
             Sender::Courier(call) => {
@@ -99,7 +99,7 @@ impl CallFaults<'_> {
         };
         let identity = (&attempt.key, attempt.version, attempt.number);
         let (mut way_us, mut fates) = (0_u64, vec![Fate::Answered]);
-        for Fault { id, what, .. } in self.meeting(attempt) {
+        for Fault { id, what, .. } in self.affecting(attempt) {
             let happens = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
             match *what {
                 Harm::OutsideSlow { extra_us } => way_us = way_us.saturating_add(extra_us / 2),
@@ -127,7 +127,7 @@ impl CallFaults<'_> {
     /// What goes wrong within the provider that an attempt reaches now. Of several faults, the first in the plan counts.
     pub fn in_provider(&self, attempt: &AttemptId, timeout: Duration) -> Option<ProviderFault> {
         let call = (&attempt.key, attempt.version);
-        for Fault { id, what, .. } in self.meeting(attempt) {
+        for Fault { id, what, .. } in self.affecting(attempt) {
             let meets_call = |share| self.chance.happens("provider fault", &(id, call), share);
             let meets_attempt = |share| self.chance.happens("provider fault", &(id, call, attempt.number), share);
             match *what {
@@ -161,7 +161,7 @@ impl Fate {
         self != Self::Fails { applied: false }
     }
 
-    /// What the caller gets, and what has gone wrong in words. `is_late` says that the way is slower than the caller waits.
+    /// Returns what the caller gets, and a description of what went wrong. `is_late` says that the caller has timed out.
     pub fn settle(self, decision: Decision, served: &Served, is_late: bool) -> (Returned, Option<String>) {
         let of_provider = match (decision.reply, served) {
             (Some(reply), _) => Returned::OfFault(reply),

@@ -1,4 +1,4 @@
-//! What a partition writes while it runs: JSON Lines that can be read wherever they break off.
+//! The journal that a partition writes while it runs. It is in JSON Lines, and stays readable wherever it is cut off.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,20 +18,20 @@ use super::Partition;
 /// The version of the format.
 const VERSION: u32 = 1;
 
-/// How the name of a journal ends.
-const ENDING: &str = ".journal.jsonl";
+/// The suffix of a journal's file name.
+const SUFFIX: &str = ".journal.jsonl";
 
 /// Why journals cannot be written, read or merged.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JournalError {
-    /// The file system refuses.
+    /// A file system operation failed.
     #[error("cannot use {}: {}; check the path, its permissions and the free space", .0.display(), .1)]
     Io(PathBuf, io::Error),
     /// A file is damaged, or of another version.
     #[error("cannot read the journal {}: {}; run that partition again with this version", .0.display(), .1)]
     Malformed(PathBuf, String),
-    /// Not all are of one campaign; a sentence for each that is not.
+    /// The journals are not all of one campaign. There is a sentence for each that differs.
     #[error("{}; merge only the partitions of one campaign", .0.join("; "))]
     Foreign(Vec<String>),
 }
@@ -42,7 +42,7 @@ pub(super) struct Head {
     version: u32,
     pub(super) name: String,
     pub(super) partition: Partition,
-    /// What must be the same in all partitions.
+    /// The settings that must be the same in all partitions.
     pub(super) campaign: Value,
     /// Seeds that were in flight when earlier attempts at this partition stopped.
     pub(super) lost: BTreeSet<u64>,
@@ -68,8 +68,8 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Begins the journal of the campaign of this name, which is also that of its file. It replaces an earlier one, and
-    /// keeps which seeds were in flight there.
+    /// Begins the journal of the campaign `name`, in a file of that name. It replaces an earlier journal, but remembers which
+    /// seeds were in flight there.
     pub fn begin(
         directory: &Path,
         name: &str,
@@ -86,23 +86,23 @@ impl Journal {
         campaign: &impl Serialize,
         ran_in: Option<u64>,
     ) -> Result<Self, JournalError> {
-        let (path, campaign) = (directory.join(format!("{name}{ENDING}")), plain(campaign));
-        let former =
+        let (path, campaign) = (directory.join(format!("{name}{SUFFIX}")), to_json(campaign));
+        let previous =
             JournalIndex::of(&path).ok().flatten().filter(|it| it.head.campaign == campaign && it.end.is_none());
-        let lost = former.map(|former| &former.head.lost | &former.in_flight).unwrap_or_default();
+        let lost = previous.map(|previous| &previous.head.lost | &previous.in_flight).unwrap_or_default();
         let file = fs::create_dir_all(directory).and_then(|()| File::create(&path)).map_err(io_at(&path))?;
         let mut journal = Self { path, file };
         journal.write(&Head { version: VERSION, name: name.to_owned(), partition, campaign, lost, ran_in })?;
         Ok(journal)
     }
 
-    /// A seed is about to run. That is on the disk when this returns: the run may take the machine down.
+    /// Records that a seed is about to run, and syncs that to disk, since the run may take the machine down.
     pub fn begun(&mut self, seed: u64) -> Result<(), JournalError> {
         self.write(&Line::<()>::Begun(seed))?;
         self.file.sync_data().map_err(io_at(&self.path))
     }
 
-    /// The seed at this place of the whole campaign has its result. A later one for the same place counts instead.
+    /// Records the result of the seed at index `place` of the whole campaign. A later result for that index replaces it.
     pub fn done(
         &mut self,
         place: u64,
@@ -113,9 +113,9 @@ impl Journal {
         self.write(&Line::Done { place, seed, fingerprint, result })
     }
 
-    /// The partition has run all that it had to.
+    /// Records that the partition has finished.
     pub fn end(mut self, end: &impl Serialize) -> Result<(), JournalError> {
-        self.write(&Line::<()>::Ended(plain(end)))?;
+        self.write(&Line::<()>::Ended(to_json(end)))?;
         self.file.sync_data().map_err(io_at(&self.path))
     }
 
@@ -124,7 +124,7 @@ impl Journal {
     }
 
     fn write(&mut self, line: &impl Serialize) -> Result<(), JournalError> {
-        self.file.write_all(format!("{}\n", plain(line)).as_bytes()).map_err(io_at(&self.path))
+        self.file.write_all(format!("{}\n", to_json(line)).as_bytes()).map_err(io_at(&self.path))
     }
 }
 
@@ -136,7 +136,7 @@ pub fn journals_below(directory: &Path) -> Result<Vec<PathBuf>, JournalError> {
         // The root of a volume has this directory, which only the administrator may read.
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) && entry.file_name() != "lost+found" {
             found.extend(journals_below(&entry.path())?);
-        } else if entry.file_name().to_string_lossy().ends_with(ENDING) {
+        } else if entry.file_name().to_string_lossy().ends_with(SUFFIX) {
             found.push(entry.path());
         }
     }
@@ -157,17 +157,17 @@ pub(super) struct FinishedSeed {
 pub(super) struct JournalIndex {
     pub(super) path: PathBuf,
     pub(super) head: Head,
-    /// By place.
+    /// The finished seeds, by their index in the whole campaign.
     pub(super) done: BTreeMap<u64, FinishedSeed>,
     pub(super) in_flight: BTreeSet<u64>,
     pub(super) end: Option<Value>,
 }
 
 impl JournalIndex {
-    /// None if it breaks off in its first line.
+    /// Reads a journal. Returns `None` if it is cut off in its first line.
     pub(super) fn of(path: &Path) -> Result<Option<Self>, JournalError> {
         let mut reader = BufReader::new(File::open(path).map_err(io_at(path))?);
-        let Some(head) = line::<Value>(&mut reader, path)? else { return Ok(None) };
+        let Some(head) = read_line::<Value>(&mut reader, path)? else { return Ok(None) };
         if head["version"] != VERSION {
             let why = format!("it has version {}, and this program reads {VERSION}", head["version"]);
             return Err(JournalError::Malformed(path.to_owned(), why));
@@ -176,7 +176,7 @@ impl JournalIndex {
         let (mut done, mut in_flight, mut end) = (BTreeMap::new(), BTreeSet::new(), None);
         loop {
             let offset = reader.stream_position().map_err(io_at(path))?;
-            match line::<Line<IgnoredAny>>(&mut reader, path)? {
+            match read_line::<Line<IgnoredAny>>(&mut reader, path)? {
                 Some(Line::Begun(seed)) => drop(in_flight.insert(seed)),
                 Some(Line::Done { place, seed, fingerprint, .. }) => {
                     in_flight.remove(&seed);
@@ -191,7 +191,7 @@ impl JournalIndex {
     pub(super) fn result<R: DeserializeOwned>(&self, done: FinishedSeed) -> Result<R, JournalError> {
         let mut file = File::open(&self.path).map_err(io_at(&self.path))?;
         file.seek(SeekFrom::Start(done.offset)).map_err(io_at(&self.path))?;
-        match line(&mut BufReader::new(file), &self.path)? {
+        match read_line(&mut BufReader::new(file), &self.path)? {
             Some(Line::Done { seed, result, .. }) if seed == done.seed => Ok(result),
             _ => Err(JournalError::Malformed(self.path.clone(), "it has changed while it was read".to_owned())),
         }
@@ -202,8 +202,8 @@ impl JournalIndex {
     }
 }
 
-/// None at the end, and for what a power cut leaves of a line: a part of it, or zeros.
-fn line<T: DeserializeOwned>(reader: &mut BufReader<File>, path: &Path) -> Result<Option<T>, JournalError> {
+/// Parses the next line. Returns `None` at the end, and for what a power cut leaves of a line: a part of it, or zeros.
+fn read_line<T: DeserializeOwned>(reader: &mut BufReader<File>, path: &Path) -> Result<Option<T>, JournalError> {
     let mut line = Vec::new();
     reader.read_until(b'\n', &mut line).map_err(io_at(path))?;
     match serde_json::from_slice(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line)) {
@@ -212,7 +212,7 @@ fn line<T: DeserializeOwned>(reader: &mut BufReader<File>, path: &Path) -> Resul
     }
 }
 
-fn plain(data: &impl Serialize) -> Value {
+fn to_json(data: &impl Serialize) -> Value {
     serde_json::to_value(data).expect("journals hold plain data")
 }
 

@@ -1,4 +1,4 @@
-//! The journals of a campaign put together: each seed once, in order, and what is lacking.
+//! Merges the journals of a campaign: lists each seed once, in order, and says what is missing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,11 +16,11 @@ pub struct Merged {
     pub name: String,
     /// Into how many partitions it was divided.
     pub of: u32,
-    /// Those without a journal.
+    /// The partitions without a journal.
     pub missing: Vec<u32>,
-    /// Those that never came to their end.
+    /// The partitions that never finished.
     pub unfinished: Vec<u32>,
-    /// Those with several journals, and where these are.
+    /// The partitions with several journals, and the paths of these.
     pub duplicate: BTreeMap<u32, Vec<String>>,
     /// The seeds that were running when a partition stopped, also if it was run again.
     pub in_flight: BTreeMap<u32, BTreeSet<u64>>,
@@ -28,10 +28,10 @@ pub struct Merged {
     pub differing: BTreeSet<u64>,
     #[serde(skip)]
     journals: Vec<JournalIndex>,
-    /// By place, with the index of its journal.
+    /// The finished seeds by their index in the campaign, each with the index of its journal.
     #[serde(skip)]
     done: BTreeMap<u64, (usize, FinishedSeed)>,
-    /// By seed, the further runs from other working directories. Programs print their paths, so these may differ.
+    /// Further runs of a seed from other working directories. Programs print their paths, so these runs may differ.
     #[serde(skip)]
     elsewhere: BTreeMap<u64, Vec<(usize, FinishedSeed)>>,
 }
@@ -48,17 +48,17 @@ pub fn merge(journals: &[PathBuf]) -> Result<Vec<Merged>, JournalError> {
 }
 
 impl Merged {
-    /// What all partitions were begun with.
+    /// The settings with which all partitions were begun.
     pub fn campaign<T: DeserializeOwned>(&self) -> Result<T, JournalError> {
         self.journals[0].decode(&self.journals[0].head.campaign)
     }
 
-    /// What the finished ones ended with.
+    /// The values that the finished partitions wrote at their end.
     pub fn ends<T: DeserializeOwned>(&self) -> Result<Vec<T>, JournalError> {
         self.journals.iter().filter_map(|journal| Some(journal.decode(journal.end.as_ref()?))).collect()
     }
 
-    /// The results, in the order of one run.
+    /// The results, in the order that a campaign on one machine would have.
     pub fn results<T: DeserializeOwned>(&self) -> impl Iterator<Item = Result<T, JournalError>> {
         self.done.values().map(|(journal, done)| self.journals[*journal].result(*done))
     }
@@ -71,7 +71,7 @@ impl Merged {
         self.elsewhere.get(&seed).into_iter().flatten().map(|(journal, done)| self.journals[*journal].result(*done))
     }
 
-    /// Their places and fingerprints, in the same order.
+    /// The index and the fingerprint of each result, in the same order.
     pub fn fingerprints(&self) -> impl Iterator<Item = (u64, u64)> {
         self.done.iter().map(|(place, (_, done))| (*place, done.fingerprint))
     }
@@ -129,7 +129,7 @@ impl Merged {
     }
 }
 
-/// Names each journal that differs from most of the others.
+/// Fails if the journals are not all of one campaign, and names each that differs from the majority.
 fn refuse_foreign(journals: &[JournalIndex]) -> Result<(), JournalError> {
     let settings = |journal: &JournalIndex| -> BTreeMap<String, String> {
         let fields = journal.head.campaign.as_object().into_iter().flatten();

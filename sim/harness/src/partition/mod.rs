@@ -16,7 +16,7 @@ pub use self::{
 };
 use crate::engine::Engine;
 
-/// As many as an indexed job of Kubernetes runs at once.
+/// The most pods that an indexed Kubernetes job runs at once.
 const PARTITIONS_MAX: u32 = 100_000;
 
 /// One share of a campaign's seeds, written as `3/16`. The first is 1.
@@ -42,7 +42,7 @@ impl Partition {
         self.number == 1
     }
 
-    /// Its share of these seeds, each behind its place among all.
+    /// This partition's share of the seeds, as pairs of (index among all seeds, seed).
     ///
     /// The seeds of each engine are dealt out separately. Otherwise one of ten machines would get every tenth seed:
     /// all those of a slow engine.

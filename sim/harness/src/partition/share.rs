@@ -1,4 +1,4 @@
-//! A campaign in partitions: what each writes while it runs, and the tally over all of them.
+//! Runs a campaign in partitions: writes the journal of each, and tallies the results of all.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ use crate::campaign::{
 pub enum Journaled {
     /// The whole result, from which [`count`] makes the tally of one run.
     Results,
-    /// Only the fingerprint: a check sums the rest up in the last line of its journal.
+    /// Only the fingerprint. A `check` summarises the rest in the last line of its journal.
     Fingerprints,
 }
 
@@ -26,7 +26,7 @@ pub struct Share {
     partition: Partition,
     journal: Journal,
     journaled: Journaled,
-    /// The place of the seed that was started last, among the seeds of all partitions.
+    /// The index of the seed that was started last, among the seeds of all partitions.
     pub(crate) place: u64,
 }
 
@@ -42,7 +42,7 @@ impl Share {
         Ok(Self { partition, journal: Journal::begin(directory, name, partition, whole)?, journaled, place: 0 })
     }
 
-    /// Begins a journal of results whose runs see this directory, as programs do. Their fingerprints hold only there.
+    /// Begins a journal of results for runs that see `working_directory`, as programs do. Their fingerprints are valid only there.
     pub fn begin_in(
         working_directory: &Path,
         directory: &Path,
@@ -55,12 +55,12 @@ impl Share {
         Ok(Self { partition, journal, journaled: Journaled::Results, place: 0 })
     }
 
-    /// The partition has run all that it had to.
+    /// Records that the partition has finished.
     pub fn end(self, end: &impl Serialize) -> Result<(), JournalError> {
         self.journal.end(end)
     }
 
-    /// A second handle of its journal, to end it early. A later end counts instead.
+    /// A second handle to the journal, for ending it early. An end that is written later takes precedence.
     pub(crate) fn second_journal(&self) -> Result<Journal, JournalError> {
         self.journal.try_clone()
     }

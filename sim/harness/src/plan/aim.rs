@@ -1,4 +1,4 @@
-//! What an aimed trial does to its requests.
+//! Describes the one disturbance that an aimed trial applies to its requests.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub enum Aim {
     Twice { is_named: bool },
     /// Two webhooks come in the other order.
     Swapped { is_named: bool },
-    /// The test runs calmly, with this one change.
+    /// The test runs without faults, but with this one change.
     Circumstance(Circumstance),
 }
 
@@ -34,26 +34,26 @@ pub enum Aim {
 #[non_exhaustive]
 pub struct Hold {
     pub step: Step,
-    /// How long it has waited when the rival is sent.
+    /// How long the step has waited when the rival is sent.
     pub lead_us: u64,
-    /// The step is one of background work. So the rival is sent after the response, and may use it.
+    /// The step belongs to background work. So the rival is sent after the response, and may use values from it.
     pub is_in_background: bool,
-    /// The first step of that work. In one of the calm runs the rival comes before it.
+    /// The first step of that background work. In one of the baselines, the rival is sent before it.
     pub start_of_work: Option<Step>,
-    /// The step is a message that is delivered, and its reply waits.
+    /// The step is a message that is delivered normally, and it is its reply that waits.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_reply: bool,
 }
 
-/// What a host does by its own timer.
+/// Work that a host starts by its own timer.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ScheduledJob {
-    /// Its service and its first effects, for people.
+    /// Its service and its first effects, for display.
     pub name: String,
-    /// How long after the response it has run in a calm run.
+    /// How long after the response the job ran in a baseline.
     pub due_us: u64,
     /// For how long a held step waits for another run of the job.
     pub hold_us: u64,
@@ -68,7 +68,7 @@ pub struct Step {
     pub host: NodeName,
     /// Such as `message to db-0` or `write`.
     pub point: String,
-    /// From 1.
+    /// Which occurrence of the point, counted from 1.
     pub nth: u64,
 }
 
@@ -76,7 +76,7 @@ impl Aim {
     /// The longest wait of a held step for its rival.
     const LEAD_MAX_US: u64 = 50_000_000;
 
-    /// The error completes a sentence about the trial.
+    /// Validates the aim. The error completes a sentence whose subject is the trial.
     pub(super) fn check(&self, tried: &[u32], hosts: &[NodeName]) -> Result<(), String> {
         let steps: Vec<&Step> = match (self, tried) {
             (Self::Circumstance(circumstance), _) => return circumstance.check(tried, hosts),
@@ -122,7 +122,7 @@ impl fmt::Display for Step {
 }
 
 impl Hold {
-    /// A hold before the response, with the rival at once.
+    /// A hold before the response, during which the rival is sent at once.
     pub const fn of(step: Step) -> Self {
         Self { step, lead_us: 0, is_in_background: false, start_of_work: None, is_of_reply: false }
     }

@@ -1,4 +1,4 @@
-//! What production has and a test has not.
+//! Circumstances: things that are normal in production, but that a test does not have.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Aim, Trial};
 
-/// One change to a calm run that must not matter. Only Dacapo's crates match it, and it may gain variants.
+/// One change to a run without faults that must not affect its result. Only Dacapo's crates match it; it may gain variants.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -20,16 +20,16 @@ pub enum Circumstance {
     Burst,
     /// This host restarts while it is idle.
     Restart { host: NodeName },
-    /// This database, cache or broker is away for so long.
+    /// This database, cache or broker is down for `us` microseconds.
     Away { host: NodeName, us: u64 },
-    /// No request comes for so long.
+    /// No request comes for `us` microseconds.
     HoursPass { us: u64 },
-    /// Two replicas of this service are asked in turn. Unless the project says that it has several, a finding only warns.
+    /// Requests alternate between two replicas of this service. Unless the project says it has several, a finding only warns.
     Replicas { service: ServiceName, is_demanded: bool },
 }
 
 impl Circumstance {
-    /// So many copies of a request are a burst.
+    /// The number of copies of a request in a burst.
     pub const BURST: usize = 50;
 
     /// The longest time that a circumstance may take: a week.
@@ -58,7 +58,7 @@ impl Circumstance {
         }
     }
 
-    /// The error completes a sentence about the trial.
+    /// Validates the circumstance. The error completes a sentence whose subject is the trial.
     pub(super) fn check(&self, tried: &[u32], hosts: &[NodeName]) -> Result<(), String> {
         match self {
             _ if tried.len() != 1 => Err("has a circumstance, so it needs one request under `tried`".to_owned()),

@@ -21,7 +21,7 @@ impl PlanDetails {
     }
 }
 
-/// Writes a date so that [`parse_date`] reads it; none stands for the default.
+/// Formats a date so that [`parse_date`] can read it. `None` stands for the default.
 #[doc(hidden)]
 pub fn show_date(date_us: Option<u64>) -> String {
     calendar::show(WallTime(date_us.unwrap_or(EPOCH_US))).replace(".000Z", "Z")
@@ -36,8 +36,8 @@ pub fn parse_date(text: &str) -> Result<u64, String> {
     })
 }
 
-/// An hour after the end of this day of UTC. It is the same all day, and neither a run nor its preparation, which is an hour
-/// earlier, comes before anything that was made today.
+/// One hour after the end of the current day in UTC. The value is the same all day, and neither a run nor its preparation
+/// (an hour earlier) predates anything that was created today.
 fn after_today() -> u64 {
     static DAY: OnceLock<u64> = OnceLock::new();
     let day = DAY.get_or_init(|| std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / DAY_SECONDS);

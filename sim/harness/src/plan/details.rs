@@ -50,24 +50,24 @@ pub struct PlanDetails {
     /// A power cut of a program's machine may lose any name whose folder was not synced, also where ext4 would not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unordered_names: bool,
-    /// With it, what Linux always does holds for programs: buffers fill up, a peer without power is silent, closed ports
-    /// wait, folders are unsorted, and a reboot begins the monotonic clock anew. It says what varies besides.
+    /// If set, programs see how Linux always behaves: buffers fill up, a peer without power is silent, closed ports wait,
+    /// folders are unsorted, and a reboot restarts the monotonic clock. The value holds the settings that vary between runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linux: Option<Linux>,
-    /// A folder that a program uses without making it does not appear by itself.
+    /// A folder that a program uses without creating it is not created automatically.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_folders: bool,
     /// The clients that run, each with the number of operations that it is told to do.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clients: BTreeMap<NodeName, u64>,
-    /// The revision of the simulator of programs for which the plan was drawn. Its runs behave as that one did.
+    /// The revision of the simulator of programs for which the plan was drawn. Its runs behave as in that revision.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: u32,
     /// The revision of the bus and of services for which the plan was drawn.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "is_zero")]
     pub bus_revision: u32,
-    /// The requests of a recorded test, which are sent in the place of operations.
+    /// The requests of a recorded test, which are sent instead of operations.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<Trial>,
@@ -83,7 +83,7 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_keys: bool,
-    /// That promise covers the idempotency keys that services set themselves.
+    /// `one_key_per_intent` also covers the idempotency keys that services set themselves.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_own_keys: bool,
@@ -91,11 +91,11 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_update: bool,
-    /// After each restore, the operator brings back what was lost. That promise is demanded then, too.
+    /// After each restore, the operator brings back what was lost. `one_key_per_intent` is then demanded too.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brings_back: Option<BringsBack>,
-    /// Couriers retry a 409, and tell of doubt. Only plans of services that make calls have it.
+    /// Couriers retry a 409, and report an unknown effect. Only plans of services that make calls have this.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub couriers_doubt: bool,
@@ -115,7 +115,7 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trusts_bus: bool,
-    /// For each operation, by its id from 1: the number of its action in the list, from 1; or 0. It only serves the statistics.
+    /// For statistics only: each operation's action, as its number in the list, or 0 for none. Ids and numbers count from 1.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<u16>,
@@ -135,7 +135,7 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_rest: Option<super::Rest>,
-    /// That holds also where the workload lets time pass by itself.
+    /// `until_rest` also applies if the workload lets time pass by itself.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rests_after_jumps: bool,
@@ -218,7 +218,7 @@ impl Plan {
         details::text(&self.profile)
     }
 
-    /// How long a run of programs waits until those that customers ask are ready. Only then does the time of the plan
+    /// How long a run of programs waits until those that customers use are ready. Only then does the time of the plan
     /// begin. Unless its details say otherwise, a plan with planned faults or of a version before 3 does not wait.
     pub fn ready_within(&self) -> Duration {
         match self.details().ready_within_us {
@@ -238,7 +238,7 @@ impl Plan {
         clients.into_values().fold(requests as u64, u64::saturating_add)
     }
 
-    /// `7 operations`, or `7 operations of 2 clients`
+    /// Describes the number of operations, as in `7 operations` or `7 operations of 2 clients`.
     #[doc(hidden)]
     pub fn operation_words(&self) -> String {
         let (customers, all) = (self.operations.len() as u64, self.operation_count());

@@ -1,4 +1,4 @@
-//! What the plan of a finding keeps of the comparison of workflows with baselines.
+//! The data that a plan stores when it was found by comparing workflows with baselines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sought {
     pub(crate) what: String,
-    /// Whether it takes the rules for shared keys and the final state.
+    /// Whether finding the deviation needs the rules for shared keys and the final state.
     pub(crate) thorough: bool,
     /// What the campaign's first baselines have shown. They are not run again.
     pub(crate) usual: UsualBehaviour,

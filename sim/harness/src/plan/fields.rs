@@ -1,9 +1,9 @@
-//! What calm runs have shown of the fields of responses, rows and calls. A trial keeps it, and so replays without learning.
+//! What baselines have shown about the fields of responses, rows and calls. A trial stores it, so a replay need not learn it again.
 
 use dacapo_core::ServiceName;
 use serde::{Deserialize, Serialize};
 
-/// The class of one field. A field without a rule is state.
+/// The class of one field. A field without a rule counts as state, and is compared.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -27,7 +27,7 @@ pub enum FieldScope {
     Call { provider: ServiceName, route: String },
 }
 
-/// The way from the root of a response, a table or a list of calls to a value.
+/// The path from the root of a response, a table or a list of calls to a value.
 #[doc(hidden)]
 pub type FieldPath = Vec<PathStep>;
 
@@ -59,13 +59,13 @@ pub enum PathStep {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum FieldClass {
-    /// Its value differs between calm runs.
+    /// Its value differs between baselines.
     Noise,
-    /// In its text, the word of this form after these signs differs between calm runs.
+    /// In its text, the word of this form that follows the characters `after` differs between baselines.
     NoisyWord { after: String, form: WordForm },
-    /// Even its structure or its presence differs between calm runs.
+    /// Even its structure or its presence differs between baselines.
     Unstable,
-    /// The number after this word changes while its object stays, so it is no identifier.
+    /// The number after this word changes while its object stays the same, so it is not an identifier.
     Quantity { after: String },
     /// The response issues an identifier at this place of a flow.
     Issues { place: String },

@@ -1,4 +1,4 @@
-//! The rows and the time that a recorded request has found. Fixtures have most tables in common, so a trial stores each once.
+//! The database rows and the time that a recorded request began with. Fixtures share most tables, so a trial stores each once.
 
 use std::collections::BTreeMap;
 
@@ -28,12 +28,12 @@ pub struct Fixture {
 pub struct TableRows {
     /// `postgres`, `sqlite` or `mysql`.
     pub kind: String,
-    /// The name that it has in the test. The service's database may have another.
+    /// The name of the database in the test. The service's database may have another.
     pub database: String,
-    /// The service that has this very database. If it is empty, the database is found by its tables.
+    /// The service that owns exactly this database. If this is empty, the database is identified by its tables.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub service: String,
-    /// Empty for the usual one.
+    /// Empty for the default schema.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub schema: String,
     pub table: String,
@@ -43,7 +43,7 @@ pub struct TableRows {
     /// The number that the database issues next for a column. By default it follows the highest in the rows.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub next_ids: BTreeMap<String, i64>,
-    /// Statements that make it, and may make the other tables of its database. They run only if one of those is missing.
+    /// Statements that create the table, and perhaps the others of its database. They run only if one of those is missing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub definition: Vec<String>,
 }
@@ -59,7 +59,7 @@ impl Trial {
         self.requests.iter().filter_map(|request| request.fixture.as_ref())
     }
 
-    /// The error continues a sentence about the trial.
+    /// Validates the fixtures. The error completes a sentence whose subject is the trial.
     pub fn check_fixtures(&self) -> Result<(), String> {
         for fixture in self.fixtures() {
             if let Some(key) = fixture.tables.iter().find(|key| !self.tables.contains_key(key)) {
@@ -77,7 +77,7 @@ impl Trial {
 }
 
 impl Fixture {
-    /// A time that no clock of a run can show is left out.
+    /// Creates a fixture. A time that no simulated clock can show is dropped.
     pub fn new(time_us: Option<u64>, tables: Vec<u32>) -> Self {
         Self { time_us: time_us.filter(|us| DATES_US.contains(us)), tables }
     }

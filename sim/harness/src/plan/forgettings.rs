@@ -12,7 +12,7 @@ impl Plan {
     }
 }
 
-/// The profile with this fault, if a scenario gets it without asking.
+/// Returns the profile with this fault added, if the scenario gets the fault by default.
 pub(crate) fn widened(profile: &Profile, scenario: &dyn Scenario) -> Option<Profile> {
     let is_named = [Family::PersonForgotten, Family::RollingUpdate].iter().any(|kind| kind.is_named_in(&profile.name));
     let strength = profile.families.get(&Family::RollingUpdate).filter(|_| !is_named)?;

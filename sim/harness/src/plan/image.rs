@@ -11,7 +11,7 @@ use crate::Plan;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ImagePin {
-    /// What it was called, for people. A replay does not look it up.
+    /// The image's name, for display. A replay does not look it up.
     pub name: String,
     /// Such as `linux/amd64`.
     pub platform: String,
@@ -25,7 +25,7 @@ pub struct ImagePin {
 }
 
 impl ImagePin {
-    /// What the other image has instead, if it is not the same.
+    /// Describes how the other image differs, if it does.
     pub fn difference(&self, other: &Self) -> Option<&'static str> {
         match (self.layers == other.layers, self.settings == other.settings) {
             _ if self.platform != other.platform => Some("another platform"),

@@ -1,11 +1,11 @@
-//! The *variations* of a run of programs: what Linux may do, and need not. They are no faults.
+//! The *variations* of a run of programs: behaviour that Linux may show, but need not. They are not faults.
 
 use serde::{Deserialize, Serialize};
 
 use super::PlanError;
 use crate::draw::Stream;
 
-/// Each kind of variation is on in so many runs of a thousand.
+/// Each kind of variation is enabled in this many of a thousand runs.
 const ON_PERMILLE: u32 = 700;
 
 /// The longest time for which a call is delayed.
@@ -19,8 +19,8 @@ const DELAY_MAX_US: u32 = 100_000;
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Linux {
-    /// Threads have priorities, and one of so many calls and locks is a change point, at which the running thread gets the
-    /// lowest. With 0, threads are switched only where they wait.
+    /// Threads have priorities, and one in this many calls and locks is a *change point*, at which the running thread gets the
+    /// lowest priority. With 0, threads are switched only where they wait.
     pub switch_every: u32,
     /// The longest time for which a thread loses the processor at a change point.
     pub switch_us: u32,
@@ -31,7 +31,7 @@ pub struct Linux {
     /// Unless it is empty, only the variations with these ids happen, and each has a record.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub only: Vec<u32>,
-    /// All have records. The shrinker finds their ids in this way.
+    /// All variations have records. The shrinker finds their ids in this way.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) records_all: bool,
 }

@@ -1,4 +1,4 @@
-//! The outline of a plan's trial, and its kind. Reading an outline passes over bodies and fixtures, which are most of a trial.
+//! A summary of a plan's trial that is cheap to read. Parsing it skips the bodies and fixtures, which are most of a trial.
 
 use std::collections::BTreeSet;
 

@@ -15,13 +15,13 @@ use crate::{
 /// Planned faults are numbered from here on. Those that are drawn have smaller ids.
 const PLANNED_FROM: u32 = 900_000;
 
-/// How long a fault lasts if nobody says so.
+/// The default duration of a fault.
 const LASTING_US: u64 = 1_000_000;
 
-/// The latest time, and the longest, that a script may name: a day.
+/// The latest time and the longest duration that a script may name: a day.
 const SECONDS_MAX: f64 = 86_400.0;
 
-/// A fault at this time of the run; what it is, one of the methods says.
+/// Begins to describe a fault at this time of the run. A method of the result says which fault.
 pub fn at(time: Duration) -> When {
     When { at_us: time.as_micros() as u64, duration_us: LASTING_US }
 }
@@ -45,7 +45,7 @@ enum Item {
 }
 
 impl Planned {
-    /// So much [time passes](When::time_passes) when the faults end. The run then waits for the timers that are due.
+    /// This much [time passes](When::time_passes) when the faults end. The run then waits for the timers that are due.
     pub fn time_passes_after_faults(time: Duration) -> Self {
         Self::time_jump(None, time)
     }
@@ -65,7 +65,7 @@ impl fmt::Display for Planned {
 }
 
 impl When {
-    /// It lasts so long. A host that is down is started again at the end.
+    /// Sets how long the fault lasts. A host that is down is started again at the end.
     pub fn lasting(self, duration: Duration) -> Self {
         Self { duration_us: duration.as_micros() as u64, ..self }
     }
@@ -73,7 +73,7 @@ impl When {
     /// The process of this host, such as `shop-0` or `bus`, is killed.
     ///
     /// # Panics
-    /// When the name is none. So do all methods that name a host.
+    /// If the name is not a valid host name. So do all methods that name a host.
     #[track_caller]
     pub fn crash(self, host: &str) -> Planned {
         self.harm(Harm::Crash { host: NodeName::of(host), silent: false })
@@ -111,7 +111,7 @@ impl When {
         self.harm(Harm::SlowPair { a, b, extra_us: by.as_micros() as u64 })
     }
 
-    /// So much time passes at once: the wall clocks of all hosts jump ahead, and the timers that are due then fire. This
+    /// This much time passes at once: the wall clocks of all hosts jump ahead, and the timers that are due then fire. This
     /// is no fault, and shrinking keeps it.
     pub fn time_passes(self, time: Duration) -> Planned {
         Planned::time_jump(Some(self.at_us), time)
@@ -189,12 +189,12 @@ pub fn read(value: &Value) -> Result<Planned, String> {
     }
 }
 
-/// Whether all of these can be read; if not, which one cannot, and why.
+/// Checks that all of these faults can be read. The error says which one cannot, and why.
 pub fn check(written: &[Value]) -> Result<(), String> {
     written.iter().try_for_each(|fault| read(fault).map(drop).map_err(|why| format!("the fault {fault}: {why}")))
 }
 
-/// Adds them to a plan, after those that were drawn. The run gets the time and the disk that they need.
+/// Adds planned faults to a plan, after those that were drawn. The run gets the time and the disk that they need.
 pub fn add<'a>(plan: &mut Plan, planned: impl IntoIterator<Item = &'a Planned>) {
     for (id, Planned(item)) in (PLANNED_FROM..).zip(planned) {
         match item {

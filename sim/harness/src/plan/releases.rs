@@ -1,4 +1,4 @@
-//! The rolling updates of a plan: their hosts, and the turn of each.
+//! The rolling updates of a plan: which hosts they replace, and when.
 
 use dacapo_core::NodeName;
 use dacapo_properties::Scenario;
@@ -9,7 +9,7 @@ use crate::{
     fault::{Family, Fault, Harm, Trigger},
 };
 
-/// When each host is down.
+/// The time range in which each host is down during an update.
 pub(crate) fn turns(
     hosts: &[NodeName],
     begun_us: u64,
@@ -19,7 +19,7 @@ pub(crate) fn turns(
     (0..).zip(hosts).map(move |(n, host)| (host, begun_us + n * turn_us..begun_us + n * turn_us + turn_us / 4))
 }
 
-/// Leaves a drawn plan at most one update, of the services that have a former release.
+/// Reduces a drawn plan to at most one update, which covers the services that have a former release.
 pub(crate) fn fit(plan: &mut Plan, scenario: &dyn Scenario) {
     if plan.mask.remove(&Family::RollingUpdate).is_none() {
         return;
@@ -32,7 +32,7 @@ pub(crate) fn fit(plan: &mut Plan, scenario: &dyn Scenario) {
     });
 }
 
-/// An update that does not replace all of its hosts would leave work that no instance takes.
+/// Validates the updates of a plan. One that does not replace all of its hosts would leave work that no instance takes.
 pub(crate) fn check(plan: &Plan, scenario: &dyn Scenario) -> Result<(), PlanError> {
     for (fault, hosts) in updates(plan) {
         let (updated, settings) = (updated_hosts(scenario), &plan.settings);

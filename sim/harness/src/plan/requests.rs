@@ -1,4 +1,4 @@
-//! Finds what is wrong with the [details](dacapo_core::details) of a plan and of its requests.
+//! Validates the [details](dacapo_core::details) of a plan and of its requests.
 
 use std::cell::LazyCell;
 
@@ -7,11 +7,11 @@ use dacapo_properties::{Operation, Scenario};
 
 use super::{Plan, PlanDetails, PlanError, rest::has_bus, waits};
 
-/// From here on operations are the test's own look at the end. A workload has fewer.
+/// Operation ids from here on are those of final reads. A workload has fewer operations.
 pub const INSPECTIONS_FROM: u64 = 1_000_000;
 
 impl Plan {
-    /// Refuses damaged details, and requests that cannot be sent as they are written. Those at the end are among them.
+    /// Refuses damaged details, and requests (including final reads) that cannot be sent as they are written.
     pub(super) fn check_requests(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
         PlanDetails::try_read(&self.profile).map_err(|why| {
             PlanError::Malformed(format!(
@@ -44,7 +44,7 @@ fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) ->
     if let Some(method) = details.method.as_ref().filter(|method| is_on_bus && *method != "PATCH") {
         return Err(format!("a service on the bus has no routes for {method}; use GET, POST, PUT, PATCH or DELETE"));
     }
-    // Requests at the end may have them, and the service ignores them.
+    // Final reads may have headers and forms, which the service ignores.
     if is_on_bus && !is_at_the_end && (!details.headers.is_empty() || details.encoding == Encoding::Form) {
         return Err("a service on the bus sees no headers and no forms; put it into the path or the body".to_owned());
     }
@@ -54,7 +54,7 @@ fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) ->
     details.check()
 }
 
-/// The first id that no operation of the plan has.
+/// The id of the first final read: the first above those of the plan's operations.
 pub(crate) fn first_inspection(plan: &Plan) -> u64 {
     plan.operations.iter().map(|operation| operation.id).max().unwrap_or_default().saturating_add(1)
 }

@@ -1,4 +1,4 @@
-//! Whether a run goes on until its workflows rest. [`waiting_timers`](crate::engine::waiting_timers) says how it does.
+//! Decides whether a run continues until its workflows rest. [`waiting_timers`](crate::engine::waiting_timers) says how.
 
 use dacapo_properties::Scenario;
 use dacapo_service::invariants::Declaration;
@@ -20,7 +20,8 @@ pub enum Rest {
 }
 
 impl Plan {
-    /// Says in a new plan how it ends, and which bus it is for. On a bus, clocks recover; and an id that can get stuck is judged only at rest.
+    /// Records in a new plan how its run ends, and its bus revision. On a bus, clocks recover after the faults.
+    /// An id that can get stuck is judged only at rest.
     pub(super) fn mark_end(&mut self, scenario: &dyn Scenario) {
         let mut details = self.details();
         details.bus_revision = if has_bus(scenario) { super::behaviour::BUS_REVISION } else { 0 };
@@ -45,7 +46,7 @@ impl Plan {
         if has_bus(scenario) && !self.has_trial() { self.with_rest(Some(Rest::Strict)) } else { self }
     }
 
-    /// Whether it has that end.
+    /// Whether the plan has the end that a strict campaign gives it.
     #[doc(hidden)]
     pub fn has_strict_end(&self) -> bool {
         self.details().until_rest == Some(Rest::Strict)

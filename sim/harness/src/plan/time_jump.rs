@@ -1,6 +1,6 @@
-//! Time that a workload lets pass at once, and the limit and the records of the jumps that the simulator adds.
+//! Time jumps: those that a workload asks for, and the limit and the records of those that the simulator adds.
 //!
-//! A jump of the workload is no fault. A property may count on the months that have passed, so shrinking and blame leave it as it is.
+//! A workload's jump is not a fault. A property may rely on the months that have passed, so shrinking and blame leave it alone.
 
 use dacapo_core::{
     Timestamp,
@@ -15,13 +15,13 @@ use crate::cast::simulator::simulator;
 
 const DAY_US: u64 = DAY_SECONDS * 1_000_000;
 
-/// All jumps of a plan together. From the latest date of a run, clocks of 63 bits of nanoseconds last for 62 years.
+/// The limit for all jumps of a plan together. From the latest start date, 63 bits of nanoseconds last for 62 more years.
 const PASSED_MAX_US: u64 = 50 * 366 * DAY_US;
 
-/// The simulator's own jumps together. They fit into the rest of those years.
+/// The limit for the simulator's own jumps together. They fit into the rest of those 62 years.
 const SKIPPED_MAX_US: u64 = 10 * 366 * DAY_US;
 
-/// How the record of such a jump begins.
+/// The prefix of the record of a jump by the simulator.
 const RECORD_START: &str = "moves all clocks ahead by ";
 
 /// The wall clocks of all hosts jump ahead. Monotonic clocks do not, so no connection or delivery times out.
@@ -29,7 +29,7 @@ const RECORD_START: &str = "moves all clocks ahead by ";
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct TimeJump {
-    /// When, in microseconds of the run; none: when its faults end.
+    /// When the jump happens, in microseconds of the run. `None` means when the faults end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_us: Option<u64>,
     /// By how many microseconds.
@@ -44,14 +44,14 @@ impl TimeJump {
 }
 
 impl PlanDetails {
-    /// How far the simulator may move the clocks by itself. A workload with jumps at certain times counts on the time that
-    /// passes, so it gets only a tenth of its shortest one more.
+    /// How far the simulator may move the clocks by itself. A workload with jumps at certain times relies on how much time
+    /// passes, so then the limit is a tenth of its shortest such jump.
     pub(crate) fn skippable_us(&self) -> u64 {
         let timed = self.time_jumps.iter().filter(|jump| jump.at_us.is_some());
         timed.map(|jump| jump.by_us / 10).fold(SKIPPED_MAX_US, u64::min)
     }
 
-    /// How much further it may move them after the faults.
+    /// How much further the simulator may move the clocks after the faults.
     pub(crate) fn skippable_at_rest_us(&self) -> u64 {
         if self.rests_after_jumps { SKIPPED_MAX_US - self.skippable_us() } else { 0 }
     }
@@ -66,10 +66,10 @@ impl Plan {
     /// A sentence on the jumps up to a time of the run, if there were any.
     pub(crate) fn describe_time_jumps(&self, until_us: u64) -> Option<String> {
         let at_us = |jump: &TimeJump| jump.at_us.unwrap_or(self.settings.duration_us);
-        let mut made = self.details().time_jumps;
-        made.retain(|jump| at_us(jump) <= until_us);
-        let last_us = made.iter().map(at_us).max()?;
-        let passed = length(made.iter().map(|jump| jump.by_us).sum());
+        let mut jumps = self.details().time_jumps;
+        jumps.retain(|jump| at_us(jump) <= until_us);
+        let last_us = jumps.iter().map(at_us).max()?;
+        let passed = length(jumps.iter().map(|jump| jump.by_us).sum());
         Some(format!("The workload had let {passed} pass by then, with its last jump at {}.", Timestamp(last_us)))
     }
 
@@ -93,12 +93,13 @@ pub(crate) fn record(by_us: u64, purpose: &str) -> What {
     What::Said { text: format!("{RECORD_START}{} {purpose}", length(by_us)) }
 }
 
-/// The words of such a record; none for any other.
+/// The text of a record of a jump by the simulator, or `None` for any other record.
 pub(crate) fn recorded(record: &Record) -> Option<&str> {
     let What::Said { text } = &record.what else { return None };
     (text.starts_with(RECORD_START) && record.node == simulator()).then_some(text)
 }
 
+/// Formats a duration, in days if it is at least one day.
 pub(crate) fn length(us: u64) -> String {
     if us < DAY_US { span(us) } else { count((us + DAY_US / 100) / DAY_US, "day", "days") }
 }

@@ -1,6 +1,6 @@
-//! A trial: requests of a recorded test, one of which is raced or struck.
+//! A trial: the requests of a recorded test, one of which races with another or is interrupted by a fault.
 //!
-//! It holds no expected answer. The engine derives calm runs from it and compares, so a saved trial stays valid after a fix.
+//! A trial stores no expected response. The engine derives baselines from it to compare with, so it stays valid after a fix.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ const LOG_PREFIX: &str = "log.";
 /// The longest pause before a request.
 const PAUSE_MAX_US: u64 = 3_600_000_000;
 
-/// The requests of a trial, and the part that each has in it. The faults of its plan count calls from the tried request on.
+/// The requests of a trial, and the role of each. The faults of its plan count calls from the tried request on.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -39,52 +39,52 @@ pub struct Trial {
     pub revision: u32,
     /// Such as `POST /orders/{id}/pay`. Findings are grouped by it.
     pub route: String,
-    /// The seed of its runs. That of the plan only numbers it, so that trials share their calm runs.
+    /// The seed of its runs. The plan's seed only numbers the trial, so that trials can share their baselines.
     pub seed: u64,
     /// The ids of the requests that are sent first, one after the other.
     pub before: Vec<u32>,
-    /// Two that race, which may be the same; or one that the fault of the plan strikes.
+    /// Two requests that race, which may be the same; or one that the plan's fault interrupts.
     pub tried: Vec<u32>,
     /// How much later than the first racer the second is sent.
     pub gap_us: i32,
     /// What is done to the tried requests, if it is neither a timing nor a fault of the plan.
     #[serde(skip_serializing_if = "is_default")]
     pub aim: Option<Aim>,
-    /// The hold or the fault meets this job, for which the first tried request has left work.
+    /// The scheduled job that the hold or the fault affects. The first tried request has left work for it.
     #[serde(skip_serializing_if = "is_default")]
     pub job: Option<ScheduledJob>,
     /// Both racers go to one instance, although their service has several.
     pub asks_one_instance: bool,
-    /// The run has so many instances of this service, whatever its program says.
+    /// The run has this many instances of this service, whatever its program says.
     #[serde(skip_serializing_if = "is_default")]
     pub replicas: Option<(ServiceName, u32)>,
-    /// Of the first requests, these are repeated after a strike, since a restart ends sessions.
+    /// The requests in `before` that are repeated after a crash, since a restart ends sessions.
     pub log_ins: BTreeSet<u32>,
-    /// The reads that follow, after a rest.
+    /// The reads that are sent after the tried requests, once the system rests.
     pub look: Vec<u32>,
     /// The rest of the test.
     pub after: Vec<u32>,
-    /// In revision 0, the names of the fields that differ between calm runs.
+    /// In revision 0, the names of the fields that differ between baselines.
     pub noise: BTreeSet<String>,
-    /// The fields that calm runs have shown to be noise, identifiers or quantities.
+    /// The fields that baselines have shown to be noise, identifiers or quantities.
     #[serde(skip_serializing_if = "is_default")]
     pub fields: Vec<FieldRule>,
     /// The tables that some request reads, and that no refused request changes. All others are bookkeeping.
     #[serde(skip_serializing_if = "is_default")]
     pub state_tables: BTreeSet<String>,
-    /// Those of them of which neither traffic nor counters tell whether a request reads them.
+    /// The state tables for which neither traffic nor counters show whether a request reads them.
     #[serde(skip_serializing_if = "is_default")]
     pub doubtful_tables: BTreeSet<String>,
     /// The tables whose rows are found by the cookies of the test. A difference there only warns.
     #[serde(skip_serializing_if = "is_default")]
     pub session_tables: BTreeSet<String>,
-    /// It is of a strict campaign, in which more findings are violations.
+    /// The trial belongs to a strict campaign, in which more findings are violations.
     #[serde(skip_serializing_if = "is_default")]
     pub is_strict: bool,
     /// The tried request is refused in the test, and writes nevertheless. Its findings fail only a strict campaign.
     #[serde(skip_serializing_if = "is_default")]
     pub tries_refusal: bool,
-    /// Why it can show little, if that is so.
+    /// If the trial can show only little, the reason for that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untested: Option<String>,
     /// What a power cut loses is a violation, and not only a warning.
@@ -106,14 +106,14 @@ pub struct Trial {
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "each is a field of the stored format")]
 pub struct TrialRequest {
-    /// Its place in the recording, from 1.
+    /// Its position in the recording, counted from 1.
     pub id: u32,
     pub service: ServiceName,
     pub port: u16,
     pub method: String,
     pub path: Vec<Piece>,
     pub headers: Vec<(String, Vec<Piece>)>,
-    /// The names of headers that are sent with capitals. All others are sent in small letters.
+    /// The names of headers that are sent with capitals. All others are sent in lower case.
     #[serde(default, skip_serializing_if = "is_default")]
     pub spellings: BTreeSet<String>,
     pub body: Vec<Piece>,
@@ -153,15 +153,15 @@ pub enum Piece {
     Bytes {
         base64: String,
     },
-    /// A value of an earlier answer.
+    /// A value from an earlier response.
     Flow {
-        /// The requests that may have given it; the first of these that did counts.
+        /// The requests whose response may provide the value. The first of them that did is used.
         from: Vec<u32>,
-        /// Where it stands in the answer, such as `body.id` or `cookie.session`.
+        /// Where the value is in the response, such as `body.id` or `cookie.session`.
         place: String,
-        /// It is sent with percent signs.
+        /// The value is sent percent-encoded.
         is_encoded: bool,
-        /// What stands in for it if there is no such answer.
+        /// The value to use if there is no such response.
         or: String,
     },
 }
@@ -174,10 +174,10 @@ impl Trial {
     /// The revision of new trials.
     pub const REVISION: u32 = 3;
 
-    /// In how many ways a race is timed.
+    /// The number of different timings for a race.
     pub const SCHEDULES: usize = 6;
 
-    /// Ids of requests are below this. The id of an operation is that of its request, plus this for each earlier sending.
+    /// Request ids are below this. An operation's id is that of its request, plus this for each time that it was sent before.
     pub const IDS: u64 = 10_000;
 
     /// Gives a race its `nth` timing, and returns the variations for its plan.
@@ -187,12 +187,12 @@ impl Trial {
         Linux { switch_every, switch_us, file_call_us, ..Linux::default() }
     }
 
-    /// The name of the table as which the events of a type are compared.
+    /// The name of the pseudo-table in which the events of a type are compared.
     pub fn table_of_events(event_type: &str) -> String {
         format!("{LOG_PREFIX}{event_type}")
     }
 
-    /// The type of the events in a table, unless the table is of a database.
+    /// The event type of such a pseudo-table, or `None` for a table of a database.
     pub fn event_type_in(table: &str) -> Option<&str> {
         table.strip_prefix(LOG_PREFIX)
     }
@@ -211,7 +211,7 @@ impl Trial {
         [&self.before, &self.tried, &self.look, &self.after].into_iter().flatten().copied()
     }
 
-    /// Drops the requests that have no part, and their tables.
+    /// Drops the requests that are never sent, and their tables.
     pub fn tidy(&mut self) {
         let sent: BTreeSet<u32> = self.sent().collect();
         self.requests.retain(|request| sent.contains(&request.id));
@@ -290,7 +290,7 @@ impl TrialRequest {
 }
 
 impl Piece {
-    /// The request whose answer first had this value.
+    /// The request whose response first had this value.
     pub fn source(&self) -> Option<u32> {
         if let Self::Flow { from, .. } = self { from.last().copied() } else { None }
     }

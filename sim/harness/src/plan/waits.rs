@@ -4,7 +4,7 @@ use dacapo_properties::{Operation, Scenario};
 
 use super::{Plan, rest::has_bus};
 
-/// A delay is simulated second by second, with all heartbeats.
+/// The longest delay after a wait. It is limited because a delay is simulated second by second, with all heartbeats.
 const DELAY_MAX_US: u64 = 600_000_000;
 
 impl Plan {
@@ -20,7 +20,7 @@ impl Plan {
         self
     }
 
-    /// For shrinking, the plan in which one operation does not wait for timers. It keeps its event, which the workload has demanded.
+    /// For shrinking: the plan in which one operation does not wait for timers. It still waits for the event that the workload names.
     pub(crate) fn with_less_waiting(&self, which: usize) -> Option<Self> {
         let operation = &self.operations[which];
         operation.details().after_timers?;

@@ -1,4 +1,4 @@
-//! Hashes a record of programs without the project's directory, which tracebacks, logs and lost files name.
+//! Hashes a record of programs independently of the project's directory, which appears in tracebacks, logs and lost files.
 
 use std::hash::{Hash, Hasher};
 
@@ -25,7 +25,7 @@ impl Hash for PortableRecord<'_> {
     }
 }
 
-/// Passes each text on with `.` in the place of the directory.
+/// Passes each text on with the directory replaced by `.`.
 struct PortableHasher<'a> {
     hasher: &'a mut dyn Hasher,
     directory: &'a str,
@@ -46,13 +46,13 @@ impl Hasher for PortableHasher<'_> {
     }
 }
 
-/// Only whole names count, so `/app` is neither in `/apples` nor in `/srv/app`.
+/// Replaces the directory with `.`. Only whole paths match, so `/app` is found neither in `/apples` nor in `/srv/app`.
 fn with_dots(text: &str, directory: &str) -> String {
-    let is_of_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
+    let is_in_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
     let (mut shortened, mut copied) = (String::new(), 0);
     for (start, _) in text.match_indices(directory) {
         let end = start + directory.len();
-        if !text[..start].ends_with(is_of_name) && !text[end..].trim_start_matches('.').starts_with(is_of_name) {
+        if !text[..start].ends_with(is_in_name) && !text[end..].trim_start_matches('.').starts_with(is_in_name) {
             shortened.extend([&text[copied..start], "."]);
             copied = end;
         }

@@ -1,4 +1,4 @@
-//! Two runs of one plan that differ, in words.
+//! Describes how two runs of the same plan differ.
 
 use crate::{
     narrate::line,
@@ -7,10 +7,10 @@ use crate::{
     verify::Difference,
 };
 
-/// How the warning begins that only the system calls of two runs differ.
+/// The prefix of the warning that two runs differ only in their system calls.
 pub(super) const CALLS_DIFFER: &str = "the system calls of two runs";
 
-/// The text in the result of a seed, which programs read too.
+/// The description for the result of a seed, which other programs also read.
 pub(crate) fn of_seed(difference: &Difference) -> String {
     with_calls(traces_of_seed(difference), difference)
 }
@@ -23,14 +23,14 @@ fn traces_of_seed(difference: &Difference) -> String {
         return lines.remove(0) + "\nfurther runs of the plan were equal: it is not deterministic only now and then";
     };
     lines.extend(records);
-    for context in difference.led_and_calls().0 {
+    for context in difference.context_and_calls().0 {
         lines.push(format!("earlier records of {}:", context.about));
         lines.extend(context.records.iter().map(|record| line(record).to_string()));
     }
     lines.join("\n")
 }
 
-/// The message of a check, which also names the usual causes.
+/// The description for a `check` in Rust, which also names the usual causes.
 pub(crate) fn of_check(difference: &Difference) -> String {
     let rest = match records(difference, ["the first run continues with:", "the second with:"], "(nothing)") {
         Some(records) => format!("Both runs are equal up to here:\n{}", records.join("\n")),
@@ -45,7 +45,7 @@ pub(crate) fn of_check(difference: &Difference) -> String {
 }
 
 fn with_calls(traces: String, difference: &Difference) -> String {
-    difference.led_and_calls().1.into_iter().fold(traces, |text, calls| text + "\n" + calls)
+    difference.context_and_calls().1.into_iter().fold(traces, |text, calls| text + "\n" + calls)
 }
 
 /// The warning that two runs with equal traces make different system calls; `calls` is what [`of_calls`] says.
@@ -54,7 +54,7 @@ pub(crate) fn of_calls_alone(plan: &Plan, calls: &str) -> String {
     format!("{CALLS_DIFFER} of {noun} {} differ, although their traces are equal\n{calls}", plan.seed)
 }
 
-/// The first system call that differs, if it is known, and the usual causes. The first runs differed after this step.
+/// Describes the first system call that differs, if it is known, and the usual causes. The first runs differed after step `after`.
 pub(crate) fn of_calls(after: usize, first: Option<&FirstCall>) -> String {
     let line = |Call { at, host, text }: &Call| format!("  {at} {host} {text}");
     let mut lines = Vec::new();

@@ -1,8 +1,8 @@
-//! When a story is told before its report.
+//! Prints the story of a violation early, while the further runs for its full report are still going on.
 //!
-//! * That of programs is told before any further run.
-//! * Any other is held back for a moment, so that a quick failure is told once.
-//! * If the report of a shrunk plan follows, it is only a glimpse.
+//! * The story of a run of programs is printed before any further run.
+//! * Any other story is held back for a moment, so that a quick failure is printed only once.
+//! * If the report of a shrunk plan follows, only a short preview (a *glimpse*) is printed.
 
 use std::{
     sync::mpsc::{self, RecvTimeoutError},
@@ -18,14 +18,14 @@ use crate::{campaign::result::SeedResult, plan::Plan};
 
 const MOMENT: Duration = Duration::from_secs(2);
 
-/// Hardly any plan is shrunk for less than the cost of so many runs of it.
+/// Shrinking a plan nearly always costs at least this many runs of it.
 const SHRINKING_RUNS_LEAST: u32 = 4;
 
-/// A glimpse has at most so many lines, and none is wider than this.
+/// A glimpse has at most this many lines, each at most `COLUMNS` wide.
 const GLIMPSE_LINES_MAX: usize = 12;
 const COLUMNS: usize = 98;
 
-/// How long the story of this plan waits for its report. One run has taken so long.
+/// How long to wait for the full report before printing the story of this plan. `took` is the duration of one run.
 pub fn patience(plan: &Plan, took: Duration) -> Duration {
     let is_slow = plan.behaviour().costly_runs || took >= MOMENT / SHRINKING_RUNS_LEAST;
     if is_slow { Duration::ZERO } else { MOMENT }
@@ -39,7 +39,7 @@ pub fn unless_done<T>(patience: Duration, report: &(dyn Fn() + Sync), work: impl
     }
     thread::scope(|scope| {
         let (_working, ended) = mpsc::channel::<()>();
-        // Without the thread, the story comes with the report.
+        // If the thread cannot be spawned, the story is simply printed with the report.
         let _ = thread::Builder::new().spawn_scoped(scope, move || {
             if ended.recv_timeout(patience) == Err(RecvTimeoutError::Timeout) {
                 report();
@@ -49,7 +49,7 @@ pub fn unless_done<T>(patience: Duration, report: &(dyn Fn() + Sync), work: impl
     })
 }
 
-/// Prints the story of a result's violation, and then what the user waits for.
+/// Prints the story of a result's violation, and then `next`, which says what the user is waiting for.
 pub fn print(out: &dyn Printer, result: &SeedResult, plan: &Plan, next: &str) {
     let Some(violated) = result.violated() else { return };
     out.blank();
@@ -90,14 +90,14 @@ pub fn print_glimpse(out: &dyn Printer, result: &SeedResult) {
     for sentence in story {
         out.print(Layout::Item, &clipped(&format!("  {sentence}"), COLUMNS));
     }
-    for (place, suspect) in diagnosis.suspects.iter().enumerate() {
-        let label = if place == 0 { LABEL.trim_end() } else { "" };
+    for (index, suspect) in diagnosis.suspects.iter().enumerate() {
+        let label = if index == 0 { LABEL.trim_end() } else { "" };
         out.print(Layout::Status(label), &clipped(&suspect.to_string(), COLUMNS - LABEL.len()));
     }
     out.print(Layout::Sentence, WHILE_SHRINKING);
 }
 
-/// At most so many lines of the sentences that lead to the failure of a property. The earliest may lose its first details.
+/// The last lines of a story before the failure of a property, at most `lines_max`. The first sentence may lose some details.
 fn last_sentences(story: &[String], property: &str, lines_max: usize) -> Vec<String> {
     let failure = story.iter().rposition(|line| line.starts_with(property)).unwrap_or(story.len());
     let shown: Vec<&String> = story[..failure].iter().filter(|line| !line.starts_with("(Not listed")).collect();

@@ -23,7 +23,7 @@ pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
     let needed: Vec<&FaultLine> = faults.iter().filter(|fault| fault.needed == Some(true)).collect();
     let mut lines = Vec::new();
     if let Some(first) = needed.first() {
-        // Each changes what happens after it, so that the failure may need less than all of them.
+        // Each fault changes what happens after it, so the failure may not need all of them.
         lines.push("this run passes if any one of these is left out; to fail, fewer may be enough".to_owned());
         lines.extend(needed.iter().copied().map(line));
         let how = format!("to run without one: --without-fault {}", first.fault);

@@ -6,6 +6,6 @@
 pub enum Minimality {
     /// Without any one of its operations or faults it passes, or fails in another way: each was tried.
     Minimal,
-    /// Its time or its runs ran out before that was known.
+    /// The time or the runs for shrinking ran out before that was known.
     TimeRanOut,
 }

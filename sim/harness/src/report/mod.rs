@@ -1,10 +1,10 @@
-//! The report of a failure, the same in a test and at the command line: which property, what happened, with which plan.
+//! Prints the report of a failure, in a test or at the command line: which property failed, what happened, and with which plan.
 //! The caller adds the closing commands, and what it has saved.
 //!
 //! | module | content |
 //! |---|---|
-//! | `violated` | the facts of a violation, and the runs that find them out |
-//! | `early` | when a story is told before its report |
+//! | `violated` | the facts of a violation, and the extra runs that establish them |
+//! | `early` | printing a story before its report is complete |
 //! | `faults` | the faults that were involved, in words |
 //! | `difference` | two runs of one plan that differ, in words |
 //! | `warning` | what a campaign that passed has not tested, and the keys that it parked |
@@ -57,9 +57,9 @@ pub struct FailureReport<'a> {
     pub shrunk: Option<(&'a Plan, Minimality)>,
     /// How to get a smaller plan, if the time for shrinking ran out.
     pub shrink_further: &'a [&'a str],
-    /// What the caller has found out and saved, each behind its label.
+    /// What the caller has found out and saved, as (label, text).
     pub facts: Vec<(&'static str, String)>,
-    /// The closing commands, each behind its label.
+    /// The closing commands, as (label, command).
     pub commands: Vec<(&'static str, String)>,
     /// The message of a still smaller plan that violates the property in another way, and where that plan is.
     pub otherwise: Option<(&'a str, String)>,
@@ -89,19 +89,19 @@ impl<'a> FailureReport<'a> {
 
     /// Prints the whole report.
     pub fn print(&self, out: &dyn Printer) {
-        let finding = self.finding_by_words();
+        let finding = self.parsed_finding();
         self.print_with(out, finding.as_ref(), &diagnosis_of(finding.as_ref()));
     }
 
     /// Prints only its first part: what is violated, and what led to it.
     pub fn print_story(&self, out: &dyn Printer) {
-        self.print_story_with(out, self.finding_by_words().as_ref());
+        self.print_story_with(out, self.parsed_finding().as_ref());
     }
 
     /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
     #[doc(hidden)]
     pub fn print_briefly(&self, out: &dyn Printer, remark: &str) {
-        let finding = self.finding_by_words();
+        let finding = self.parsed_finding();
         self.print_briefly_with(out, finding.as_ref(), &diagnosis_of(finding.as_ref()), remark);
     }
 
@@ -110,10 +110,10 @@ impl<'a> FailureReport<'a> {
     pub fn print_with(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
         self.print_beginning(out, finding, diagnosis);
         let Violated { timeline, told, .. } = self.violated;
-        let untold: Vec<&String> =
+        let unprinted: Vec<&String> =
             timeline.iter().filter(|line| !told.iter().any(|it| it.trim_start() == *line)).collect();
-        if !untold.is_empty() {
-            for line in untold {
+        if !unprinted.is_empty() {
+            for line in unprinted {
                 out.print(Layout::Item, &format!("  {line}"));
             }
             out.blank();
@@ -125,7 +125,7 @@ impl<'a> FailureReport<'a> {
         self.print_commands(out);
     }
 
-    /// Prints a [brief story](crate::campaign::result::SeedResult::brief_story) in the place of the whole one, and no timeline.
+    /// Prints a [brief story](crate::campaign::result::SeedResult::brief_story) instead of the whole one, and no timeline.
     #[doc(hidden)]
     pub fn print_abridged(&self, out: &dyn Printer, story: &[String], diagnosis: &Diagnosis) {
         self.print_abridged_beginning(out, story, diagnosis);
@@ -209,10 +209,10 @@ impl<'a> FailureReport<'a> {
             print_suspects(out, diagnosis);
             out.blank();
         }
-        let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
+        let when = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
         let run = if self.plan.has_trial() { "trial" } else { "seed" };
-        let place = format!("{place}, {}, of {run} {}", Timestamp(*at_us), self.seed);
-        out.print(Layout::Sentence, &seen.map_or_else(|| format!("Seen {place}."), |seen| format!("{seen} ({place})")));
+        let when = format!("{when}, {}, of {run} {}", Timestamp(*at_us), self.seed);
+        out.print(Layout::Sentence, &seen.map_or_else(|| format!("Seen {when}."), |seen| format!("{seen} ({when})")));
         if let Some(backtrace) = self.backtrace {
             out.print(Layout::Sentence, &format!("stack backtrace:\n{backtrace}"));
         }
@@ -233,7 +233,7 @@ impl<'a> FailureReport<'a> {
         }
     }
 
-    /// Returns what the property saw, unless the headline or the story says that.
+    /// Prints the headline. Returns the violation's message, unless the headline or the story already contains it.
     fn print_headline(&self, out: &dyn Printer, finding: Option<&Finding>, remark: &str) -> Option<String> {
         let Violated { property, sentence, message, .. } = self.violated;
         let message = finding.map_or_else(|| message.clone(), |finding| reworded(&finding.to_string()));
@@ -255,7 +255,7 @@ impl<'a> FailureReport<'a> {
         }
     }
 
-    pub(crate) fn finding_by_words(&self) -> Option<Finding> {
+    pub(crate) fn parsed_finding(&self) -> Option<Finding> {
         released::finding_with_story(self.plan, self.violated)
     }
 
@@ -285,12 +285,12 @@ fn print_suspects(out: &dyn Printer, diagnosis: &Diagnosis) {
     }
 }
 
-/// Whether the story is that of a trial, and no timeline. It has the message and the fault in itself.
+/// Whether the story is that of a trial rather than a timeline. Such a story already contains the message and the fault.
 fn is_trial_story(finding: Option<&Finding>) -> bool {
     finding.is_some_and(|finding| !finding.story.is_empty())
 }
 
-/// `3 operations, 1 fault`
+/// Describes the size of a plan, as in `3 operations, 1 fault`.
 pub(crate) fn size(plan: &Plan) -> String {
     format!("{}, {}", plan.operation_words(), count(plan.faults.len() as u64, "fault", "faults"))
 }

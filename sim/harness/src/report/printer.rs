@@ -2,16 +2,16 @@
 
 use std::{cell::RefCell, fmt::Display};
 
-/// How a line is set.
+/// How a line is laid out.
 #[derive(Debug, Clone, Copy)]
 pub enum Layout<'a> {
     /// A sentence.
     Sentence,
     /// An item of a list, or a record.
     Item,
-    /// A text behind a label. An empty label continues the line above.
+    /// A text after a label. An empty label continues the line above.
     Status(&'a str),
-    /// A text behind a label that is never broken, so that it can be copied.
+    /// A text after a label. It is never wrapped, so that it can be copied.
     Command(&'a str),
 }
 

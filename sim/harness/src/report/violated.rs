@@ -1,4 +1,4 @@
-//! The facts of a violation, and the further runs that find them out.
+//! The facts of a violation, and the extra runs that establish them.
 
 use dacapo_core::{
     finding::{Finding, Line},
@@ -22,10 +22,10 @@ use crate::{
 /// How many records are kept with a violation; `replay --trace` prints all.
 const STORY_LINES_MAX: usize = 12;
 
-/// Up to so many faults are left out one by one. Of more, shrinking finds the needed ones with fewer runs.
+/// Up to this many faults are left out one by one. With more, shrinking finds the needed ones in fewer runs.
 const ATTRIBUTED_MAX: usize = 8;
 
-/// How much is found out about a failure, at the price of further runs.
+/// How much is found out about a failure, at the price of extra runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Telling {
     /// The property, its message and the plan.
@@ -39,19 +39,19 @@ pub enum Telling {
 /// A violated property, with what people need to understand it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Violated {
-    /// Its name.
+    /// The name of the property.
     pub property: String,
-    /// Its sentence.
+    /// The sentence that describes the property.
     pub sentence: String,
-    /// Where it was seen; 0 at the end of the run.
+    /// The step at which the violation was seen; 0 means the end of the run.
     pub step: u64,
-    /// When that was.
+    /// The time of that step.
     pub at_us: u64,
     /// Who did what.
     pub message: String,
     /// What led to it, in sentences.
     pub told: Vec<String>,
-    /// The requests with their answers, and the faults, a line each; empty where `told` has them.
+    /// The requests with their responses, and the faults, one line each. Empty if `told` already has them.
     #[serde(default)]
     pub timeline: Vec<String>,
     /// The records that belong to it, oldest first.
@@ -71,9 +71,9 @@ pub struct FaultLine {
     pub fault: u32,
     /// The step at which it began.
     pub step: u64,
-    /// When.
+    /// The time at which it began.
     pub at_us: u64,
-    /// Whether it was still on when the property broke.
+    /// Whether it was still active when the property broke.
     pub on: bool,
     /// Whether the property holds when this one is left out; none if that was not tried.
     pub needed: Option<bool>,
@@ -82,7 +82,7 @@ pub struct FaultLine {
 }
 
 impl Violated {
-    /// `plan` is its own, already parsed.
+    /// Converts it to an `Occurrence`. `plan` must be its own plan, already parsed.
     pub(crate) fn occurrence(&self, plan: &Plan, finding: Option<&Finding>) -> Occurrence {
         Occurrence::new(plan, &self.property, &self.message, finding.cloned())
     }
@@ -92,7 +92,7 @@ impl Violated {
         !(self.told.is_empty() && self.timeline.is_empty() && self.story.is_empty())
     }
 
-    /// What is known without a further run. `of_faults` are the records of faults that began or ended.
+    /// The facts that need no extra run. `of_faults` are the records of faults that began or ended.
     pub(crate) fn seen(plan: &Plan, outcome: &Outcome, violation: &Violation, of_faults: &[Record]) -> Self {
         Self {
             property: violation.property.to_owned(),
@@ -106,7 +106,7 @@ impl Violated {
         }
     }
 
-    /// Finds out its story, and more if `telling` asks for it, by running the plan again.
+    /// Builds the story, and finds the needed faults if `telling` asks for that. Runs the plan again unless `detail` is given.
     pub(crate) fn examined(
         runner: &dyn Runner,
         plan: &Plan,
@@ -115,15 +115,15 @@ impl Violated {
         violation: &Violation,
         telling: Telling,
     ) -> Result<(Self, Vec<Line>), PlanError> {
-        let of = |records: &[Record], detail: &Detail| {
+        let build = |records: &[Record], detail: &Detail| {
             Self::with_story(runner.scenario(), plan, outcome, violation, (records, detail))
         };
         let (mut violated, story) = if let Some(detail) = detail {
             recording::mark_cause(runner, plan, engine, outcome, detail);
-            of(&outcome.records, detail)
+            build(&outcome.records, detail)
         } else {
             let (again, detail) = recording::run_in_detail(runner, plan, engine)?;
-            of(&again.records, &detail)
+            build(&again.records, &detail)
         };
         if telling == Telling::Attributed && !plan.behaviour().costly_runs {
             violated.try_without_faults(runner, plan, engine)?;
@@ -131,8 +131,8 @@ impl Violated {
         Ok((violated, story))
     }
 
-    /// What the records of a run say of its violation. They are all of the run, or none.
-    /// Also returns the lines behind `told`.
+    /// Builds the story of a violation from the records of its run, which must be either complete or empty.
+    /// Also returns the lines from which `told` was formatted.
     pub(crate) fn with_story(
         scenario: &dyn Scenario,
         plan: &Plan,
@@ -172,7 +172,7 @@ impl Violated {
     }
 }
 
-/// The last records of these steps, in words.
+/// Describes the records of the last `lines_max` of these steps.
 pub(crate) fn story(steps: &[u64], records: &[Record], lines_max: usize) -> Vec<StoryLine> {
     let hidden = steps.len().saturating_sub(lines_max);
     steps[hidden..].iter().filter_map(|step| at(records, *step)).map(narrate::line).collect()

@@ -2,20 +2,20 @@
 
 use super::{Layout, Printer, Style, difference::CALLS_DIFFER};
 
-/// Whether a reason says itself what to do about it, which it does behind a semicolon.
+/// Whether a reason already includes its remedy, which then follows a semicolon.
 pub(crate) fn has_remedy(reason: &str) -> bool {
     reason.contains("; ")
 }
 
-/// Prints it, if there is anything to warn of. `runs` says what was run, `exempt` how to leave something out on purpose
-/// if there is a way, and `strict` how to fail instead.
+/// Prints the warnings about what was not tested, if there are any. `runs` says what was run, `exempt` how to leave something
+/// out on purpose if there is a way, and `strict` how to fail instead.
 pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], exempt: &str, strict: &str) {
     if warnings.is_empty() {
         return;
     }
     out.blank();
-    let is_of_calls = warnings.iter().all(|warning| warning.starts_with(CALLS_DIFFER));
-    let what = if is_of_calls { "not everything was deterministic" } else { "not everything was tested" };
+    let only_calls = warnings.iter().all(|warning| warning.starts_with(CALLS_DIFFER));
+    let what = if only_calls { "not everything was deterministic" } else { "not everything was tested" };
     out.print(Layout::Sentence, &format!("{}: {what} in {runs}", out.styled(Style::Bad, &"WARNING")));
     for line in warnings.iter().flat_map(|warning| warning.lines()) {
         out.print(Layout::Item, &format!("  {line}"));
@@ -49,7 +49,7 @@ pub fn warn_of_parked(out: &dyn Printer, runs: &str, parked: &[String]) {
     out.blank();
 }
 
-/// Prints what programs did that is probably a mistake, if they did. `demand` says how to fail instead, or is empty.
+/// Prints the probable mistakes of programs, if there are any. `demand` says how to fail instead, or is empty.
 #[doc(hidden)]
 pub fn warn_of_suspicious(out: &dyn Printer, runs: &str, suspicious: &[String], demand: &str) {
     if suspicious.is_empty() {

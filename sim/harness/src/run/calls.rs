@@ -1,7 +1,7 @@
-//! The audit: do the programs of two runs make the same system calls, also those of which no record tells?
+//! The audit: checks that the programs in two runs make the same system calls, including those that leave no record.
 //!
-//! A run gives a chained hash of all calls before each record. The first that differs tells after which step the calls
-//! do. Further runs list the calls from there on.
+//! A run yields a chained hash of all calls before each record. The first hash that differs shows after which step the calls
+//! diverge. Further runs then list the calls from there on.
 
 use std::collections::VecDeque;
 
@@ -16,10 +16,10 @@ use crate::{
 /// How many calls just before the first that differs are shown.
 const BEFORE_CALLS: usize = 5;
 
-/// The most calls that are listed of a run, to bound the memory.
+/// The most calls of a run that are listed, to bound the memory.
 const LISTED_MAX: usize = 500_000;
 
-/// How often a pair of runs is made again to find the differing call.
+/// How often a pair of runs is repeated to find the differing call.
 const TRIES_MAX: u32 = 4;
 
 /// A system call of a program.
@@ -30,7 +30,7 @@ pub(crate) struct Call {
     pub(crate) text: String,
 }
 
-/// The calls of one run, as its [`Runner`] tells them.
+/// The system calls of one run, as its [`Runner`] reports them.
 #[derive(Debug, Default)]
 pub struct Calls {
     hash: u64,
@@ -55,19 +55,19 @@ impl Calls {
         self.detail.is_some()
     }
 
-    /// Takes that detail.
+    /// Stores the detail of the run.
     #[doc(hidden)]
     pub fn set_detail(&mut self, detail: Detail) {
         self.detail = Some(detail);
     }
 
-    /// That detail, once the run has ended.
+    /// The detail, once the run has ended.
     #[doc(hidden)]
     pub const fn detail_mut(&mut self) -> Option<&mut Detail> {
         self.detail.as_mut()
     }
 
-    /// Adds to that detail what differs from calm runs.
+    /// Adds to the detail what differs from the baselines.
     #[doc(hidden)]
     pub fn set_differing(&mut self, differing: Vec<dacapo_picture::detail::meaning::Differing>) {
         if let Some(detail) = &mut self.detail {
@@ -80,12 +80,12 @@ impl Calls {
         self.list_after.is_some()
     }
 
-    /// Takes the hash of further calls.
+    /// Adds the hash of further calls.
     pub fn add(&mut self, hash: u64) {
         self.hash = digest_of(self.hash, &hash);
     }
 
-    /// Takes one call, in words.
+    /// Adds the description of one call to the list.
     pub fn list(&mut self, at: Timestamp, host: NodeName, text: String) {
         if self.listed.len() < LISTED_MAX {
             self.listed.push_back(Call { at, host, text });
@@ -95,8 +95,8 @@ impl Calls {
         }
     }
 
-    /// A record or the end of the run has come. Calls after the last of these are not compared, so a run may be cut
-    /// short at any record.
+    /// Must be called at each record and at the end of the run. Calls after the last checkpoint are not compared, so a run may
+    /// be cut short at any record.
     pub fn checkpoint(&mut self) {
         self.hashes.push(self.hash);
     }
@@ -116,7 +116,7 @@ pub(crate) struct FirstCall {
     pub(crate) variants: [Option<Call>; 2],
 }
 
-/// Runs a plan whose calls have differed after this step again, and finds the first that does; none if no more do.
+/// Repeats a plan whose calls differed after step `after`, and finds the first that differs. `None` if they no longer do.
 pub(crate) fn first_differing(
     runner: &dyn Runner,
     plan: &Plan,
@@ -131,7 +131,7 @@ pub(crate) fn first_differing(
         let (one, other) = (listed()?, listed()?);
         let Some(step) = one.differ_after(&other) else { continue };
         let (one, other) = (one.listed, other.listed);
-        // These two may differ before their lists begin, or after they are full.
+        // These two runs may differ before their lists begin, or after the lists are full.
         if step >= after && one != other {
             let at = one.iter().zip(&other).take_while(|(one, other)| one == other).count();
             let before = one.range(at.saturating_sub(BEFORE_CALLS)..at).cloned().collect();

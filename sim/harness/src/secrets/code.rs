@@ -11,12 +11,12 @@ pub const QUOTES: [char; 3] = ['"', '\'', '`'];
 
 const LINE_CHARS_MAX: usize = 240;
 
-/// The words that stand before a credential in a header `Authorization`.
+/// The words that precede a credential in an `Authorization` header.
 const SCHEMES: [&str; 4] = ["Basic", "Bearer", "Token", "token"];
-/// A shorter line of letters and digits may be a name.
+/// A line of letters and digits that is shorter than this may be a name rather than part of a key.
 const KEY_ROW_BYTES_MIN: usize = 40;
 
-/// A line as a report shows it. Besides what other texts lose, it loses quoted tokens and what is assigned to a secret's name.
+/// A source line as a report shows it. Besides the usual secrets, quoted tokens and values assigned to secret names are masked.
 pub fn shown(line: &str, known: &BTreeSet<String>) -> String {
     let mut secrets = known.clone();
     secrets.extend(quoted(line).into_iter().flat_map(|text| secrets_in(text, line)));
@@ -49,7 +49,7 @@ fn secrets_in(text: &str, line: &str) -> Vec<String> {
     secrets
 }
 
-/// A line of nothing but Base64, as a private key has many.
+/// The content of a line that is nothing but Base64, like the lines of a private key.
 fn row_of_key(line: &str) -> Option<&str> {
     let row = line.trim().trim_end_matches([',', '+', ' ']).trim_matches(QUOTES).trim_end_matches("\\n");
     let is_base64 = is_encoded(row) && !row.contains(['.', '_', '-']) && row.contains(char::is_numeric);
@@ -64,7 +64,7 @@ fn is_in_capitals(text: &str) -> bool {
     text.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_')
 }
 
-/// What stands before the closing quote.
+/// The text before the closing quote.
 pub fn until_quote<'a>(text: &'a str, quote: &str) -> Option<&'a str> {
     text.match_indices(quote).map(|(end, _)| &text[..end]).find(|inside| !inside.ends_with('\\'))
 }

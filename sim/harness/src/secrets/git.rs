@@ -1,7 +1,7 @@
-//! Keeps what may hold secrets out of git.
+//! Keeps files that may hold secrets out of git.
 //!
-//! A new `.dacapo` gets a `.gitignore` that names all but the saved bugs. A bug with secrets is added to it by name. The file
-//! is meant to be committed, so that it also protects a clone. A `.dacapo` that exists already is left as it is,
+//! A new `.dacapo` gets a `.gitignore` that ignores everything but the saved bugs. A bug with secrets is added to it by name. The
+//! file is meant to be committed, so that it also protects a clone. An existing `.dacapo` is left as it is,
 //! unless it holds nothing but what a CI job restores from its cache.
 
 use std::{

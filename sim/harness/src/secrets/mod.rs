@@ -14,16 +14,16 @@ pub use self::{
     plan::{PlanSecrets, of_flags},
 };
 
-/// What stands in the place of a secret.
+/// The text that replaces a secret.
 pub const MASK: &str = "***";
 
 /// A shorter secret is masked only in its field, since it would match other words.
 const SECRET_BYTES_MIN: usize = 6;
 
-/// So many letters and digits in a row make a part of a path a token.
+/// A part of a path with this many letters and digits in a row counts as a token.
 const TOKEN_BYTES_MIN: usize = 20;
 
-/// Whether a secret can be masked where it comes under no name. Short ones, plain words, numbers and paths cannot.
+/// Whether a secret can be masked even without the name of its field. Short ones, plain words, numbers and paths cannot.
 pub fn is_distinctive(secret: &str) -> bool {
     let is_word = secret.len() < 2 * SECRET_BYTES_MIN
         && [u8::is_ascii_lowercase, u8::is_ascii_digit].iter().any(|is| secret.as_bytes().iter().all(is));
@@ -47,7 +47,7 @@ pub fn of_variable(name: &str, value: &str) -> Vec<String> {
     all
 }
 
-/// The parts of a URL that may grant access, as those of a chat's webhook do. Words, numbers and UUIDs are none.
+/// The parts of a URL that may grant access, such as the token in a chat webhook. Words, numbers and UUIDs do not count.
 pub fn in_path(url: &str) -> impl Iterator<Item = String> {
     let is_token = |part: &&str| {
         let capitals = part.matches(char::is_uppercase).count();
@@ -80,7 +80,7 @@ pub fn is_secret(name: &str) -> bool {
     PARTS.iter().any(|part| name.contains(part)) || name.rsplit('[').next().is_some_and(|last| WHOLE.contains(&last))
 }
 
-/// Whether a column or a key of this name holds a secret. One such as `tokens_left` only counts.
+/// Whether a column or a key of this name holds a secret. One such as `tokens_left` is only a counter.
 pub fn is_secret_column(name: &str) -> bool {
     is_secret(&name.to_ascii_lowercase().replace("tokens", ""))
 }
@@ -92,12 +92,12 @@ pub fn is_secret_file(path: &str, begin: &[u8]) -> bool {
         || begin.starts_with(b"-----BEGIN")
 }
 
-/// Where the values of secret fields stand in JSON, a form, a query, a multipart body, a header or the inputs of a page.
+/// The byte ranges of secret values in JSON, a form, a query, a multipart body, a header or the inputs of a page.
 pub fn find(text: &str) -> Vec<Range<usize>> {
-    let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-' | '%' | '[' | ']');
+    let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-' | '%' | '[' | ']');
     let (mut found, mut at) = (Vec::new(), 0);
-    while let Some(start) = text[at..].find(is_of_name).map(|start| at + start) {
-        at = text[start..].find(|letter| !is_of_name(letter)).map_or(text.len(), |end| start + end);
+    while let Some(start) = text[at..].find(is_in_name).map(|start| at + start) {
+        at = text[start..].find(|letter| !is_in_name(letter)).map_or(text.len(), |end| start + end);
         if let Some((rest, length)) = secret_after(&text[start..at], &text[at..]) {
             let begin = text.len() - rest.len();
             at = begin + length;
@@ -127,26 +127,26 @@ fn replaced(text: &str, mut ranges: Vec<Range<usize>>, known: &BTreeSet<String>)
     let is_word = |letter: char| letter.is_alphanumeric();
     for (at, secret) in known.iter().flat_map(|secret| text.match_indices(secret.as_str())) {
         let end = at + secret.len();
-        // To mask the name in `password=password` would give the value away.
+        // Masking the name in `password=password` would give the value away.
         if !is_distinctive(secret) && is_secret(secret) && value_in(&text[end..]).is_some() {
             continue;
         }
         ranges.extend((!text[..at].ends_with(is_word) && !text[end..].starts_with(is_word)).then_some(at..end));
     }
     ranges.sort_by_key(|range| range.start);
-    let (mut kept, mut at) = (String::new(), 0);
+    let (mut result, mut at) = (String::new(), 0);
     for range in ranges {
         if range.start >= at {
-            kept.extend([&text[at..range.start], MASK]);
+            result.extend([&text[at..range.start], MASK]);
         }
         at = at.max(range.end);
     }
-    kept + &text[at..]
+    result + &text[at..]
 }
 
-/// The text from the secret that follows a name, and the length of that secret.
+/// If `name` is followed by a secret in `text`: the text from the start of that secret, and the secret's length.
 fn secret_after<'a>(name: &str, text: &'a str) -> Option<(&'a str, usize)> {
-    // A shorter one is the key of a store.
+    // A shorter value of `key=` is taken for the key of a store.
     const KEY_BYTES_MIN: usize = 20;
     match name {
         "key" if text.starts_with('=') => value_in(text).filter(|(_, length)| *length >= KEY_BYTES_MIN),
@@ -160,7 +160,7 @@ fn secret_after<'a>(name: &str, text: &'a str) -> Option<(&'a str, usize)> {
     }
 }
 
-/// The value of a header, a list of texts, a password in YAML or XML, or a number that counts nothing.
+/// Like `value_in`, for the value of a header, a list of strings, a password in YAML or XML, or a numeric secret such as a PIN.
 fn unquoted_in<'a>(name: &str, text: &'a str) -> Option<(&'a str, usize)> {
     let rest = text.trim_start_matches(['"', '\'']).strip_prefix([':', '>'])?.trim_start_matches(' ');
     let until = |rest: &'a str, ends: fn(char) -> bool| Some((rest, rest.find(ends).unwrap_or(rest.len())));
@@ -176,7 +176,7 @@ fn unquoted_in<'a>(name: &str, text: &'a str) -> Option<(&'a str, usize)> {
     }
 }
 
-/// A value in quotation marks, or in a form.
+/// Finds a value in quotation marks or in a form. Returns the text from its start, and its length.
 fn value_in(text: &str) -> Option<(&str, usize)> {
     let until = |rest: &str, ends: &[char]| rest.find(ends).unwrap_or(rest.len());
     if let Some(rest) = text.strip_prefix("\"\r\n\r\n") {
@@ -194,7 +194,7 @@ fn value_in(text: &str) -> Option<(&str, usize)> {
         }
         None => return None,
     };
-    // A query of GraphQL is a text within JSON.
+    // A GraphQL query is a string within JSON, so its quotes are escaped.
     if let Some(rest) = rest.strip_prefix("\\\"") {
         return Some((rest, rest.find("\\\"").unwrap_or(rest.len())));
     }

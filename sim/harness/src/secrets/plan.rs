@@ -5,21 +5,21 @@ use std::collections::BTreeSet;
 use super::{find, is_distinctive, is_secret, is_secret_column, of_variable};
 use crate::plan::{Piece, Plan, Trial, TrialRequest};
 
-/// So many secrets of rows are masked wherever they come. The others are masked by the names of their columns.
-const OF_ROWS_MAX: usize = 200;
+/// At most this many secrets from rows are masked wherever they appear. The others are masked by the names of their columns.
+const ROW_SECRETS_MAX: usize = 200;
 
-/// What must not leave the machine with a plan.
+/// The secrets in a plan, which must not leave the machine with it.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct PlanSecrets {
-    /// Those that can be recognised in any text.
+    /// The secrets that can be recognised in any text.
     pub values: BTreeSet<String>,
     /// Where the plan has secrets, in words. It is empty if none were found.
     pub places: Vec<&'static str>,
 }
 
 impl PlanSecrets {
-    /// Looks at the flags of its programs, and at the requests and rows of its trial.
+    /// Searches the flags of the plan's programs, and the requests and rows of its trial.
     pub fn of(plan: &Plan) -> Self {
         let mut secrets = Self { values: of_flags(&plan.scenario), places: Vec::new() };
         if !secrets.values.is_empty() {
@@ -45,12 +45,12 @@ impl PlanSecrets {
             }
         }
         let has_rows = trial.tables.values().any(|table| !table.rows.is_empty());
-        self.values.extend(values.into_iter().take(OF_ROWS_MAX));
+        self.values.extend(values.into_iter().take(ROW_SECRETS_MAX));
         self.places.extend(has_rows.then_some("rows of the test's databases"));
     }
 }
 
-/// The secrets in a command line. A variable of the shell only names one.
+/// The secrets in a command line. A shell variable only refers to a secret, and does not count.
 pub fn of_flags(line: &str) -> BTreeSet<String> {
     let mut all: BTreeSet<String> = find(line).into_iter().map(|range| line[range].to_owned()).collect();
     let words: Vec<&str> = line.split_whitespace().map(|word| word.trim_matches(['\'', '"'])).collect();
@@ -65,7 +65,7 @@ pub fn of_flags(line: &str) -> BTreeSet<String> {
     all
 }
 
-/// This also finds the secrets that are too short for [`Trial::secrets`].
+/// Whether a request contains a secret, including one that is too short for [`Trial::secrets`].
 fn sends_secret(request: &TrialRequest) -> bool {
     let has_field = |piece: &Piece| matches!(piece, Piece::Text(text) if !find(text).is_empty());
     request.path.iter().chain(&request.body).any(has_field) || request.headers.iter().any(|(name, _)| is_secret(name))

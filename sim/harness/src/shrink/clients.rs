@@ -1,4 +1,4 @@
-//! Fewer clients, which are told to do fewer operations.
+//! Shrinks the clients of a plan: fewer of them, with fewer operations.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use crate::plan::Plan;
 
 type Clients = BTreeMap<NodeName, u64>;
 
-/// Plans with less to do for clients, the boldest first. Clients that do as much as each other keep in step, so all are
-/// lowered together before each is alone.
+/// Plans with less work for clients, the largest reduction first. Clients with equal counts stay in step, so all counts are
+/// lowered together before each is lowered alone.
 pub(super) fn smaller(plan: &Plan) -> Vec<Plan> {
     let clients = plan.details().clients;
     let changed = |change: &dyn Fn(&NodeName, u64) -> Option<u64>| -> Clients {

@@ -4,11 +4,11 @@
 //! parallel; the first of a batch that still fails is taken, so the result does not depend on the number of threads. If
 //! failing is not monotone, the result is minimal item by item, but perhaps not the smallest.
 
-/// Tries candidates in order: the index of the first that still fails; none if all pass. An error ends the search.
+/// Tries candidates in order, and returns the index of the first that still fails, if any. An error ends the search.
 pub(super) type FirstFailing<'a, T, E> =
     &'a mut dyn FnMut(&mut dyn Iterator<Item = Vec<T>>) -> Result<Option<usize>, E>;
 
-/// Takes items out of a failing list until none can go. If the test gives up, `items` is what was reached by then.
+/// Removes items from a failing list until none can be removed. After an error, `items` is the smallest list found so far.
 pub(super) fn ddmin<T: Clone, E>(items: &mut Vec<T>, first: FirstFailing<'_, T, E>) -> Result<(), E> {
     if items.is_empty() {
         return Ok(());
@@ -32,7 +32,7 @@ pub(super) fn ddmin<T: Clone, E>(items: &mut Vec<T>, first: FirstFailing<'_, T, 
 /// One pass over the list: each chunk of this size is tried once, the later ones first.
 fn take_chunks_out<T: Clone, E>(items: &mut Vec<T>, size: usize, first: FirstFailing<'_, T, E>) -> Result<(), E> {
     assert!(size > 0, "a chunk holds something");
-    // Whatever begins at or after this index was tried.
+    // All chunks that begin at or after this index have been tried.
     let mut end = items.len();
     while end > 0 {
         let starts: Vec<usize> = (0..end).step_by(size).rev().collect();

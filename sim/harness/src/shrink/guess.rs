@@ -1,8 +1,8 @@
 //! First guesses at the smallest plan, from the request that the violation names.
 //!
-//! A run of programs pays for each of their starts, so a plan with all its faults costs many times as much as a small one.
-//! Most failures are one of two: the request has met another, or a host went down behind it. Both keep the distances in
-//! time that the run had, not those of the plan: under faults, customers send much later than planned.
+//! Each start of a program is expensive, so a plan with all its faults costs many times as much as a small one. Most failures
+//! are of two kinds: the request overlapped another, or a host went down after it. The guesses for both keep the time distances of
+//! the run, not those of the plan, since under faults customers send much later than planned.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use dacapo_core::trace::{Record, What};
 use super::one_fault::with_only_fault;
 use crate::plan::Plan;
 
-/// So many faults are tried, the nearest first.
+/// At most this many faults are tried, the nearest first.
 const FAULTS_MAX: usize = 6;
 
 /// Candidates for a plan whose run has these records, and whose violation names these operations, the closest first.

@@ -9,7 +9,7 @@ use crate::{
     plan::Plan,
 };
 
-/// One thing that a plan can be without.
+/// One thing that can be removed from a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Item {
     /// An operation, by its id.
@@ -41,7 +41,7 @@ fn begins_us(fault: &Fault) -> u64 {
     }
 }
 
-/// The plan with these items alone, without the operations that would wait for one that is gone.
+/// The plan with only these items, minus the operations that would wait for a removed one.
 pub(super) fn with_only(plan: &Plan, items: &[Item]) -> Plan {
     let kept: BTreeSet<Item> = items.iter().copied().collect();
     let mut plan = plan.clone();
@@ -73,19 +73,19 @@ impl Plan {
     }
 }
 
-/// Takes out whatever waits for an operation that is not in the plan: it would be skipped.
+/// Removes the operations that wait for one that is not in the plan, since they would be skipped.
 fn drop_dangling(plan: &mut Plan) {
     loop {
-        let there: BTreeSet<u64> = plan.operations.iter().map(|operation| operation.id).collect();
+        let present: BTreeSet<u64> = plan.operations.iter().map(|operation| operation.id).collect();
         let before = plan.operations.len();
-        plan.operations.retain(|operation| operation.after.iter().all(|id| there.contains(id)));
+        plan.operations.retain(|operation| operation.after.iter().all(|id| present.contains(id)));
         if plan.operations.len() == before {
             return;
         }
     }
 }
 
-/// The mask says what is left.
+/// Sets the mask to the number of remaining faults of each family.
 pub(super) fn adjust_mask(plan: &mut Plan) {
     let mut mask: BTreeMap<Family, u32> = BTreeMap::new();
     for fault in &plan.faults {
@@ -94,7 +94,7 @@ pub(super) fn adjust_mask(plan: &mut Plan) {
     plan.mask = mask;
 }
 
-/// Groups of faults that may go together: those of a family, those that name a host.
+/// Groups of faults that may be removed together: those of one family, and those that name one host.
 pub(super) fn fault_groups(plan: &Plan) -> Vec<BTreeSet<u32>> {
     let mut families: BTreeMap<Family, BTreeSet<u32>> = BTreeMap::new();
     let mut hosts: BTreeMap<NodeName, BTreeSet<u32>> = BTreeMap::new();
@@ -105,7 +105,7 @@ pub(super) fn fault_groups(plan: &Plan) -> Vec<BTreeSet<u32>> {
         }
     }
     let mut groups: Vec<BTreeSet<u32>> = families.into_values().chain(hosts.into_values()).collect();
-    // The most first: what goes early makes everything after it cheaper.
+    // The largest group comes first, since an early removal makes all later runs cheaper.
     groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
     groups.dedup();
     groups

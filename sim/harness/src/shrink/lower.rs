@@ -14,16 +14,16 @@ use crate::{
     plan::Plan,
 };
 
-/// How long the incarnations of a crash loop, and the times between them, are at least.
+/// The minimum length of an incarnation in a crash loop, and of the time between two.
 const UPTIME_MIN_US: u64 = 1_000;
 
 /// The field of a fault that says how many in 1,000 it hits.
 const SHARE: &str = "share_permille";
 
-/// Among up to so many operations, any two are tried to meet.
+/// In a plan with at most this many operations, every pair is tried at the same time.
 const ALL_MEET_MAX: usize = 6;
 
-/// Smaller numbers to try, the boldest first. Round ones, so that people can read what is left.
+/// Smaller numbers to try, the smallest first. They are round, so that the shrunk plan is easy to read.
 pub(super) fn lower_numbers(number: u64, least: u64) -> Vec<u64> {
     if number <= least {
         return Vec::new();
@@ -38,14 +38,14 @@ pub(super) fn lower_numbers(number: u64, least: u64) -> Vec<u64> {
     numbers
 }
 
-/// The number with so many leading digits, the others 0.
+/// The number rounded down to this many leading digits.
 fn rounded(number: u64, digits: u32) -> u64 {
     let length = number.checked_ilog10().map_or(1, |log| log + 1);
     let unit = 10_u64.pow(length.saturating_sub(digits));
     number / unit * unit
 }
 
-/// The value with one of the values in it replaced, in each way that `smaller` gives for that one.
+/// All variants of `value` in which one nested value is replaced by one of its `smaller` forms.
 fn replaced(value: &Value, smaller: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Value> {
     let Value::Object(fields) = value else { return smaller(value) };
     let each = fields.iter().flat_map(|(name, field)| {
@@ -119,7 +119,7 @@ pub(super) fn lower_faults(fault: &Fault) -> Vec<Fault> {
     strength.chain(length).chain(earlier).collect()
 }
 
-/// Plans without one fault, in which another hits all instead of a share.
+/// Plans in which one fault is removed, and another hits everything instead of a share.
 pub(super) fn with_one_full_fault(plan: &Plan) -> Vec<Plan> {
     let full = |fault: &Fault| {
         let mut what = serde_json::to_value(&fault.what).ok()?;
@@ -139,7 +139,7 @@ pub(super) fn with_one_full_fault(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
-/// Plans with one fault lowered in one way; `which` counts the plan's faults.
+/// Plans in which the fault at index `which` is lowered in one way.
 pub(super) fn with_fault_lowered(plan: &Plan, which: usize) -> impl Iterator<Item = Plan> {
     lower_faults(&plan.faults[which]).into_iter().map(move |fault| {
         let mut plan = plan.clone();
@@ -148,7 +148,7 @@ pub(super) fn with_fault_lowered(plan: &Plan, which: usize) -> impl Iterator<Ite
     })
 }
 
-/// Plans in which a fault that strikes a share strikes all, in the place of another of its family.
+/// Plans in which a fault hits everything instead of a share, and replaces another of its family.
 pub(super) fn with_faults_joined(plan: &Plan) -> impl Iterator<Item = Plan> {
     let pairs = plan.faults.iter().enumerate().flat_map(|kept| plan.faults.iter().map(move |other| (kept, other)));
     let pairs = pairs.filter(|((_, kept), other)| kept.id != other.id && kept.family == other.family);
@@ -163,8 +163,8 @@ pub(super) fn with_faults_joined(plan: &Plan) -> impl Iterator<Item = Plan> {
     })
 }
 
-/// What is asked, with one of its numbers replaced by smaller ones; nothing if it is no JSON. Switches and lists stay
-/// as they are, since they say what is asked rather than how much of it.
+/// Variants of a request's body with one number replaced by a smaller one; none if it is not JSON. Booleans and lists are
+/// left alone, since they say what is requested rather than how much.
 fn lower_bodies(body: &str, smaller: &dyn Fn(u64) -> Vec<u64>) -> Vec<String> {
     let Ok(value) = serde_json::from_str(body) else { return Vec::new() };
     let numbers =
@@ -172,7 +172,7 @@ fn lower_bodies(body: &str, smaller: &dyn Fn(u64) -> Vec<u64>) -> Vec<String> {
     replaced(&value, &numbers).iter().map(Value::to_string).collect()
 }
 
-/// The numbers in what a plan's operations ask for.
+/// The numbers in the bodies of a plan's operations.
 fn amounts(plan: &Plan) -> BTreeSet<u64> {
     fn gather(value: &Value, into: &mut BTreeSet<u64>) {
         match value {
@@ -187,9 +187,9 @@ fn amounts(plan: &Plan) -> BTreeSet<u64> {
     amounts
 }
 
-/// Plans without one operation, in which another asks for no more than a third does: who pays in once instead of twice
-/// can spend less, and only both together still fail. The latest goes first, since earlier ones are often there for it
-/// alone.
+/// Plans in which one operation is removed, and an amount in another is lowered to one that occurs in the plan. For example,
+/// without the second deposit, the plan fails only if the withdrawal is smaller too. The latest operation is removed first,
+/// since earlier ones are often there only for its sake.
 pub(super) fn with_operation_traded(plan: &Plan) -> impl Iterator<Item = Plan> {
     let amounts = amounts(plan);
     items::operations(plan).into_iter().rev().flat_map(move |out| {
@@ -209,10 +209,10 @@ pub(super) fn with_operation_traded(plan: &Plan) -> impl Iterator<Item = Plan> {
     })
 }
 
-/// Plans with one operation earlier, or asking for less; `which` counts the plan's operations.
+/// Plans in which the operation at index `which` waits less, asks for less, or comes earlier.
 pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator<Item = Plan> {
     let operation = &plan.operations[which];
-    // A text that happens to be JSON would be written in another way.
+    // A text body that happens to be JSON must not be reformatted.
     let body = if operation.details().encoding == Encoding::Text { "" } else { &operation.body };
     let less = lower_bodies(body, &|number| lower_numbers(number, 1)).into_iter().map(move |body| {
         let mut plan = plan.clone();
@@ -227,8 +227,8 @@ pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator
     plan.with_less_waiting(which).into_iter().chain(less).chain(earlier)
 }
 
-/// Plans in which everything happens sooner: nothing before the first operation, then a half and nine tenths of all
-/// times. Runs of programs are costly, so for them a sixteenth comes before the half.
+/// Plans in which everything happens sooner: without the idle time before the first operation, then at a half and at nine
+/// tenths of all times. Runs of programs are costly, so for them a sixteenth is tried before the half.
 pub(super) fn sooner(plan: &Plan) -> impl Iterator<Item = Plan> {
     type Change = fn(u64, u64) -> u64;
     let first = plan.operations.iter().map(|operation| operation.at_us).min().unwrap_or(0);
@@ -252,9 +252,9 @@ pub(super) fn sooner(plan: &Plan) -> impl Iterator<Item = Plan> {
     })
 }
 
-/// Plans without one item, or without any fault, in which one operation happens when another does: by another customer,
-/// since each does one thing at a time. Faults, and other operations, often do no more than bring two together that are
-/// far apart.
+/// Plans that lack one item, or all faults, and in which one operation is moved to the time of another. It is then sent by
+/// another customer, since each sends one request at a time. Faults and other operations often do nothing but bring two
+/// distant operations together.
 pub(super) fn with_meeting_operations(plan: &Plan) -> impl Iterator<Item = Plan> {
     let operations = items::operations(plan);
     let all: Vec<Item> = items::faults(plan).into_iter().chain(operations.iter().copied()).collect();
@@ -265,7 +265,7 @@ pub(super) fn with_meeting_operations(plan: &Plan) -> impl Iterator<Item = Plan>
         let fewer = items::with_only(plan, &kept);
         let count = fewer.operations.len();
         let pairs = (0..count).flat_map(move |moved| (0..count).map(move |other| (moved, other)));
-        // One that others wait for mostly sets the scene.
+        // An operation that others wait for is usually just setup.
         let awaited: Vec<bool> = fewer
             .operations
             .iter()

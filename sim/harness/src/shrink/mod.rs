@@ -1,20 +1,20 @@
 //! Shrinking: the smallest plan that still fails the same way.
 //!
-//! First whole groups go (the requests that the violation does not name, whatever comes after the failure, all faults,
-//! those of a family or a host), then items one by one (`ddmin`), then what is left is lowered: strengths, durations,
-//! times, settings. The seed stays as it is, and what is drawn during a run depends on it and on identities alone, so
-//! that taking one item out re-times no other.
+//! First, whole groups are removed: the requests that the violation does not name, whatever comes after the failure, all faults,
+//! and those of a family or a host. Then single items are removed (`ddmin`). Then what is left is lowered: strengths, durations,
+//! times and settings. The seed never changes, and random draws during a run depend only on it and on identities, so removing
+//! one item does not change the timing of another.
 //! The store in memory and the event engine are tried early, since they make all further runs cheaper.
-//! It never makes a plan larger. If it meets a smaller plan that breaks the same property in another way,
-//! [`shrink_both`] hands back that one, too.
+//! Shrinking never makes a plan larger. If it finds a smaller plan that breaks the same property in another way,
+//! [`shrink_both`] returns that one too.
 //!
 //! | module | what lives there |
 //! |---|---|
 //! | `target` | what else a smaller plan must keep, so that it passes after a fix |
-//! | `one_id` | the shorter way where the failing id is known |
-//! | `sequences` | only the requests that hang together with a suspect |
+//! | `one_id` | a shortcut for when the failing id is known |
+//! | `sequences` | keeping only the requests that are connected to a suspect |
 //! | `trials` | trying candidates, each once, on several threads |
-//! | `guess` | the named request with those that it met, or with one later fault |
+//! | `guess` | keeping the named request with those that it overlapped, or with one later fault |
 //! | `ddmin` | taking chunks out of any list |
 //! | `items` | what can be taken out of a plan |
 //! | `clients` | fewer clients, with fewer operations |
@@ -71,31 +71,31 @@ pub use crate::{
     report::minimality::Minimality,
 };
 
-/// With so few items, taking them out one by one costs less than a search for the moment of a fault.
+/// With at most this many items, removing them one by one costs less than searching for the moment of a fault.
 const OVERLAP_ITEMS_MIN: usize = 8;
 
-/// Up to how many items are lowered one by one; more are taken to be a plan that resists.
+/// Items are lowered one by one only in a plan with at most this many. A larger plan is assumed to resist shrinking.
 const LOWERED_ITEMS_MAX: usize = 40;
 
-/// Up to how many operations and faults one is tried to be left out while two operations meet.
+/// The most operations and faults for which shrinking tries to remove one while making two operations overlap.
 const MEETING_ITEMS_MAX: usize = 12;
 
-/// Up to how many operations one is tried to be traded for a smaller amount of another.
+/// The most operations for which shrinking tries to trade one for a smaller amount in another.
 const TRADED_ITEMS_MAX: usize = 16;
 
 /// How a plan is shrunk.
 #[derive(Clone, Default)]
 pub struct ShrinkOptions {
-    /// How candidates are carried out; only its engine matters.
+    /// How candidates are run; only the engine matters.
     pub run: RunOptions,
-    /// How long it may take, by this clock; none: as long as it takes.
+    /// How long shrinking may take, with the clock that measures it. `None` means no limit.
     pub budget: Option<Budget>,
     /// Candidates tried at once; 0 counts as 1. It changes nothing in the result.
     pub jobs: usize,
 }
 
 impl ShrinkOptions {
-    /// On this engine, for so long by the system's clock.
+    /// Options for this engine, with a budget on the system's clock.
     pub(crate) fn within(budget: Duration, engine: Engine, jobs: usize) -> Self {
         let run = RunOptions { engine, ..RunOptions::default() };
         Self { run, budget: Some((Arc::new(SystemClock::new()), budget)), jobs }
@@ -109,22 +109,22 @@ impl fmt::Debug for ShrinkOptions {
     }
 }
 
-/// What came of shrinking.
+/// The result of shrinking.
 #[derive(Debug)]
 pub struct Shrunk {
     /// The smaller plan.
     pub plan: Plan,
-    /// What it breaks, as the plan it came from does.
+    /// The kind of failure, which is that of the original plan.
     pub failing: Failing,
-    /// How it breaks it.
+    /// The violation in the smaller plan.
     pub violation: Violation,
     /// Its run.
     pub outcome: Outcome,
     /// Whether it could be smaller.
     pub minimality: Minimality,
-    /// Runs that were made.
+    /// The number of runs.
     pub runs: u64,
-    /// Runs that were saved, since their plan had been tried before.
+    /// The number of runs that were avoided, since their plan had been tried before.
     pub known: u64,
 }
 
@@ -167,7 +167,7 @@ pub fn shrink_watched(
     shrink_with_other(runner, (plan, &with_records(runner, plan, options)?), options, limits, watch)
 }
 
-/// Shrinks the plan of a run that was made already, with at most so many candidates.
+/// Shrinks the plan of an existing run, trying at most `runs_max` candidates.
 #[doc(hidden)]
 pub fn shrink_run(
     runner: &dyn Runner,
@@ -200,7 +200,7 @@ fn shrink_with_other(
     Ok((shrunk, Some(other)))
 }
 
-/// Shrinks the plan of a slower engine on the event engine; none unless it fails the same way there.
+/// Shrinks a plan for a slower engine on the event engine. Returns `None` unless it fails in the same way there.
 fn on_event_engine(
     runner: &dyn Runner,
     plan: &Plan,
@@ -219,14 +219,14 @@ fn on_event_engine(
     if !first.violation.as_deref().is_some_and(is_same) {
         return None;
     }
-    // Its smaller plans may pass on the plan's own engine, so nobody gets them.
+    // The smaller plans may pass on the plan's own engine, so they are not reported to the watcher.
     let watch = Watch { note: watch.note, ..Watch::NOBODY };
     shrink_until(runner, (plan, &first), &options, &mut Limits::of(&options, None), watch)
         .ok()
         .map(|(shrunk, _)| shrunk)
 }
 
-/// The shrunk plan, and the smallest that was met which fails in another way.
+/// Returns the shrunk plan, and the smallest plan found that fails in another way.
 fn shrink_until(
     runner: &dyn Runner,
     (plan, first): Start<'_>,
@@ -242,14 +242,14 @@ fn shrink_until(
     let is_costly = plan.behaviour().costly_runs && size(plan) > OVERLAP_ITEMS_MIN;
     let mut guesses = if is_costly { guess::candidates(plan, records, &named) } else { Vec::new() };
     let id = explain::FailingId::of(runner.scenario(), plan, records, violation);
-    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, &id.circles)));
+    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, &id.request_sets)));
     let sequences = sequences::of_failure(plan, records, id.as_ref(), &named);
     guesses.extend((!named.is_empty()).then(|| items::with_only_operations(plan, named)));
     guesses.extend(one_id::candidates(plan, records, &[sequences]));
     let trial = plan.details().trial.map(|trial| (trial, recorded::named(records, violation)));
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
-    let (of_id, judgement) = (id.as_ref().map(|id| id.circles[1].clone()), &first.reached.invariants);
+    let (of_id, judgement) = (id.as_ref().map(|id| id.request_sets[1].clone()), &first.reached.invariants);
     let has_workflow = runner.scenario().declarations().list().iter().any(|it| it.steps().is_some());
     let goes_on = judgement.first.is_some() || violation.step == 0;
     let target = TargetFailure {
@@ -263,13 +263,13 @@ fn shrink_until(
     let trials = Trials::new(runner, &plain_run, target, options.jobs, limits, progress);
     let fixed = FixedNumbers::of(&plan.operations);
     let mut shrinking = Shrinker { plan: plan.clone(), trials, fixed: &fixed };
-    shrinking.bound(violation.step);
+    shrinking.limit_steps(violation.step);
     if cheap.is_some_and(|cheap| shrinking.adopt(cheap)) {
         guesses.clear();
     }
     let done = match trial {
         Some((trial, named)) => shrinking.shrink_trial(&trial, &named),
-        None => shrinking.go(first, guesses, of_id),
+        None => shrinking.run_passes(first, guesses, of_id),
     };
     let minimality = match done {
         Ok(()) => Minimality::Minimal,
@@ -283,7 +283,7 @@ fn shrink_until(
     Ok((Shrunk { plan, failing: Failing::of(&violation), violation, outcome, minimality, runs, known }, otherwise))
 }
 
-/// The smallest plan so far.
+/// The state of shrinking. `plan` is the smallest failing plan so far.
 struct Shrinker<'a> {
     plan: Plan,
     trials: Trials<'a>,
@@ -291,14 +291,14 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// `guesses` rest on what the violation names. `of_id` are the requests of its id, if it has one.
-    fn go(&mut self, first: &Outcome, guesses: Vec<Plan>, of_id: Option<Vec<u64>>) -> Result<(), OutOfTime> {
+    /// Runs all passes. `guesses` are based on what the violation names. `of_id` are the requests of its id, if it has one.
+    fn run_passes(&mut self, first: &Outcome, guesses: Vec<Plan>, of_id: Option<Vec<u64>>) -> Result<(), OutOfTime> {
         self.try_these(guesses)?;
         self.try_these(settings::in_memory(&self.plan))?;
         self.cut_what_came_too_late(first)?;
         if let Some(own) = of_id {
-            self.go_for_one_id(&own)?;
-            // Of several faults, one often only delays a request. The long way can move the request instead.
+            self.shrink_for_id(&own)?;
+            // Of several faults, one often only delays a request. The full search below can move that request instead.
             if self.plan.faults.len() <= 1 {
                 return Ok(());
             }
@@ -323,25 +323,25 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Takes what another engine has found if it fails here too, even if the time is over.
+    /// Adopts the result of another engine if it fails on this one too, even if the time has run out.
     fn adopt(&mut self, Shrunk { plan, runs, .. }: Shrunk) -> bool {
         self.trials.runs += runs + 1;
-        let CandidateOutcome::Fails(step) = self.trials.fate(&plan) else { return false };
+        let CandidateOutcome::Fails(step) = self.trials.run(&plan) else { return false };
         self.trials.progress.found(&plan);
         self.plan = plan;
-        self.bound(step);
+        self.limit_steps(step);
         true
     }
 
-    /// A failing run of fewer things has fewer records; one that goes on for much longer is taken to pass. What fails
-    /// at its end may take any number, and only the end shows which workflows are stuck.
-    fn bound(&mut self, step: u64) {
+    /// Limits the steps of further runs, given a failure at `step`. A smaller plan fails sooner, so a much longer run is assumed to
+    /// pass. There is no limit if the failure is at the end of the run, or if stuck workflows matter, which only the end shows.
+    fn limit_steps(&mut self, step: u64) {
         self.trials.steps_max = (step > 0 && self.trials.target.stuck.is_none()).then_some(step * 2 + 1_000);
     }
 
-    /// Takes the first of these that still fails, if any does.
+    /// Adopts the first of these that still fails. Returns whether there was one.
     fn try_these(&mut self, candidates: impl IntoIterator<Item = Plan>) -> Result<bool, OutOfTime> {
-        // What is the same is not smaller.
+        // An unchanged plan is not smaller.
         let (whole, fixed) = (self.plan.clone(), self.fixed);
         Ok(self.take_first(candidates.into_iter().filter(|it| *it != whole && fixed.are_kept_in(it)))?.is_some())
     }
@@ -350,11 +350,11 @@ impl Shrinker<'_> {
     fn take_first(&mut self, mut candidates: impl Iterator<Item = Plan>) -> Result<Option<usize>, OutOfTime> {
         let Some((index, plan, step)) = self.trials.first(&mut candidates)? else { return Ok(None) };
         self.plan = plan;
-        self.bound(step);
+        self.limit_steps(step);
         Ok(Some(index))
     }
 
-    /// Whatever begins after the failure has no part in it.
+    /// Removes the faults and operations that begin after the failure, since they play no part in it.
     fn cut_what_came_too_late(&mut self, first: &Outcome) -> Result<(), OutOfTime> {
         let fired = |id: u32| first.faults.iter().any(|fault| fault.id == id && fault.begun > 0);
         let mut without = self.plan.clone();
@@ -387,7 +387,7 @@ impl Shrinker<'_> {
         Ok(())
     }
 
-    /// Takes faults out, since few of them are needed. If one is, it may need only the request that it meets.
+    /// Removes faults, since few are usually needed. If one is, it may need only the request that it affects.
     fn keep_one_fault(&mut self) -> Result<(), OutOfTime> {
         self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
         let whole = self.plan.clone();
@@ -398,7 +398,7 @@ impl Shrinker<'_> {
         self.try_these(one_fault::candidates(&whole, &records)).map(drop)
     }
 
-    /// Faults, then operations, then all together, until no single item can go.
+    /// Removes faults and then operations, repeatedly, until no single item can be removed.
     fn take_items_out(&mut self) -> Result<(), OutOfTime> {
         loop {
             let before = self.plan.faults.len() + self.plan.operations.len();
@@ -423,8 +423,8 @@ impl Shrinker<'_> {
         let Some(recorded) = variations::recorded(&self.plan) else { return Ok(()) };
         let (whole, records) = (self.plan.clone(), self.trials.records(&recorded));
         let mut ids = variations::ids(&records);
-        // Their records count as steps.
-        self.bound(records.len() as u64);
+        // The records of variations count as steps.
+        self.limit_steps(records.len() as u64);
         let is_narrowed = whole.details().linux.is_some_and(|linux| linux.only.len() == ids.len());
         if !is_narrowed && !self.try_these([variations::with_only(&whole, &ids)])? {
             return Ok(());
@@ -463,7 +463,7 @@ impl Shrinker<'_> {
         Ok(())
     }
 
-    /// A fault that hits only a share may need others, which it does not need at its full strength.
+    /// Tries a single fault at full strength. A fault that hits only a share may need others, which it then no longer does.
     fn let_one_fault_do_all(&mut self) -> Result<bool, OutOfTime> {
         self.try_these(lower::with_one_full_fault(&self.plan))
     }
@@ -474,7 +474,7 @@ impl Shrinker<'_> {
             && self.try_these(lower::with_meeting_operations(&self.plan.clone()))?)
     }
 
-    /// Tries once more without each single item, and lets each run go on to its end. If one still fails, it is taken.
+    /// Tries once more to remove each single item, with no limit on steps. A plan that still fails is adopted.
     fn is_minimal(&mut self) -> Result<bool, OutOfTime> {
         self.trials.steps_max = None;
         let all: Vec<Item> = items::faults(&self.plan).into_iter().chain(items::operations(&self.plan)).collect();

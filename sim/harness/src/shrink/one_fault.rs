@@ -1,7 +1,7 @@
 //! Plans in which one fault hits one request at the right moment.
 //!
-//! A cut between a write and its sync has a window of milliseconds. In a long plan each request moves the later ones, so
-//! that none can be taken out, though the failure needs only the one that the fault met.
+//! A power cut between a write and its sync has a window of milliseconds. In a long plan each request shifts the later ones, so
+//! none can be removed, although the failure needs only the one that the fault hit.
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,27 @@ use dacapo_core::trace::{Record, What};
 use super::items;
 use crate::{fault::Trigger, plan::Plan};
 
-/// So many meetings of a fault and a request are tried, the latest first.
-const MEETINGS_MAX: usize = 3;
+/// At most this many overlaps of a fault and a request are tried, the latest first.
+const OVERLAPS_MAX: usize = 3;
 
-/// The fault is moved by so many such steps in each direction.
+/// The fault is moved by up to this many steps of `STEP_US` in each direction.
 const STEPS: i64 = 12;
 const STEP_US: i64 = 3_000;
 
-/// A fault that began while a request was under way.
+/// A fault that began while a request was in flight.
 struct Overlap {
     fault: u32,
     fault_us: u64,
     operation: u64,
     sent_us: u64,
-    /// The request that was answered last before it: the fault may take its effect.
+    /// The (id, time of sending) of the last request answered before the fault, which may undo that request's effect.
     before: Option<(u64, u64)>,
 }
 
 /// Candidates for a plan whose run has these records.
 pub(super) fn candidates<'a>(plan: &'a Plan, records: &[Record]) -> impl Iterator<Item = Plan> + use<'a> {
-    meetings(records).into_iter().rev().take(MEETINGS_MAX).flat_map(move |meeting| {
-        let Overlap { fault, fault_us, operation, sent_us, before } = meeting;
+    overlaps(records).into_iter().rev().take(OVERLAPS_MAX).flat_map(move |overlap| {
+        let Overlap { fault, fault_us, operation, sent_us, before } = overlap;
         let alone = vec![(operation, sent_us)];
         let with_before = before.map(|before| vec![before, (operation, sent_us)]);
         [alone].into_iter().chain(with_before).flat_map(move |operations| {
@@ -42,14 +42,14 @@ pub(super) fn candidates<'a>(plan: &'a Plan, records: &[Record]) -> impl Iterato
     })
 }
 
-fn meetings(records: &[Record]) -> Vec<Overlap> {
-    let (mut under_way, mut before, mut meetings) = (BTreeMap::new(), None, Vec::new());
+fn overlaps(records: &[Record]) -> Vec<Overlap> {
+    let (mut in_flight, mut before, mut found) = (BTreeMap::new(), None, Vec::new());
     for record in records {
         match record.what {
-            What::OperationSent { operation, .. } => drop(under_way.insert(operation, record.at.0)),
-            What::OperationUnknown { operation, .. } => drop(under_way.remove(&operation)),
-            What::OperationAnswered { operation, .. } => before = under_way.remove_entry(&operation),
-            What::FaultBegun { fault } => meetings.extend(under_way.iter().map(|(operation, sent_us)| Overlap {
+            What::OperationSent { operation, .. } => drop(in_flight.insert(operation, record.at.0)),
+            What::OperationUnknown { operation, .. } => drop(in_flight.remove(&operation)),
+            What::OperationAnswered { operation, .. } => before = in_flight.remove_entry(&operation),
+            What::FaultBegun { fault } => found.extend(in_flight.iter().map(|(operation, sent_us)| Overlap {
                 fault,
                 fault_us: record.at.0,
                 operation: *operation,
@@ -59,10 +59,10 @@ fn meetings(records: &[Record]) -> Vec<Overlap> {
             _ => {}
         }
     }
-    meetings
+    found
 }
 
-/// The plan with only these operations at these times, and this fault at that one.
+/// The plan with only these operations and this fault, each given as (id, time).
 pub(super) fn with_only_fault(plan: &Plan, operations: &[(u64, u64)], fault: Option<(u32, u64)>) -> Plan {
     let mut plan = items::with_only_operations(plan, operations.iter().map(|(id, _)| *id).collect());
     for operation in &mut plan.operations {

@@ -1,7 +1,7 @@
-//! The shorter way for a failure of a known id.
+//! A shortcut for shrinking a failure whose id is known.
 //!
-//! All requests of other ids go in one try. The rest keep their bodies and their distances: a smaller amount or a tighter schedule
-//! costs many runs, may be one that the workload never sends, and makes the story no clearer.
+//! All requests of other ids are removed in one try. The rest keep their bodies and their distances in time: a smaller amount or a
+//! tighter schedule costs many runs, may be one that the workload never sends, and makes the story no clearer.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -10,13 +10,14 @@ use dacapo_core::trace::{Record, What};
 use super::{Shrinker, clients, items, lower, settings};
 use crate::{deadline::OutOfTime, plan::Plan};
 
-/// Up to so many requests are tried to meet without any fault.
+/// In a plan with at most this many requests, they are tried at the same time without any fault.
 const MEETING_MAX: usize = 3;
 
-/// So many other requests are tried beside those of the id.
+/// The numbers of other requests that are tried together with those of the id.
 const NEIGHBOURS: [usize; 4] = [0, 4, 12, 32];
 
-/// Plans with only the requests of one circle: without faults, with them, and at the times to which the faults have delayed the requests.
+/// Plans with only the requests of one circle (a list of operation ids): without faults, with them, and with them at the
+/// times at which the requests were really sent.
 pub(super) fn candidates(plan: &Plan, records: &[Record], circles: &[Vec<u64>]) -> Vec<Plan> {
     let sent_us = first_sent_us(records);
     let (mut without_faults, mut with_faults) = (Vec::new(), Vec::new());
@@ -46,7 +47,7 @@ fn as_sent(mut plan: Plan, sent_us: &BTreeMap<u64, u64>) -> Plan {
 }
 
 impl Shrinker<'_> {
-    pub(super) fn go_for_one_id(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
+    pub(super) fn shrink_for_id(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
         if self.plan.behaviour().costly_runs {
             self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
             self.try_with_neighbours(own)?;
@@ -89,14 +90,14 @@ impl Shrinker<'_> {
             .map(drop)
     }
 
-    /// Otherwise a story would tell of timers that have no part in it.
+    /// Removes the waits for timers. Otherwise a story would show timers that play no part in the failure.
     fn take_waits_for_timers_out(&mut self) -> Result<(), OutOfTime> {
         let mut without = self.plan.clone();
         without.operations = without.operations.into_iter().map(|operation| operation.after_timers(None)).collect();
         self.try_these([without]).map(drop)
     }
 
-    /// A fault often does no more than bring two requests together.
+    /// Tries overlapping requests without any fault, since a fault often does nothing but bring two requests together.
     fn meet_without_faults(&mut self) -> Result<bool, OutOfTime> {
         let whole = self.plan.clone();
         if whole.faults.is_empty() || whole.operations.len() > MEETING_MAX {

@@ -1,4 +1,4 @@
-//! Shrinks a [`Trial`]: fewer requests around the tried one. Its fault, its rests and the sources of its values stay.
+//! Shrinks a [`Trial`] by removing requests around the tried one. Its fault, its rests and the sources of its values stay.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::{
     plan::{Piece, Plan, Trial, TrialRequest},
 };
 
-/// The ids of the requests that a violation rests on.
+/// The ids of the requests on which a violation is based.
 pub(super) fn named(records: &[Record], violation: &Violation) -> Vec<u32> {
     let id = |record: &Record| match record.what {
         What::OperationSent { operation, .. } => Some((operation % Trial::IDS) as u32),
@@ -32,7 +32,7 @@ impl Shrinker<'_> {
             Some(index) => guesses[index].clone(),
             None => trial.requests.iter().map(|request| request.id).collect(),
         };
-        // The report shows the read that differs.
+        // The named requests always stay, since the report shows the read that differs.
         ids.retain(|id| !named.contains(id) && !trial.tried.contains(id));
         ddmin(&mut ids, &mut |candidates| self.take_first(candidates.map(|ids| with(&[&ids, named].concat()))))?;
         while self.try_these(without_repetitions(&self.plan))? {}
@@ -40,7 +40,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// A read of the look also has its own place in the test. These plans lack one of the two.
+/// A read in `look` may also occur in `before` or `after`. Each of these plans drops one of the two occurrences.
 fn without_repetitions(plan: &Plan) -> Vec<Plan> {
     let trial = plan.details().trial.unwrap_or_default();
     let is_source = |id: u32| trial.requests.iter().flat_map(TrialRequest::pieces).any(|it| it.source() == Some(id));

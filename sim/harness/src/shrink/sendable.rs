@@ -1,6 +1,6 @@
 //! A shrunk plan must be one that the workload could send. Otherwise it shows another failure, and a correct fix fails on it.
 //!
-//! * An operation keeps its `after`, and goes if one of those goes. `items` sees to that.
+//! * An operation keeps its `after`, and is removed if one of those is. The module `items` ensures that.
 //! * A number in a body stays if it is a *constant*: the same in all requests that have its field.
 //! * It also stays if it is an *id*: in all those requests, it recurs in the path, or in a request that `after` links it to.
 //!
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::plan::Plan;
 
-/// Fewer equal numbers may be chance.
+/// A field needs at least this many uses to count as a constant. Fewer may be equal by chance.
 const CONSTANT_USES_MIN: usize = 3;
 
 /// The numbers that must stay, by operation and JSON pointer.
@@ -57,23 +57,23 @@ impl FixedNumbers {
     }
 }
 
-/// A request without links says nothing against it, since not every visit has a second request.
+/// Whether a field holds an id. A request without links is no evidence against that, since not every visit has a second one.
 fn is_id(uses: &[(&Operation, u64)], linked: &BTreeMap<u64, Vec<&Operation>>) -> bool {
     let mut recurs = Vec::new();
     for (operation, number) in uses {
         if let Some(others) = linked.get(&operation.id) {
-            recurs.push(others.iter().any(|other| has(other.target(), *number) || has(&other.body, *number)));
+            recurs.push(others.iter().any(|other| contains(other.target(), *number) || contains(&other.body, *number)));
         }
     }
     let is_in_links = !recurs.is_empty() && !recurs.contains(&false);
-    is_in_links || uses.iter().all(|(operation, number)| has(operation.target(), *number))
+    is_in_links || uses.iter().all(|(operation, number)| contains(operation.target(), *number))
 }
 
-fn has(text: &str, number: u64) -> bool {
+fn contains(text: &str, number: u64) -> bool {
     text.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.parse() == Ok(number))
 }
 
-/// The numbers in the objects of a body.
+/// The numbers in the objects of a body, each with its JSON pointer.
 fn numbers(operation: &Operation) -> BTreeSet<(String, u64)> {
     let mut open = vec![(String::new(), serde_json::from_str(&operation.body).unwrap_or(Value::Null))];
     let mut found = BTreeSet::new();

@@ -1,6 +1,6 @@
 //! The first try for a large plan whose failure names no id, or needs more than that id's requests.
 //!
-//! Requests that wait for each other form a *sequence*. Sequences seldom touch each other, so those without a suspect go in one try.
+//! Requests that wait for each other form a *sequence*. Sequences seldom interact, so all without a suspect are removed at once.
 
 use std::collections::BTreeSet;
 
@@ -9,15 +9,15 @@ use dacapo_properties::Operation;
 
 use crate::{explain::FailingId, plan::Plan};
 
-/// A smaller plan is soon halved anyway.
+/// Only plans of at least this size are tried. A smaller plan is soon halved anyway.
 const OPERATIONS_MIN: usize = 100;
 
-/// The sequences of the failing id, of the named requests, or else of those that were open. It is empty if they are not worth a run.
+/// The requests in the sequences of the named requests, and of the failing id or else the open requests. Empty if not worth a run.
 pub(super) fn of_failure(plan: &Plan, records: &[Record], id: Option<&FailingId>, named: &[u64]) -> Vec<u64> {
     if plan.operations.len() < OPERATIONS_MIN {
         return Vec::new();
     }
-    let mut suspects = id.map_or_else(|| open_requests(records), |id| id.circles[0].iter().copied().collect());
+    let mut suspects = id.map_or_else(|| open_requests(records), |id| id.request_sets[0].iter().copied().collect());
     suspects.extend(named);
     around(&plan.operations, &suspects)
 }
@@ -35,7 +35,7 @@ fn open_requests(records: &[Record]) -> BTreeSet<u64> {
     open
 }
 
-/// All requests of the sequences of these. It is empty if they have no others, or are the whole plan.
+/// All requests in the same sequences as `suspects`. Empty if those are just the suspects, or the whole plan.
 fn around(operations: &[Operation], suspects: &BTreeSet<u64>) -> Vec<u64> {
     let (mut members, mut before) = (suspects.clone(), 0);
     while members.len() > before {

@@ -1,4 +1,4 @@
-//! Settings towards the plain ones, and fewer customers.
+//! Shrinks the settings of a plan towards the plain ones, and reduces its customers.
 //!
 //! Settings are compared through their JSON form, field by field, so that one which is added later is lowered too.
 
@@ -12,10 +12,10 @@ use crate::{
     plan::{Plan, Settings, StoreKind},
 };
 
-/// What has a rule of its own, or says how long a run is: not a matter of being plain.
+/// The settings that are not reset to their plain values. They have their own rules, or say how long a run is.
 const KEPT: &[&str] = &["customers", "duration_us", "tick_us", "store"];
 
-/// A run must have some time before it is healed.
+/// The minimum duration. A run must have some time before its faults are healed.
 const DURATION_LEAST_US: u64 = 100_000;
 
 /// The plan with its store in memory, which is the cheapest. Programs keep their disks.
@@ -30,9 +30,9 @@ pub(super) fn in_memory(plan: &Plan) -> Option<Plan> {
     Some(plan)
 }
 
-/// The plan with every setting plain: the boldest candidate.
+/// The plan with every setting plain, which is the largest possible change.
 pub(super) fn plain(plan: &Plan) -> Option<Plan> {
-    let (own, wanted) = (value(&plan.settings)?, value(&Settings::plain())?);
+    let (own, wanted) = (to_json(&plan.settings)?, to_json(&Settings::plain())?);
     let mut fields = own.as_object()?.clone();
     for (name, field) in wanted.as_object()? {
         if !KEPT.contains(&name.as_str()) {
@@ -42,10 +42,10 @@ pub(super) fn plain(plan: &Plan) -> Option<Plan> {
     with(plan, Value::Object(fields)).filter(|changed| changed.settings != plan.settings)
 }
 
-/// The plan with all ranges of times at their lower ends: draws of durations are all the same then, and what goes out
-/// of the plan re-times even less.
+/// The plan with each range of times reduced to its lower end. All drawn durations are then equal, so removing an item
+/// changes the timing of the others even less.
 pub(super) fn without_spread(plan: &Plan) -> Option<Plan> {
-    let mut own = value(&plan.settings)?;
+    let mut own = to_json(&plan.settings)?;
     for field in own.as_object_mut()?.values_mut() {
         if let Some(low) = low_end(field) {
             *field = low;
@@ -56,7 +56,7 @@ pub(super) fn without_spread(plan: &Plan) -> Option<Plan> {
 
 /// Plans with one setting closer to the plain ones.
 pub(super) fn with_one_lowered(plan: &Plan) -> Vec<Plan> {
-    let (Some(own), Some(wanted)) = (value(&plan.settings), value(&Settings::plain())) else { return Vec::new() };
+    let (Some(own), Some(wanted)) = (to_json(&plan.settings), to_json(&Settings::plain())) else { return Vec::new() };
     let mut lower = Vec::new();
     for path in paths(&own) {
         let (Some(field), Some(plain)) = (own.pointer(&path), wanted.pointer(&path)) else { continue };
@@ -65,8 +65,8 @@ pub(super) fn with_one_lowered(plan: &Plan) -> Vec<Plan> {
         }
         for smaller in [Some(plain.clone()), low_end(field)].into_iter().flatten() {
             let mut changed = own.clone();
-            if let Some(place) = changed.pointer_mut(&path) {
-                *place = smaller;
+            if let Some(slot) = changed.pointer_mut(&path) {
+                *slot = smaller;
             }
             lower.extend(with(plan, changed).filter(|changed| changed.settings != plan.settings));
         }
@@ -81,7 +81,7 @@ pub(super) fn with_one_lowered(plan: &Plan) -> Vec<Plan> {
     lower
 }
 
-/// Plans with fewer customers: those with nothing to do go, and one does what two did.
+/// Plans with fewer customers: idle ones are removed, or one takes over the requests of another.
 pub(super) fn with_fewer_customers(plan: &Plan) -> Vec<Plan> {
     let named = |customer: u32| {
         let host = cast::customer(customer);
@@ -91,7 +91,7 @@ pub(super) fn with_fewer_customers(plan: &Plan) -> Vec<Plan> {
         |customer: &u32| named(*customer) || plan.operations.iter().any(|operation| operation.customer == *customer);
     let used: Vec<u32> = (0..plan.settings.customers).filter(is_used).collect();
     let mut fewer = Vec::new();
-    // Names of hosts stay as they are: who is named by a fault keeps its number.
+    // Host names must not change, so a customer that a fault names keeps its number.
     if (0..plan.settings.customers).any(named) {
         let count = used.last().map_or(1, |last| last + 1);
         fewer.extend(renumbered(plan, &BTreeMap::new(), count));
@@ -131,7 +131,7 @@ fn renumbered(plan: &Plan, numbers: &BTreeMap<u32, u32>, customers: u32) -> Opti
     changed.then_some(plan)
 }
 
-fn value(settings: &Settings) -> Option<Value> {
+fn to_json(settings: &Settings) -> Option<Value> {
     serde_json::to_value(settings).ok()
 }
 
@@ -140,7 +140,7 @@ fn with(plan: &Plan, settings: Value) -> Option<Plan> {
     Some(Plan { settings, ..plan.clone() })
 }
 
-/// Of a range, both ends at the lower one.
+/// If the field is a range, the range that contains only its lower end.
 fn low_end(field: &Value) -> Option<Value> {
     match field.as_array().map(Vec::as_slice) {
         Some([low, high]) if low.is_u64() && high.is_u64() && low != high => {

@@ -2,7 +2,7 @@
 //!
 //! * It violates the same property, with a message of the same [kind](crate::finding::kinds).
 //! * An id that fails at the end [rests as it did](FailingId::rests_like).
-//! * No further workflow is stuck. That one would only lack a request, and stay stuck after the fix.
+//! * No additional workflow is stuck. Such a workflow would only lack a removed request, and stay stuck after the fix.
 
 use std::collections::BTreeSet;
 
@@ -16,12 +16,12 @@ use crate::{
     run::{Outcome, RunOptions},
 };
 
-/// What came of a candidate.
+/// The result of running a candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CandidateOutcome {
     /// It passes, or fails in a way that says nothing of this bug.
     Passes,
-    /// It fails the same way, at this step; 0: at its end.
+    /// It fails in the same way at this step. Step 0 means the end of the run.
     Fails(u64),
     /// It breaks the property in another way.
     FailsOtherwise,
@@ -43,7 +43,7 @@ impl TargetFailure {
         RunOptions { keep, until, ..plain.clone() }
     }
 
-    pub(super) fn fate(&self, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) -> CandidateOutcome {
+    pub(super) fn judge(&self, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) -> CandidateOutcome {
         let Some(violation) = outcome.violation.as_deref().filter(|it| it.property == self.failing.property) else {
             return CandidateOutcome::Passes;
         };
@@ -64,6 +64,6 @@ impl TargetFailure {
         let (Some(before), judgement) = (&self.stuck, &outcome.reached.invariants) else { return false };
         // An id may have a serial number, which changes with the requests before it.
         let failing = judgement.first.as_ref().map(|breach| (breach.declaration, breach.id.clone()));
-        judgement.stuck.difference(before).any(|whose| Some(whose) != failing.as_ref())
+        judgement.stuck.difference(before).any(|stuck| Some(stuck) != failing.as_ref())
     }
 }

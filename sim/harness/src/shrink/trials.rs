@@ -1,7 +1,7 @@
-//! Trying candidates: does this plan still fail the same way?
+//! Runs candidate plans to find one that still fails in the same way.
 //!
-//! A plan is tried once; what came of it is remembered. Several threads may try a batch at once: the first of the batch
-//! that fails is taken, so that they change nothing but the time it takes.
+//! Each plan is run once, and its result is cached. Several threads may run a batch at once. The first failing plan of the batch
+//! is chosen, so the number of threads affects only the time that this takes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,12 +22,12 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
-/// What ends shrinking early.
+/// The limits that end shrinking early.
 pub(super) struct Limits {
     deadline: Option<Deadline>,
     /// How many candidates may be tried.
     runs_max: usize,
-    /// The digests of those that one job would have tried. What further jobs try ahead does not count.
+    /// The digests of the candidates that a single job would have tried. Those that further jobs try in advance do not count.
     counted: BTreeSet<u64>,
 }
 
@@ -57,13 +57,13 @@ pub(super) struct Trials<'a> {
     jobs: usize,
     limits: &'a mut Limits,
     pub(super) progress: Progress<'a>,
-    /// By the plan's digest, what came of it and up to which step it was looked at.
+    /// The result of each plan by its digest, with the limit of steps under which it ran.
     seen: BTreeMap<u64, (CandidateOutcome, u64)>,
-    /// Runs that were made.
+    /// The number of runs.
     pub(super) runs: u64,
-    /// Candidates that had been tried before.
+    /// The number of candidates whose result was cached.
     pub(super) known: u64,
-    /// A run that goes on beyond this step passes.
+    /// A run that continues beyond this step counts as passing.
     pub(super) steps_max: Option<u64>,
     /// The smallest candidate that breaks the property in another way.
     pub(super) otherwise: Option<Plan>,
@@ -103,7 +103,7 @@ impl<'a> Trials<'a> {
         outcome.map(|outcome| outcome.records).unwrap_or_default()
     }
 
-    /// The first of these that still fails the same way, with its step.
+    /// The first candidate that still fails in the same way, as (index, plan, step of the failure).
     pub(super) fn first(
         &mut self,
         candidates: &mut dyn Iterator<Item = Plan>,
@@ -115,12 +115,12 @@ impl<'a> Trials<'a> {
                 return Ok(None);
             }
             let allowed = self.limits.allowed(&digests);
-            let fates = self.fates(&batch[..allowed], &digests[..allowed])?;
-            let failing = fates.iter().position(|fate| matches!(fate, CandidateOutcome::Fails(_)));
+            let results = self.run_batch(&batch[..allowed], &digests[..allowed])?;
+            let failing = results.iter().position(|fate| matches!(fate, CandidateOutcome::Fails(_)));
             self.limits.counted.extend(&digests[..failing.map_or(allowed, |index| index + 1)]);
-            // What stands behind the first that fails is tried only with several jobs, and must change nothing.
+            // Candidates after the first failing one are tried only with several jobs, so they must have no effect.
             for (plan, fate) in
-                batch.iter().zip(&fates).take_while(|(_, fate)| !matches!(fate, CandidateOutcome::Fails(_)))
+                batch.iter().zip(&results).take_while(|(_, fate)| !matches!(fate, CandidateOutcome::Fails(_)))
             {
                 if *fate == CandidateOutcome::FailsOtherwise
                     && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than))
@@ -128,8 +128,8 @@ impl<'a> Trials<'a> {
                     self.otherwise = Some(plan.clone());
                 }
             }
-            let found = batch.into_iter().zip(fates).enumerate().find_map(|(index, (plan, fate))| {
-                // Fates of later ones may be known too, but the first counts.
+            let found = batch.into_iter().zip(results).enumerate().find_map(|(index, (plan, fate))| {
+                // Later candidates may have failed too, but the first counts.
                 let CandidateOutcome::Fails(step) = fate else { return None };
                 Some((tried + index, plan, step))
             });
@@ -144,14 +144,14 @@ impl<'a> Trials<'a> {
         }
     }
 
-    /// The next candidates with their digests: a new one for each job, and none behind one that is known to fail.
+    /// The next candidates with their digests: an untried one for each job, and none after one that is known to fail.
     fn batch(&self, candidates: &mut dyn Iterator<Item = Plan>) -> (Vec<Plan>, Vec<u64>) {
         let (mut batch, mut digests, mut free) = (Vec::new(), Vec::new(), self.jobs);
         while free > 0
             && let Some(plan) = candidates.next()
         {
             let digest = digest_of(0, &plan.to_json());
-            match self.known(digest) {
+            match self.cached(digest) {
                 None => free -= 1,
                 Some(CandidateOutcome::Fails(_)) => free = 0,
                 Some(CandidateOutcome::Passes | CandidateOutcome::FailsOtherwise) => {}
@@ -162,28 +162,28 @@ impl<'a> Trials<'a> {
         (batch, digests)
     }
 
-    /// A failure stands; a plan that passed up to a step may fail later.
-    fn known(&self, digest: u64) -> Option<CandidateOutcome> {
-        let (fate, looked) = *self.seen.get(&digest)?;
-        (fate != CandidateOutcome::Passes || looked >= self.steps_max.unwrap_or(u64::MAX)).then_some(fate)
+    /// The cached result of a plan. A pass counts only if it ran for enough steps, since the plan may fail later.
+    fn cached(&self, digest: u64) -> Option<CandidateOutcome> {
+        let (fate, limit) = *self.seen.get(&digest)?;
+        (fate != CandidateOutcome::Passes || limit >= self.steps_max.unwrap_or(u64::MAX)).then_some(fate)
     }
 
-    fn fates(&mut self, batch: &[Plan], digests: &[u64]) -> Result<Vec<CandidateOutcome>, OutOfTime> {
+    fn run_batch(&mut self, batch: &[Plan], digests: &[u64]) -> Result<Vec<CandidateOutcome>, OutOfTime> {
         let bound = self.steps_max.unwrap_or(u64::MAX);
-        let mut fates: Vec<Option<CandidateOutcome>> = digests.iter().map(|digest| self.known(*digest)).collect();
-        self.known += fates.iter().flatten().count() as u64;
-        let new: Vec<usize> = (0..batch.len()).filter(|index| fates[*index].is_none()).collect();
+        let mut results: Vec<Option<CandidateOutcome>> = digests.iter().map(|digest| self.cached(*digest)).collect();
+        self.known += results.iter().flatten().count() as u64;
+        let new: Vec<usize> = (0..batch.len()).filter(|index| results[*index].is_none()).collect();
         if new.is_empty() {
-            return Ok(fates.into_iter().flatten().collect());
+            return Ok(results.into_iter().flatten().collect());
         }
         if let Some(deadline) = &self.limits.deadline {
             deadline.check()?;
         }
         let this = &*self;
         let tried: Vec<CandidateOutcome> = match &new[..] {
-            [only] => vec![this.fate(&batch[*only])],
+            [only] => vec![this.run(&batch[*only])],
             several => thread::scope(|scope| {
-                let threads: Vec<_> = several.iter().map(|index| scope.spawn(|| this.fate(&batch[*index]))).collect();
+                let threads: Vec<_> = several.iter().map(|index| scope.spawn(|| this.run(&batch[*index]))).collect();
                 threads.into_iter().map(|thread| thread.join().unwrap_or(CandidateOutcome::Passes)).collect()
             }),
         };
@@ -191,15 +191,15 @@ impl<'a> Trials<'a> {
         self.progress.ran(self.runs);
         for (index, fate) in new.into_iter().zip(tried) {
             self.seen.insert(digests[index], (fate, bound));
-            fates[index] = Some(fate);
+            results[index] = Some(fate);
         }
-        Ok(fates.into_iter().flatten().collect())
+        Ok(results.into_iter().flatten().collect())
     }
 
-    pub(super) fn fate(&self, plan: &Plan) -> CandidateOutcome {
+    pub(super) fn run(&self, plan: &Plan) -> CandidateOutcome {
         let outcome = self.runner.run(plan, &self.target.options(&self.options, self.steps_max));
-        // A candidate that cannot be carried out is none.
-        outcome.map_or(CandidateOutcome::Passes, |outcome| self.target.fate(self.runner.scenario(), plan, &outcome))
+        // A candidate that cannot be run counts as passing.
+        outcome.map_or(CandidateOutcome::Passes, |outcome| self.target.judge(self.runner.scenario(), plan, &outcome))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Fewer [variations](Linux): whole kinds, and then single ones.
+//! Removes [variations](Linux) from a plan: first whole kinds, and then single ones.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub(super) fn recorded(plan: &Plan) -> Option<Plan> {
     changed(plan, |linux| linux.records_all = linux.only.is_empty())
 }
 
-/// The ids of the variations in these records, each once. Of too many, the latest.
+/// The ids of the variations in these records, each once. If there are too many, the latest are kept.
 pub(super) fn ids(records: &[Record]) -> Vec<u32> {
     let mut seen = BTreeSet::new();
     let all = records.iter().rev().filter_map(|record| match record.what {

@@ -1,4 +1,4 @@
-//! Shrinking for somebody who waits: how long it may take by default, and how it is getting on.
+//! The default budget for shrinking, and progress reports for a user who is waiting.
 
 use std::time::Duration;
 
@@ -12,18 +12,18 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
-/// The default budget has room for so many runs of the failing plan. Smaller plans that pass run for longer than it does.
+/// The default budget is the time of this many runs of the failing plan. Smaller plans that pass run for longer than it does.
 const RUNS: u32 = 1_000;
 
-/// The least and the most that the default budget is.
+/// The minimum and the maximum of the default budget.
 const BUDGET: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(15 * 60));
 
-/// A campaign shrinks programs for so many runs. On a bus, each run starts several interpreters, and the first few tries
-/// gain most, since the failing id is known.
+/// A campaign tries this many candidates for a plan of programs. On a bus it tries fewer: each run starts several
+/// interpreters, and the first few tries gain the most, since the failing id is known.
 const RUNS_OF_PROGRAMS: usize = 300;
 const RUNS_OF_PROGRAMS_ON_BUS: usize = 30;
 
-/// The time between two notes.
+/// The time between two progress reports.
 const NOTE_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a plan may be shrunk unless somebody says otherwise. It runs the plan once, to see what a run costs.
@@ -36,7 +36,7 @@ pub fn default_budget(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Resul
     Ok(budget_for(clock.now().monotonic.since(began)))
 }
 
-/// How long a plan may be shrunk whose run takes so long.
+/// The default budget for a plan of which one run takes `cost`.
 pub fn budget_for(cost: Duration) -> Duration {
     Duration::from_secs((cost * RUNS).clamp(BUDGET.0, BUDGET.1).as_secs().next_multiple_of(10))
 }
@@ -48,10 +48,10 @@ pub(crate) fn automatic_runs(scenario: &dyn Scenario, plan: &Plan) -> Option<usi
     plan.behaviour().costly_runs.then_some(runs)
 }
 
-/// Who is told how shrinking is getting on.
+/// Callbacks for the progress of shrinking.
 #[derive(Clone, Copy)]
 pub struct Watch<'a> {
-    /// Gets a line for people every few seconds.
+    /// Gets a line of progress every few seconds.
     pub note: &'a (dyn Fn(String) + Sync),
     /// Gets each plan that is smaller than those before it.
     pub smaller: &'a (dyn Fn(&Plan) + Sync),
@@ -61,7 +61,7 @@ impl Watch<'_> {
     pub(super) const NOBODY: Watch<'static> = Watch { note: &|_| {}, smaller: &|_| {} };
 }
 
-/// Tells a watch what happens.
+/// Reports progress to a `Watch`.
 pub(super) struct Progress<'a> {
     watch: Watch<'a>,
     clock: SystemClock,

@@ -1,4 +1,4 @@
-//! Tells and saves a violation before it is examined: a time limit may end the test meanwhile.
+//! Reports and saves a violation before it is examined, since a time limit may end the test during the examination.
 
 use std::{
     cell::RefCell,
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{partition::Journal, plan::Plan};
 
-/// Where a violation goes at once.
+/// The places to which a violation is reported at once.
 #[derive(Default)]
 pub(super) struct Alarm {
     /// The journal of a partition, with the seeds of all partitions.
@@ -28,10 +28,10 @@ impl Alarm {
         Self { journal: RefCell::new(Some((journal, seeds))), ..Self::default() }
     }
 
-    /// Saves the plan in the folder of plans, ends the journal, and says so past the capture of tests.
+    /// Saves the plan in the folder of plans, ends the journal, and prints a notice that the test harness does not capture.
     pub(super) fn raise(&self, plans: Option<&Path>, plan: &Plan, property: &str, message: &str) {
         let file = save::unfinished(plans, plan, property);
-        save::so_far(&file, plan);
+        save::replace(&file, plan);
         let test = test().map(|test| format!(" of {test}")).unwrap_or_default();
         let saved = if file.exists() {
             format!("; while it is examined, its plan is in {}", file.display())
@@ -41,15 +41,15 @@ impl Alarm {
         let message = readable(message.lines().next().unwrap_or_default());
         let text = format!("seed {}{test} violates {property}: {message}{saved}", plan.seed);
         if let Some((journal, seeds)) = self.journal.take() {
-            let place = seeds.iter().position(|seed| *seed == plan.seed).unwrap_or(0) as u64;
-            // If that fails, the proper end of the journal will say why.
-            let _ = journal.end(&part::End { failure: Some((place, text.clone())), ..part::End::default() });
+            let index = seeds.iter().position(|seed| *seed == plan.seed).unwrap_or(0) as u64;
+            // If this fails, the regular end of the journal will report why.
+            let _ = journal.end(&part::End { failure: Some((index, text.clone())), ..part::End::default() });
         }
         print_uncaptured(&text);
         self.file.replace(Some(file));
     }
 
-    /// Removes that file, when the failure has one of its own.
+    /// Removes the file that `raise` wrote, once the failure has been saved under its final name.
     pub(super) fn clear(&self) {
         // It may never have been written.
         let _ = self.file.take().map(fs::remove_file);

@@ -1,4 +1,4 @@
-//! Running a check: saved plans first, then the seeds; it ends at the first violation.
+//! Runs a check: saved plans first, then the seeds. It ends at the first violation.
 
 use std::{
     io::{self, Write as _},
@@ -31,7 +31,7 @@ use crate::{
     tested::{Tested, Warning},
 };
 
-/// What is run, and what must come of it.
+/// What to run, and what to demand of the runs.
 pub struct Check<'a> {
     /// Carries the plans out.
     pub runner: &'a dyn Runner,
@@ -48,7 +48,7 @@ pub struct Check<'a> {
     pub shrink_within: Duration,
     /// Plans that are tried at once while shrinking; 0 counts as 1.
     pub jobs: usize,
-    /// Run every plan twice and compare the traces; else the first one only.
+    /// Whether to run every plan twice and compare the traces. Otherwise only the first plan is run twice.
     pub twice: bool,
     /// The folder of plans that are run first.
     pub regressions: Option<&'a Path>,
@@ -57,8 +57,8 @@ pub struct Check<'a> {
 }
 
 impl Check<'_> {
-    /// Runs the saved plans, then what is asked for, or what the environment wants instead. Of a single seed that the
-    /// environment names, it shows what handlers log.
+    /// Runs the saved plans, then `which`, unless the environment overrides that. If the environment names a single seed,
+    /// the logs of its handlers are shown.
     pub fn run(&self, which: Which, environment: Environment) -> Result<Checked, CheckError> {
         let mut runs = Runs::new(self, environment);
         let may_have_workers = workers::is_first_check() && self.demands.is_parallel;
@@ -231,12 +231,12 @@ fn warn_of_programs(tested: &Tested) {
     }
 }
 
-/// Cargo captures what `eprintln!` writes, and drops it if the test passes. It does not capture this.
+/// Prints directly to stderr. Cargo captures what `eprintln!` writes, and drops it if the test passes.
 pub(super) fn print_uncaptured(text: &str) {
     let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
 }
 
-/// Prints what the runs were like. Cargo shows it if the test fails, or with `--nocapture`.
+/// Prints a summary of the runs. Cargo shows it if the test fails, or with `--nocapture`.
 #[expect(clippy::print_stderr, reason = "it is the summary of a test")]
 fn summarise(check: &Check<'_>, tested: &Tested) {
     /// A test has no `--stats`, so its lines are long enough for a few names of each kind.
@@ -244,19 +244,19 @@ fn summarise(check: &Check<'_>, tested: &Tested) {
     let (plain, invariants) = (Plain::default(), check.demands.invariants());
     let (mut lines, unwatched) = (tested.invariants.table(), tested.invariants.unwatched());
     lines.extend((!invariants.is_empty()).then(|| invariants.join(", ")));
-    for (place, line) in lines.iter().enumerate() {
-        plain.print(Layout::Status(if place == 0 { "invariants" } else { "" }), line);
+    for (index, line) in lines.iter().enumerate() {
+        plain.print(Layout::Status(if index == 0 { "invariants" } else { "" }), line);
     }
     let idle = tested.invariants.idle_rules();
     if !idle.is_empty() {
         plain.print(Layout::Status("never ran"), &report::within(UNJUDGED_CHARS_MAX, &idle));
     }
-    // Nobody knows what a closure of `promise` looks at.
+    // It is unknown which types a closure of `promise` examines.
     let (types, hint) =
         if invariants.is_empty() { (&unwatched[..], "") } else { (&[][..], " (promises were not asked)") };
     let unjudged = tested.invariants.unjudged(&tested.untried_routes(), types, UNJUDGED_CHARS_MAX, hint);
-    for (place, line) in unjudged.iter().enumerate() {
-        plain.print(Layout::Status(if place == 0 { "unjudged" } else { "" }), line);
+    for (index, line) in unjudged.iter().enumerate() {
+        plain.print(Layout::Status(if index == 0 { "unjudged" } else { "" }), line);
     }
     tested.print_answers(&plain);
     tested.print_incidents(&plain);

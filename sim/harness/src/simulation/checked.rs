@@ -30,14 +30,14 @@ pub struct Checked {
     pub skipped: u64,
     /// Faults that began, by family.
     pub faults: BTreeMap<Family, u64>,
-    /// How often each property was checked, those of the bus included. Most light seeds leave most of those out.
+    /// How often each property was checked, including those of the bus. Most light seeds skip most properties of the bus.
     pub checks: BTreeMap<&'static str, u64>,
     /// How often each situation and each mark of the simulator was met.
     pub met: Reached,
 }
 
 impl Checked {
-    /// The sums over these seeds and so many saved plans.
+    /// The totals over these seeds and this many saved plans.
     pub(super) fn of(tally: &Tally, seeds: Vec<u64>, regressions: usize) -> Self {
         let (succeeded, refused, skipped) = tally.answers;
         let begun = tally.families.iter().map(|(family, (begun, _))| (*family, *begun));

@@ -77,7 +77,7 @@ impl Definition {
         }
     }
 
-    /// Chooses the faults, in the place of those that were chosen before.
+    /// Chooses the faults, replacing those that were chosen before.
     pub fn set_faults(&mut self, faults: Faults) {
         let Profile { family_permille, disk_permille, .. } = Profile::swarm();
         (self.profile.family_permille, self.profile.disk_permille) = (family_permille, disk_permille);
@@ -146,7 +146,7 @@ impl Definition {
         (INSPECTIONS_FROM..).zip(asked).map(|(id, operation)| Operation { id, ..operation }).collect()
     }
 
-    /// Its check by this runner. The builder replaces what it does in another way.
+    /// Builds its `Check` for this runner. A builder then overrides the fields that it needs to.
     pub fn check<'a>(&'a self, runner: &'a dyn Runner) -> Check<'a> {
         Check {
             runner,

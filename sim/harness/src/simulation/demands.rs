@@ -75,7 +75,7 @@ impl Demands {
         self.promises.iter().chain(counters).map(|make| make()).collect()
     }
 
-    /// Whether each has a name of its own, which is not `taken` by others, and whether all marks exist.
+    /// Checks that each property has a unique name that is not `taken`, and that all marks exist.
     pub fn check_names(&self, taken: impl IntoIterator<Item = &'static str>) -> Result<(), SetupError> {
         let mut names: Vec<&str> = taken.into_iter().collect();
         let declared = self.declarations.list().iter().map(|declaration| declaration.name.as_str());
@@ -93,7 +93,7 @@ impl Demands {
         }
     }
 
-    /// Whether a mark of the simulator must be met. The promises of the bus count many of those.
+    /// Whether a mark of the simulator must be reached. The promises of the bus count many of those marks.
     pub(super) fn awaits_marks(&self) -> bool {
         self.situations.iter().any(|situation| situation.make.is_none())
     }

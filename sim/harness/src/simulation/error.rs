@@ -64,7 +64,7 @@ pub enum SetupError {
     /// A run without time.
     #[error("the simulation lasts only {0:?}; use at least a second")]
     NoTime(std::time::Duration),
-    /// Two properties or situations have the same name; those of the bus count.
+    /// Two properties or situations have the same name. The names of the bus's properties count too.
     #[error("two properties or situations have the name `{0}`; rename one of them")]
     PromiseTwice(String),
     /// A mark that the simulator does not know.
@@ -127,7 +127,7 @@ pub enum CheckError {
     },
 }
 
-/// More reasons than these each get a line.
+/// If there are more reasons than this, each gets its own line.
 const IN_ONE_LINE_MAX: usize = 3;
 
 fn with_advice(missed: &[String]) -> String {

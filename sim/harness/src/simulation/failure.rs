@@ -17,7 +17,7 @@ use crate::{
     shrink::Minimality,
 };
 
-/// A crate does not inherit the optimization that its dependencies choose for themselves.
+/// Advice for a debug build. A crate does not inherit the optimisation level that its dependencies choose for themselves.
 const DEBUG_BUILD: &[&str] =
     &["this is a debug build; shrinking gets further with --release, or", "with --profile campaign of the template"];
 
@@ -48,7 +48,7 @@ pub struct Failure {
     pub minimality: Option<Minimality>,
     /// How a still smaller plan violates the same property in another way, and its file.
     pub otherwise: Option<(String, Result<PathBuf, String>)>,
-    /// Of a panic, if `RUST_BACKTRACE` asks for it.
+    /// The backtrace of a panic, if `RUST_BACKTRACE` asks for it.
     pub backtrace: Option<String>,
     /// The engine that ran it.
     pub engine: Engine,
@@ -64,13 +64,13 @@ pub struct Failure {
     pub(super) test: Option<String>,
     /// The requests and faults of the run, unless `told` has them.
     pub(super) timeline: Vec<String>,
-    /// What its report tells in the place of `told`. It is empty if the report is whole.
+    /// The brief story that the report shows instead of `told`. It is empty if the report shows the whole story.
     pub(super) brief: Vec<String>,
-    /// Its title and its lines.
+    /// The title of the report, and the source lines to look at.
     pub(super) diagnosis: Diagnosis,
-    /// What would accept it; none for a promise of the bus.
+    /// The acceptance that would cover this failure; `None` for a promise of the bus.
     pub(super) acceptance: Option<Acceptance>,
-    /// The further violations of the drawn plan.
+    /// The other violations of the drawn plan, as (property, message).
     pub(super) also_violated: Vec<(String, String)>,
 }
 
@@ -79,7 +79,7 @@ impl fmt::Display for Failure {
         let Self { property, sentence, message, step, at, told, story, timeline, .. } = self.clone();
         let violated =
             Violated { property, sentence, step, at_us: at.0, message, told, timeline, story, ..Violated::default() };
-        let place = |file: &Result<PathBuf, String>| file.as_deref().map_or_else(Clone::clone, shown);
+        let describe = |file: &Result<PathBuf, String>| file.as_deref().map_or_else(Clone::clone, shown);
         let report = FailureReport {
             seed: self.seed,
             // Without a bus the records say no more than the timeline does.
@@ -90,13 +90,13 @@ impl fmt::Display for Failure {
             shrink_further: if cfg!(debug_assertions) { DEBUG_BUILD } else { &[] },
             commands: self.commands(),
             facts: self.further_violations(),
-            otherwise: self.otherwise.as_ref().map(|(message, file)| (message.as_str(), place(file))),
+            otherwise: self.otherwise.as_ref().map(|(message, file)| (message.as_str(), describe(file))),
             picture: Some(self.picture.as_deref().map_err(String::as_str)),
             ..FailureReport::of(&violated, &self.plan)
         };
         let plain = Plain::default();
         if self.brief.is_empty() {
-            report.print_with(&plain, report.finding_by_words().as_ref(), &self.diagnosis);
+            report.print_with(&plain, report.parsed_finding().as_ref(), &self.diagnosis);
         } else {
             report.print_abridged(&plain, &self.brief, &self.diagnosis);
         }
@@ -111,7 +111,7 @@ impl Failure {
         self.regression.is_none().then(|| format!("DACAPO_SEED={} cargo test{test}", self.seed))
     }
 
-    /// A brief report names each property once.
+    /// The report's lines about the other violations. A brief report names each property only once.
     fn further_violations(&self) -> Vec<(&'static str, String)> {
         let mut violations = self.also_violated.clone();
         if !self.brief.is_empty() {
@@ -136,7 +136,7 @@ impl Failure {
     }
 }
 
-/// A path as short as it can be written from here.
+/// The path relative to the working directory, if it is inside that.
 fn shown(file: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     file.strip_prefix(here).unwrap_or(file).display().to_string()

@@ -18,7 +18,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Puts them into a profile, in the place of its own.
+    /// Puts these faults into a profile, replacing its own.
     pub fn apply(self, profile: &mut Profile) {
         if self.are_named {
             profile.family_permille = 1_000;
@@ -83,12 +83,12 @@ impl Faults {
         &self.left_out
     }
 
-    /// These faults without these kinds. Programs then meet them in no form: without power cuts, crashes are only kills.
+    /// These faults without these kinds. Programs then get them in no form: without power cuts, crashes are only kills.
     #[must_use]
     pub fn without(mut self, families: impl IntoIterator<Item = Family>) -> Self {
         for family in families {
             self.left_out.extend((!self.families.is_empty()).then_some(family));
-            // A new kind joins the profile later, unless the name has it.
+            // An opt-in kind is added to the profile later, unless the profile's name mentions it.
             if self.families.remove(&family).is_some() || (family.is_new() && !self.families.is_empty()) {
                 self.name.push('-');
                 self.name.push_str(family.name());

@@ -1,23 +1,23 @@
 //! Checks of many runs, for tests: properties made from closures, saved plans, seeds, and the report of a failure.
 //!
-//! A [`Check`] runs plans of a [`Runner`](crate::Runner). What it is to hold them to is in [`Demands`].
+//! A [`Check`] runs plans of a [`Runner`](crate::Runner), and judges them by its [`Demands`].
 //!
 //! | module | content |
 //! |---|---|
 //! | `check`, `runs` | running saved plans, then seeds |
 //! | `workers` | further processes for a parallel check |
-//! | `alarm` | telling and saving a violation before it is examined |
+//! | `alarm` | reporting and saving a violation before it is examined |
 //! | `definition` | what the builders named `Simulation` share |
 //! | `demands` | what must hold, and what must happen |
-//! | `promise`, `situation` | both, made from closures |
+//! | `promise`, `situation` | building those two from closures |
 //! | `type_rules` | invariants that only name types of events |
-//! | `outside` | stand-ins for other systems |
+//! | `outside` | mocks of external services |
 //! | `seen` | what the closures see |
 //! | `shape` | the size of a workload, and two ways to generate one |
 //! | `faults` | the kinds of faults |
 //! | [`planned`] | faults at a time that the test chooses |
-//! | `which` | seeds or a plan, and what the environment says instead |
-//! | `checked`, `error`, `failure` | what comes of a check |
+//! | `which` | which seeds or plan to run, and how the environment overrides that |
+//! | `checked`, `error`, `failure` | the results of a check |
 //! | `part` | a check on many machines |
 //! | `picture` | the run of a failure as a page |
 //! | `save` | where the plans and pictures of failures are saved |

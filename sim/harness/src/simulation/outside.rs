@@ -1,4 +1,4 @@
-//! Stand-ins for the systems that services call, and promises about them.
+//! Mocks of the external services that services call, and promises about them.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{Always, Eventually, Observation, Promise};
 type ServeFn<S> = Arc<dyn Fn(&mut S, &CallRequest) -> Response + Send + Sync>;
 type HeaderValue<S> = Arc<dyn Fn(&S, &CallRequest) -> String + Send + Sync>;
 
-/// Another system in a simulation; made by [`outside`].
+/// An external service in a simulation; created by [`outside`].
 #[derive(Clone)]
 pub struct Outside<S> {
     name: ServiceName,
@@ -23,11 +23,11 @@ pub struct Outside<S> {
     headers: Vec<(String, HeaderValue<S>)>,
 }
 
-/// A stand-in for another system: its name, its state when a run begins, and what it does with a request. The closure
-/// must depend on nothing else. It never fails or is slow by itself: faults see to that.
+/// Creates a mock of an external service from its name, its initial state, and a closure that serves a request. The closure
+/// must depend on nothing else. The mock never fails or is slow by itself: faults do that.
 ///
 /// # Panics
-/// When the name is no name.
+/// If `name` is not a valid service name.
 #[track_caller]
 pub fn outside<S>(
     name: &str,
@@ -50,13 +50,13 @@ impl<S: Clone + Send + 'static> Outside<S> {
         self
     }
 
-    /// It, for one run.
+    /// Creates an instance of the mock for one run.
     pub fn stand_in(&self) -> StandIn {
         let mut mock = self.mock();
         Box::new(move |request| mock(request).served)
     }
 
-    /// It, for one run, with the headers of its responses.
+    /// Creates an instance of the mock for one run, with the headers of its responses.
     #[doc(hidden)]
     pub fn mock(&self) -> Mock {
         let Self { start: mut state, serve, headers, .. } = self.clone();
@@ -70,8 +70,8 @@ impl<S: Clone + Send + 'static> Outside<S> {
         })
     }
 
-    /// Does to a copy of its state what it has done in the run; whether that was anything.
-    fn follow(&self, state: &mut S, observation: Observation<'_>) -> bool {
+    /// If the observation is a call that this mock served, replays it on `state` and returns true.
+    fn replay(&self, state: &mut S, observation: Observation<'_>) -> bool {
         let Observation::Called(called) = observation else { return false };
         let is_done = called.outside == self.name && called.served != Served::Not;
         if is_done {
@@ -91,7 +91,7 @@ impl Promise {
         let start = outside.start.clone();
         self.all_sights(
             start,
-            move |state, observation| if outside.follow(state, observation) { judge(state) } else { Ok(()) },
+            move |state, observation| if outside.replay(state, observation) { judge(state) } else { Ok(()) },
         )
     }
 
@@ -104,8 +104,8 @@ impl Promise {
         self.all_sights_at_the_end(
             (outside.start.clone(), Vec::<Event>::new()),
             move |(state, log), observation| {
-                outside.follow(state, observation);
-                // What was proved durable later comes once more.
+                outside.replay(state, observation);
+                // An event that was only later proved durable is observed a second time.
                 if let Observation::Event(event) = observation
                     && log.last().is_none_or(|last| last.position < event.position)
                 {

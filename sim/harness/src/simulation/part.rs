@@ -29,7 +29,7 @@ use crate::{
 
 pub(super) const VARIABLE: &str = "DACAPO_PARTITION";
 
-/// Of a test's name in that of a file.
+/// At most this much of a test's name is used in a file name.
 const NAME_LETTERS_MAX: usize = 160;
 
 /// What is the same in all partitions of a check.
@@ -37,19 +37,19 @@ const NAME_LETTERS_MAX: usize = 160;
 struct CheckIdentity {
     test: String,
     seeds: usize,
-    /// Of the seeds, and of the plan of the first.
+    /// The digest of the seeds, and of the first seed's plan.
     digest: u64,
     demands_situations: bool,
 }
 
-/// What a partition of a check ends with.
+/// What a partition of a check writes at the end of its journal.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct End {
     /// The fingerprint of the saved plans, which every partition runs first.
     pub(super) regressions: u64,
     pub(super) tested: Tested,
     pub(super) missed: Vec<String>,
-    /// Behind the place of its seed.
+    /// The index of the failing seed among all seeds, and its report.
     pub(super) failure: Option<(u64, String)>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
@@ -63,7 +63,7 @@ pub(super) struct End {
     pub(super) undecided: Vec<String>,
 }
 
-/// What all partitions of a check come to.
+/// The combined result of all partitions of a check.
 #[derive(Debug, Serialize)]
 #[non_exhaustive]
 pub struct MergedCheck {
@@ -73,7 +73,7 @@ pub struct MergedCheck {
     pub seeds: usize,
     /// As [`Checked::fingerprint`](super::Checked::fingerprint) of one run.
     pub fingerprint: Fingerprint,
-    /// The first failure, as its test has told it.
+    /// The first failure, as its test reported it.
     pub failure: Option<String>,
     /// Why it is inconclusive, in sentences.
     pub untested: Vec<String>,
@@ -115,7 +115,7 @@ impl MergedCheck {
         if !ends.iter().any(|end| end.compares) {
             tally.tested.workflows.forget_comparison();
         }
-        // A partition may be there twice.
+        // A partition may have been run twice.
         tally.cut_short.0.sort();
         tally.cut_short.0.dedup();
         let undecided: BTreeSet<&String> = ends.iter().flat_map(|end| &end.undecided).collect();
@@ -171,7 +171,7 @@ fn test_name() -> String {
     static CHECKS: Mutex<BTreeMap<String, u32>> = Mutex::new(BTreeMap::new());
     let program = env::current_exe().unwrap_or_default();
     let program = program.file_stem().unwrap_or_default().to_string_lossy();
-    // Cargo puts a hash of the build behind the name.
+    // Cargo appends a hash of the build to the name.
     let program = program.rsplit_once('-').map_or(&*program, |(name, _)| name);
     let package = env::var("CARGO_PKG_NAME").unwrap_or_default();
     let name = format!("{package} {program} {}", std::thread::current().name().unwrap_or_default()).trim().to_owned();

@@ -1,4 +1,4 @@
-//! The picture of a failure: the run of the smallest plan as one HTML page, which opens from a disk.
+//! The picture of a failure: the run of the smallest plan as one HTML page, which needs no server.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use dacapo_properties::Scenario;
 use super::failure::Failure;
 use crate::{recording, run::Outcome, shrink::Minimality};
 
-/// Draws the run of a failure with its records; these steps lead to the violation.
+/// Renders the run of a failure with its records. `steps` are those that lead to the violation.
 pub(super) fn draw(
     scenario: &dyn Scenario,
     failure: &Failure,

@@ -1,4 +1,4 @@
-//! Faults at a time that the test chooses, for those who want one certain schedule.
+//! Faults at times that the test chooses, for testing one specific schedule.
 //!
 //! ```
 //! use std::time::Duration;

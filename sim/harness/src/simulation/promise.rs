@@ -130,7 +130,7 @@ impl Promise {
         Always(self.rule(start, Arc::new(judge), None))
     }
 
-    /// Checks all of them at the end, which is where an order of overlapping requests can be searched for.
+    /// Checks all exchanges at the end of the run, where an order of overlapping requests can be searched for.
     pub fn history(self, judge: impl Fn(&[Exchange]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
         self.gathering(Vec::new(), |all, _, exchange| all.extend(exchange.cloned()), move |all| judge(all))
     }
@@ -189,7 +189,7 @@ impl Promise {
 type Judge<S> = Arc<dyn Fn(&mut S, Observation<'_>, Option<&Exchange>) -> Result<(), String> + Send + Sync>;
 type JudgeEnd<S> = Arc<dyn Fn(&S) -> Result<(), String> + Send + Sync>;
 
-/// A promise over a run.
+/// The `Property` that checks a promise in one run.
 struct Rule<S> {
     promise: Promise,
     state: S,
@@ -214,11 +214,11 @@ impl<S: Send> Property for Rule<S> {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         let Self { state, judge, checks, at_the_end, .. } = self;
-        let looked = self.eye.look_closely(record, &mut |observation, exchange| {
+        let result = self.eye.look_closely(record, &mut |observation, exchange| {
             *checks += u64::from(at_the_end.is_none());
             judge(state, observation, exchange)
         });
-        looked.or_else(|(message, steps)| {
+        result.or_else(|(message, steps)| {
             let steps = steps.into_iter().filter(|step| *step != record.step).collect();
             self.promise.broken(record.step, message, steps)
         })

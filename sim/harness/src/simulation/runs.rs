@@ -1,4 +1,4 @@
-//! The runs of a check: saved plans and seeds, and what is found out about a failure.
+//! Performs the runs of a check, for saved plans and seeds, and examines a failure.
 
 use std::{
     fs,
@@ -51,16 +51,16 @@ use crate::{
     workflows::CommonBaselines,
 };
 
-/// Records that are told with a failure.
+/// At most this many records are shown with a failure.
 const STORY_LINES_MAX: usize = 16;
 
-/// Regressions of up to so many operations and faults are run with other timings, too.
+/// A regression with at most this many operations and faults is also run with other timings.
 const RETIMED_ITEMS_MAX: usize = 16;
 
-/// A run says in this interval how far it is.
+/// The interval at which a long run reports its progress.
 const PULSE_EVERY: Duration = Duration::from_secs(30);
 
-/// A check in a debug build says after this time how it can be faster.
+/// After this time, a check in a debug build prints advice on how to make it faster.
 const SLOW_AFTER: Duration = Duration::from_secs(20);
 
 pub(super) fn read(file: &Path) -> Result<Plan, SetupError> {
@@ -78,18 +78,18 @@ fn digest_of_plan(check: &Check<'_>, seed: u64) -> Option<u64> {
 /// Where a plan comes from.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Origin<'a> {
-    /// It was drawn.
+    /// It was drawn from a seed.
     Seed,
     /// The test names its file.
     File(&'a Path),
-    /// It lies in the folder of the regressions.
+    /// It is in the folder of regressions.
     Regression(&'a Path),
-    /// It is such a regression with another timing.
+    /// It is a regression from that folder, with another timing.
     Retimed(&'a Path),
 }
 
 impl Origin<'_> {
-    fn whose(self, plan: &Plan) -> String {
+    fn label(self, plan: &Plan) -> String {
         match self {
             Self::Seed => format!("the plan of seed {}", plan.seed),
             Self::File(file) | Self::Regression(file) | Self::Retimed(file) => file.display().to_string(),
@@ -97,8 +97,8 @@ impl Origin<'_> {
     }
 }
 
-/// The runs of a check. Without workers they are made on the test's thread, which has its name and captures its output. A failure is
-/// examined at once, and ends the campaign as an error.
+/// The runs of a check. Without workers they happen on the test's thread, which has the test's name and captures its output.
+/// A failure is examined at once, and ends the campaign as an error.
 pub(super) struct Runs<'a> {
     check: &'a Check<'a>,
     environment: Environment,
@@ -107,7 +107,7 @@ pub(super) struct Runs<'a> {
     workers: Option<Pool>,
     began: (SystemClock, Timestamp),
     baselines: CommonBaselines,
-    /// The runs that decide nothing, in sentences.
+    /// The runs without a verdict, in sentences.
     pub(super) undecided: Vec<String>,
     /// The first plan, and its run with all records.
     first: Option<(Plan, AuditedRun)>,
@@ -126,20 +126,20 @@ impl Workers<CheckError> for Runs<'_> {
 
     fn start(&mut self, seed: u64) -> Result<(), CheckError> {
         self.advise_if_slow();
-        // The first plan is run twice, and again in the end.
+        // The first plan is never taken from a worker, since it is run twice, and again at the end.
         self.latest = self.workers.as_ref().filter(|_| self.first.is_some()).and_then(|workers| workers.passed(seed));
         if self.latest.is_some() {
             return Ok(());
         }
         let mut plan = self.check.draw(seed)?;
-        // So every check counts every promise of the bus.
+        // The first plan never trusts the bus, so that every check counts every promise of the bus.
         if self.first.is_none() && plan.details().trusts_bus {
             plan = plan.doubting_bus();
         }
         if self.environment.names_one() {
             self.show(&plan, self.environment.wants_trace());
         }
-        self.latest = Some(SeedResult { seed, ..self.one(&plan, Origin::Seed)? });
+        self.latest = Some(SeedResult { seed, ..self.run_one(&plan, Origin::Seed)? });
         Ok(())
     }
 
@@ -181,7 +181,7 @@ impl<'a> Runs<'a> {
         let check = self.check;
         workers::serve_if_worker(&|seed| digest_of_plan(check, seed), &mut |seed| {
             let plan = check.draw(seed).ok()?;
-            let run = self.examined(&plan, Origin::Seed, false, &|_| {}).ok()?;
+            let run = self.examine(&plan, Origin::Seed, false, &|_| {}).ok()?;
             run.result.failure.is_none().then_some(SeedResult { seed, ..run.result })
         });
     }
@@ -202,7 +202,7 @@ impl<'a> Runs<'a> {
         }
     }
 
-    /// No build knows how far it is optimised, but cargo names the folder of its default profile.
+    /// A build cannot tell how far it is optimised, but cargo's default profile puts it into a folder named `debug`.
     fn advise_if_slow(&self) {
         static ADVISED: Once = Once::new();
         let (clock, began) = &self.began;
@@ -225,7 +225,7 @@ impl<'a> Runs<'a> {
         self.offer(&seeds, share.as_deref().map_or(Partition::WHOLE, Share::partition));
         let (seeds, engine_of) = (&mut seeds.into_iter(), self.check.engine_of);
         Schedule { seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
-        self.first_again(tally)
+        self.rerun_first(tally)
     }
 
     pub(super) fn make_up_for_light_seeds(&mut self, seeds: &[u64], tally: &mut Tally) -> Result<(), CheckError> {
@@ -245,19 +245,19 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
-    /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
-    /// of the process may show only later.
-    fn first_again(&self, tally: &mut Tally) -> Result<(), CheckError> {
+    /// Runs the first plan once more after all seeds. A dependence on a clock in whole seconds, on a written file or on a global
+    /// variable may show only later.
+    fn rerun_first(&self, tally: &mut Tally) -> Result<(), CheckError> {
         let Some((plan, first)) = self.first.as_ref().filter(|_| self.seeds.len() > 1) else { return Ok(()) };
-        let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
+        let wrong = |error| SetupError::Plan { whose: Origin::Seed.label(plan), error };
         let runner = self.check.runner;
-        let again = AuditedRun::run(runner, plan, &self.keeping(plan)).map_err(wrong)?;
+        let again = AuditedRun::run(runner, plan, &self.options_all(plan)).map_err(wrong)?;
         let traces = Difference::between(&first.outcome, &again.outcome);
         if traces.is_none() && tally.tested.calls_differ.is_some() {
             return Ok(());
         }
         let calls = first.differing_calls(&again, runner, plan, &self.options(plan)).map_err(wrong)?;
-        match RunComparison::of(plan, traces, calls) {
+        match RunComparison::new(plan, traces, calls) {
             RunComparison::Equal => {}
             RunComparison::Calls(warning) => tally.tested.calls_differ = Some(warning),
             RunComparison::Traces(difference) => return Err(CheckError::NotDeterministic(difference)),
@@ -265,11 +265,11 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
-    /// Prints what is logged in a run of a plan. What is wrong with the plan is told when it is judged.
+    /// Prints what is logged in a run of a plan. Errors in the plan are reported later, when it is judged.
     #[expect(clippy::print_stderr, reason = "whoever asks for one seed wants to see it")]
     fn show(&self, plan: &Plan, with_trace: bool) {
         if let (Ok((outcome, detail)), logged) =
-            logged(|| recording::observed(self.check.runner, plan, self.options(plan).engine))
+            logged(|| recording::run_observed(self.check.runner, plan, self.options(plan).engine))
         {
             for (line, record) in logged.among(&outcome.records, with_trace) {
                 eprintln!("{line}");
@@ -280,7 +280,7 @@ impl<'a> Runs<'a> {
         }
     }
 
-    fn keeping(&self, plan: &Plan) -> RunOptions {
+    fn options_all(&self, plan: &Plan) -> RunOptions {
         RunOptions { keep: Keep::All, ..self.options(plan) }
     }
 
@@ -307,13 +307,13 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
-    /// Runs a saved plan. It has a purpose, which it misses if an accepted finding cuts it short.
+    /// Runs a saved plan. If an accepted finding cuts it short, it has missed its purpose, and counts as undecided.
     pub(super) fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
-        let mut result = self.one(plan, origin)?;
-        // Its own marks decide, however strict the check is.
+        let mut result = self.run_one(plan, origin)?;
+        // The plan's own marks decide, however strict the check is.
         result.tested.changed_keys.excuse();
         if let Some(Acceptance { reason, .. }) = &result.accepted {
-            let whose = origin.whose(plan);
+            let whose = origin.label(plan);
             self.undecided
                 .push(format!("an accepted finding cut {whose} short ({reason}); remove the plan or the acceptance"));
         }
@@ -321,31 +321,31 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
-    /// A plan may pass only because a change of the code has moved its timing.
+    /// Runs a plan with slightly different timings. It may pass only because a change in the code has shifted its timing.
     fn retimed(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
         let nearby = Nearby::of(self.check.runner, plan, &|other| self.options(other).engine, None);
         let Nearby::Fails { plan: other, outcome, message } = nearby else { return Ok(()) };
         let property = outcome.violation.as_deref().expect("it has failed").property;
-        // Only a run that is examined has the finding of a trial, which an acceptance is matched with.
+        // An acceptance is matched with a trial's finding, which only an examined run has.
         let may_fit =
             |it: &Acceptance| (other.has_trial() && it.property == property) || it.fits(&other, property, &message);
         if property == BEYOND_LIMITS || self.check.demands.accepted.iter().any(may_fit) {
-            return self.one(&other, origin).map(drop);
+            return self.run_one(&other, origin).map(drop);
         }
         self.alarm.raise(self.check.plans, &other, property, &message);
-        let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
+        let wrong = |error| SetupError::Plan { whose: origin.label(plan), error };
         Err(self.broken(&other, &outcome, origin).map_err(wrong)?)
     }
 
     /// Runs one plan, which must violate nothing but what is accepted.
-    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
-        let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
+    fn run_one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
+        let wrong = |error| SetupError::Plan { whose: origin.label(plan), error };
         let plan_of = |result: &SeedResult| {
             let violating = result.violated().and_then(|violated| Plan::from_json(&violated.plan).ok());
             violating.unwrap_or_else(|| plan.clone())
         };
         let (alarm, plans) = (std::mem::take(&mut self.alarm), self.check.plans);
-        let ran = self.examined(plan, origin, self.first.is_none(), &|result| {
+        let ran = self.examine(plan, origin, self.first.is_none(), &|result| {
             if let Some(Violated { property, message, .. }) = result.violated() {
                 alarm.raise(plans, &plan_of(result), property, message);
             }
@@ -360,7 +360,7 @@ impl<'a> Runs<'a> {
             return Err(self.broken(&plan_of(&result), &outcome, origin).map_err(wrong)?);
         }
         if let Some(SeedFailure::Undecided(why) | SeedFailure::Differs(why)) = &result.failure {
-            let sentence = format!("{}: {why}", origin.whose(plan));
+            let sentence = format!("{}: {why}", origin.label(plan));
             print_uncaptured(&format!("undecided: {sentence}"));
             self.undecided.push(sentence);
         } else {
@@ -369,15 +369,15 @@ impl<'a> Runs<'a> {
         Ok(result)
     }
 
-    /// Makes all runs of a plan. `seen` gets a violation at once.
-    fn examined(
+    /// Performs all runs of a plan. `seen` is called as soon as there is a violation.
+    fn examine(
         &mut self,
         plan: &Plan,
         origin: Origin<'_>,
         is_first: bool,
         seen: &dyn Fn(&SeedResult),
     ) -> Result<FinishedRun, PlanError> {
-        let options = if is_first { self.keeping(plan) } else { self.options(plan) };
+        let options = if is_first { self.options_all(plan) } else { self.options(plan) };
         let (twice, accepted) = (self.check.twice || is_first, &self.check.demands.accepted);
         let examination = Examination { twice, telling: Telling::Brief, accepted, seen };
         let run = |runner: &dyn Runner| {
@@ -401,7 +401,7 @@ impl<'a> Runs<'a> {
         Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| print_uncaptured(&it.to_string())), run)
     }
 
-    /// What there is to tell of a plan that breaks a promise.
+    /// Examines, shrinks and saves a plan that violates a property, and builds the error that reports it.
     fn broken(&self, drawn: &Plan, failed: &Outcome, origin: Origin<'_>) -> Result<CheckError, PlanError> {
         let seen = failed.violation.as_deref().expect("it has failed");
         let (runner, engine) = (self.check.runner, self.options(drawn).engine);
@@ -412,13 +412,13 @@ impl<'a> Runs<'a> {
         };
         let (mut run, mut logged) = detailed(drawn, if shrinks { Depth::OneRun } else { Depth::Needs })?;
         if let Some(difference) = Difference::between(failed, &run.outcome) {
-            // Two runs that have their records show more of it.
+            // Two runs that keep their records show more of the difference.
             let in_records = verify(runner, drawn, &self.options(drawn))?.difference;
             return Ok(CheckError::NotDeterministic(in_records.unwrap_or(difference)));
         }
         let (mut minimality, mut otherwise) = (None, None);
         if shrinks {
-            let (shrunk, other) = self.smaller(&run, seen.property)?;
+            let (shrunk, other) = self.shrink(&run, seen.property)?;
             (minimality, otherwise) = (Some(shrunk.minimality), other);
             (run, logged) = detailed(&shrunk.plan, Depth::Needs)?;
         }
@@ -434,7 +434,7 @@ impl<'a> Runs<'a> {
             let saved = save(&other.plan, &format!("{}-otherwise", violation.property));
             (other.violation.message, saved)
         });
-        // Whoever asks for one seed or one plan gets the whole story, as from a replay.
+        // If the user asked for one seed or one plan, show the whole story, as a replay does.
         let is_whole = self.environment.names_one() || matches!(origin, Origin::File(_)) || logged.backtrace.is_some();
         let mut failure = Failure {
             brief: if is_whole { Vec::new() } else { explain::brief_text(&lines) },
@@ -478,14 +478,14 @@ impl<'a> Runs<'a> {
         Ok(CheckError::Broken(Box::new(failure)))
     }
 
-    /// The smallest plan that breaks the same promise, as far as there is time.
-    fn smaller(&self, run: &DetailedRun, property: &str) -> Result<(Shrunk, Option<Shrunk>), PlanError> {
+    /// Shrinks the plan of a run, as far as time allows.
+    fn shrink(&self, run: &DetailedRun, property: &str) -> Result<(Shrunk, Option<Shrunk>), PlanError> {
         let Check { runner, jobs, plans, shrink_within, .. } = *self.check;
         let file = save::unfinished(plans, &run.plan, property);
         let budget = if shrink_within == Duration::MAX { budget_for(run.took) } else { shrink_within };
         let note =
             |note: String| print_uncaptured(&format!("{note}; the smallest plan so far is in {}", file.display()));
-        let watch = Watch { note: &note, smaller: &|smaller| save::so_far(&file, smaller) };
+        let watch = Watch { note: &note, smaller: &|smaller| save::replace(&file, smaller) };
         let story = Plain::default();
         early::print_glimpse(&story, &run.result);
         let (story, options) = (story.text(), ShrinkOptions::within(budget, run.result.engine, jobs));

@@ -10,21 +10,21 @@ use dacapo_core::digest::digest_of;
 use super::failure::Failure;
 use crate::plan::Plan;
 
-/// Cargo's target folder, found from where the test's program lies; `target` here, if it lies elsewhere.
+/// Cargo's target folder, found among the parents of the test's executable. The fallback is `target` in the working directory.
 fn target() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
-    // Cargo leaves the first only in a folder that it has made itself, and not in one that was mounted, for example.
+    // Cargo writes `CACHEDIR.TAG` only into a folder that it has created itself, and not into a mounted one, for example.
     let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
     let marked = program.ancestors().find(|folder| marks.iter().any(|mark| folder.join(mark).exists()));
     marked.map_or_else(|| PathBuf::from("target"), Path::to_owned)
 }
 
-/// The name of the file without its ending.
+/// The name of the file without its extension.
 fn file_name(scenario: &str, property: &str, seed: u64) -> String {
     safe(&format!("{scenario}-{property}-seed-{seed}"))
 }
 
-/// In letters that every file system takes.
+/// The name in characters that every file system accepts.
 pub(super) fn safe(name: &str) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') { c } else { '-' };
     name.chars().map(safe).collect()
@@ -52,8 +52,8 @@ pub(super) fn unfinished(folder: Option<&Path>, plan: &Plan, property: &str) -> 
     self::folder(folder).join(format!("{}-so-far.json", name_of(plan, property)))
 }
 
-/// Replaces such a file, whole or not at all. If that fails, saving the final plan will say why.
-pub(super) fn so_far(file: &Path, plan: &Plan) {
+/// Replaces that file atomically. If this fails, saving the final plan will report why.
+pub(super) fn replace(file: &Path, plan: &Plan) {
     let new = file.with_extension("unfinished");
     let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
     let _ = folder.and_then(|()| fs::write(&new, plan.to_json())).and_then(|()| fs::rename(&new, file));
@@ -63,7 +63,7 @@ pub(super) fn so_far(file: &Path, plan: &Plan) {
 pub(super) fn picture(folder: Option<&Path>, failure: &Failure, page: &str) -> Result<PathBuf, String> {
     let Failure { plan, property, .. } = failure;
     let file = save(folder, &format!("{}.html", name_of(plan, property)), page)?;
-    // A browser is started somewhere else.
+    // The path must be absolute, since a browser has another working directory.
     Ok(std::path::absolute(&file).unwrap_or(file))
 }
 

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::{engine::asking, plan::requests::INSPECTIONS_FROM};
 
-/// The steps of a key that a violation names: enough to see what met.
+/// How many recent steps of a key a violation names: enough to see what overlapped.
 const STEPS_KEPT: usize = 4;
 
 /// An observation for the closures of a test.
@@ -27,7 +27,7 @@ pub enum Seen<'a> {
     Answer(&'a Answer),
 }
 
-/// An observation of whatever kind: promises over services are made of some, and those over programs of others.
+/// An observation of any kind. Some kinds occur in runs of services, and others in runs of programs.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum Observation<'a> {
@@ -44,7 +44,7 @@ pub enum Observation<'a> {
 }
 
 impl<'a> Seen<'a> {
-    /// What services show of a run.
+    /// Keeps only the observations that runs of services have: events and answers.
     pub(super) fn of(observation: Observation<'a>) -> Option<Self> {
         match observation {
             Observation::Event(event) => Some(Self::Event(event)),
@@ -99,7 +99,7 @@ impl Answer {
 pub struct Exchange {
     /// The request and its answer. Its fields can be named directly: `exchange.status`.
     pub answer: Answer,
-    /// The headers of a program's answer, with names in small letters.
+    /// The headers of a program's answer, with names in lower case.
     pub headers: Vec<(String, String)>,
     /// When the request was first sent. It may have taken effect at any time from then on.
     pub began: Duration,
@@ -132,7 +132,7 @@ pub struct Attempt {
     pub began: Duration,
     /// When the customer gave it up.
     pub ended: Duration,
-    /// A status that settles nothing, such as 503; none if nothing came.
+    /// A status that leaves the outcome unknown, such as 503; `None` if no response came.
     pub status: Option<u16>,
     /// What the customer saw, in words.
     pub error: String,
@@ -150,15 +150,15 @@ struct SentRequest {
     latest: Duration,
 }
 
-/// Makes [`Observation`]s out of records, and remembers which steps belong together.
+/// Turns records into [`Observation`]s, and remembers which steps belong together.
 #[derive(Debug, Default)]
 pub struct Eye {
-    asked: BTreeMap<u64, SentRequest>,
+    requests: BTreeMap<u64, SentRequest>,
     steps: BTreeMap<Key, Vec<u64>>,
 }
 
 impl Eye {
-    /// Shows what the record holds, each with the earlier steps that belong to it, until `judge` objects.
+    /// Passes each observation in the record to `judge`. If that objects, returns its message and the related earlier steps.
     pub fn look(
         &mut self,
         record: &Record,
@@ -197,7 +197,7 @@ impl Eye {
                     body: String::new(),
                     at_the_end: *operation >= INSPECTIONS_FROM,
                 };
-                let asked = self.asked.entry(*operation).or_insert_with(|| {
+                let asked = self.requests.entry(*operation).or_insert_with(|| {
                     let (headers, unanswered) = Default::default();
                     let exchange = Exchange { answer: answer(), headers, began: now, ended: now, unanswered };
                     SentRequest { exchange, step: record.step, latest: now }
@@ -207,20 +207,20 @@ impl Eye {
                 Ok(())
             }
             What::OperationUnknown { operation, error, .. } => {
-                if let Some(SentRequest { exchange, latest, .. }) = self.asked.get_mut(operation) {
+                if let Some(SentRequest { exchange, latest, .. }) = self.requests.get_mut(operation) {
                     let status = asking::unsettled_status(error);
                     exchange.unanswered.push(Attempt { began: *latest, ended: now, status, error: error.clone() });
                 }
                 Ok(())
             }
             What::Program(InProgram::Headers { operation, headers }) => {
-                if let Some(asked) = self.asked.get_mut(operation) {
+                if let Some(asked) = self.requests.get_mut(operation) {
                     asked.exchange.headers.clone_from(headers);
                 }
                 Ok(())
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                let Some(SentRequest { exchange, step, .. }) = self.asked.get_mut(operation) else { return Ok(()) };
+                let Some(SentRequest { exchange, step, .. }) = self.requests.get_mut(operation) else { return Ok(()) };
                 (exchange.answer.status, exchange.ended) = (*status, now);
                 exchange.answer.body.clone_from(body);
                 closely(Observation::Answer(exchange), Some(exchange)).map_err(|message| (message, vec![*step]))

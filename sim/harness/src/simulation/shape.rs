@@ -11,7 +11,7 @@ pub struct Shape {
     pub customers: u32,
     /// The approximate number of operations.
     pub operations: usize,
-    /// Within this time.
+    /// The time within which the operations are sent.
     pub lasting: Duration,
 }
 
@@ -43,7 +43,7 @@ impl Shape {
         mut what: impl FnMut(&mut dyn Draw, u32) -> Vec<Operation>,
     ) -> Vec<Operation> {
         let mut operations: Vec<Operation> = Vec::new();
-        // A story without operations counts as one, so that this ends whatever the closure does.
+        // An empty sequence counts as one operation, so that the loop ends whatever the closure does.
         let mut drawn = 0;
         while drawn < self.operations {
             let (customer, at) = (self.customer(draw), self.time(draw));

@@ -14,7 +14,7 @@ use super::{
 #[derive(Clone)]
 pub struct Sometimes {
     pub(super) name: &'static str,
-    /// None: the bus's own properties, or the engine, count it.
+    /// `None` for a mark, which the bus's own properties or the engine count.
     pub(super) make: Option<PropertyFactory>,
 }
 
@@ -89,11 +89,11 @@ impl<S: Send, M: Fn(&mut S, Seen<'_>) -> bool + Send> Property for Counter<S, M>
 
     fn observe(&mut self, record: &Record) -> Verdict {
         let Self { eye, state, met, count, .. } = self;
-        let looked = eye.look(record, |sight| {
+        let result = eye.look(record, |sight| {
             *count += u64::from(Seen::of(sight).is_some_and(|seen| met(state, seen)));
             Ok(())
         });
-        looked.expect("counting objects to nothing");
+        result.expect("counting objects to nothing");
         Ok(())
     }
 

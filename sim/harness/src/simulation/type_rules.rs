@@ -1,7 +1,7 @@
 //! Two older forms of invariants, which only name types of events. Tests in Rust and workloads in Lua share them.
 //!
-//! Only an event of a named type counts as a check, so a campaign without any says that it had nothing to check. An event that a run
-//! finds in its store is never accused.
+//! Only an event of a named type counts as a check, so a campaign without any says that it had nothing to check. An event that was
+//! in the store before the run is never blamed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,7 +68,7 @@ impl Rule {
         Self { name, sentence: intern(sentence), types, seen: Position::ZERO, checks: 0 }
     }
 
-    /// A commit that was proved durable later is recorded once more.
+    /// The events of a commit that were not seen yet. A commit that was only later proved durable is recorded a second time.
     fn new_events<'a>(&mut self, record: &'a Record) -> &'a [Arc<Event>] {
         let (What::CommitDurable { commit } | What::Found { commit }) = &record.what else { return &[] };
         let new = &commit.events[commit.events.partition_point(|event| event.position <= self.seen)..];
@@ -88,7 +88,7 @@ impl Rule {
     }
 }
 
-fn is_found(record: &Record) -> bool {
+fn predates_run(record: &Record) -> bool {
     matches!(record.what, What::Found { .. })
 }
 
@@ -122,7 +122,7 @@ impl Property for FollowedBy {
             if event.event_type == self.first {
                 origin = Some(event.position);
                 self.keys.insert(event.key.clone());
-                if !is_found(record) {
+                if !predates_run(record) {
                     self.open.insert(event.position, (event.key.clone(), record.step));
                     self.rule.checks += 1;
                 }
@@ -181,7 +181,7 @@ impl Property for AtMostOne {
                 continue;
             }
             let earlier = self.firsts.insert(key.clone(), (event_type.clone(), record.step));
-            if is_found(record) {
+            if predates_run(record) {
                 continue;
             }
             self.rule.checks += 1;

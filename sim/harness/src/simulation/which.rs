@@ -29,7 +29,7 @@ pub fn plan(file: impl Into<PathBuf>) -> Which {
     Which::Plan(file.into())
 }
 
-/// What the environment wants instead.
+/// The environment variables that override which runs a check makes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Environment {
     /// `DACAPO_SEED`: this seed alone.
@@ -74,14 +74,14 @@ impl Environment {
         self.seed.is_some()
     }
 
-    /// The runs to make, and whether they are enough for a situation that was never met to mean something: a person who
-    /// asks for one seed wants to see that seed. A plan that the test names stays.
+    /// Returns the runs to make, and whether they are enough to demand that all situations occur. A user who asks for one seed
+    /// only wants to see that seed. A plan that the test names is never overridden.
     pub(super) fn choose(self, written: Which) -> (Which, bool) {
         match (written, self.seed, self.seeds) {
             (Which::Plan(file), _, _) => (Which::Plan(file), false),
             (Which::Seeds(_), Some(one), _) => (seed(one), false),
             (Which::Seeds(written), None, Some((first, count))) => {
-                let seeds = (0..count as u64).map(|place| first.wrapping_add(place)).collect();
+                let seeds = (0..count as u64).map(|index| first.wrapping_add(index)).collect();
                 (Which::Seeds(seeds), count >= written.len())
             }
             (Which::Seeds(written), None, None) => (Which::Seeds(written), true),
@@ -89,7 +89,7 @@ impl Environment {
     }
 }
 
-/// The first seed and their number: of `1000`, the seeds from 1; of `5000..6000`, those from 5000 to 5999.
+/// Parses seeds as (first, count). `1000` means the seeds from 1 to 1000, and `5000..6000` those from 5000 to 5999.
 fn range(text: &str) -> Option<(u64, usize)> {
     let (first, count) = match text.split_once("..") {
         Some((first, end)) => {

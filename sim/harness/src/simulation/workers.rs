@@ -1,10 +1,10 @@
-//! Further processes that run the seeds of a parallel check ahead of it.
+//! Worker processes that run the seeds of a parallel check in advance.
 //!
-//! * A **worker** is the test's own program, started again for this test alone. It runs the test up to the first check on the test's
-//!   thread, serves that, and ends there. So only the first check of a test has workers, and nothing behind it runs twice.
+//! * A **worker** is the test's own executable, started again for this test alone. It runs the test up to the first check on the
+//!   test's thread, serves that check, and exits. So only the first check of a test has workers, and nothing after it runs twice.
 //! * The check still takes its seeds in order. It uses a worker's result only if that seed has passed, and runs any other seed
-//!   itself. So verdict, report and fingerprint are those of one process, whatever becomes of the workers.
-//! * A worker's standard input is a socket to the check. It ends when that closes, also in the midst of a seed.
+//!   itself. So verdict, report and fingerprint are those of a single process, whatever happens to the workers.
+//! * A worker's standard input is a socket to the check. The worker exits when that closes, even in the middle of a seed.
 
 use std::{
     cell::Cell,
@@ -26,13 +26,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{campaign::result::SeedResult, fault::Family, intern};
 
-/// It makes a process a worker. Its value is a [sample](Sample), and the name of the test's thread.
+/// The environment variable that makes a process a worker. Its value is a [sample](Sample), and the name of the test's thread.
 const VARIABLE: &str = "DACAPO_WORKER_OF_CHECK";
 
-/// Fewer seeds are not worth the start of processes.
+/// With fewer seeds, it is not worth starting processes.
 const SEEDS_MIN: usize = 4;
 
-/// What a worker recognises its check by: one of its seeds, and a digest.
+/// A seed of the check and the digest of its plan, by which a worker verifies that it has reached the same check.
 pub(super) type Sample = (u64, u64);
 
 thread_local! {
@@ -46,12 +46,13 @@ pub(super) fn is_first_check() -> bool {
 
 /// The workers of one check. Dropping it ends them.
 pub(super) struct Pool {
-    board: Arc<Board>,
+    queue: Arc<SeedQueue>,
     processes: Vec<Child>,
 }
 
+/// The queue of seeds that the check shares with the threads that feed the workers.
 #[derive(Default)]
-struct Board {
+struct SeedQueue {
     seeds: Mutex<Seeds>,
     changed: Condvar,
 }
@@ -67,50 +68,50 @@ struct Seeds {
 enum Progress {
     Running,
     Passed(Box<SeedResult>),
-    /// It has failed, or its worker has ended.
+    /// The seed has failed, or its worker has exited.
     Other,
 }
 
 impl Pool {
-    /// Starts one worker for each core. There are none where that cannot help, or where the test cannot be named.
+    /// Starts one worker for each core. Returns `None` if workers cannot help, or if the test's name is unknown.
     pub(super) fn start(seeds: usize, (seed, digest): Sample) -> Option<Self> {
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         // A worker starts no workers.
         if cores == 1 || env::var_os(VARIABLE).is_some() || seeds < SEEDS_MIN {
             return None;
         }
-        let mut pool = Self { board: Arc::default(), processes: Vec::new() };
+        let mut pool = Self { queue: Arc::default(), processes: Vec::new() };
         for _ in 0..cores.min(seeds) {
             let (mut command, (own_end, other_end)) = (this_test()?, UnixStream::pair().ok()?);
             command.env(VARIABLE, format!("{seed} {digest} {}", thread::current().name()?));
             command.stdin(OwnedFd::from(other_end)).stdout(Stdio::null());
             pool.processes.push(command.spawn().ok()?);
-            let board = Arc::clone(&pool.board);
-            thread::Builder::new().spawn(move || board.feed(&own_end)).ok()?;
+            let queue = Arc::clone(&pool.queue);
+            thread::Builder::new().spawn(move || queue.feed(&own_end)).ok()?;
         }
         Some(pool)
     }
 
     /// Lets the workers run these seeds, in this order.
     pub(super) fn offer(&self, seeds: impl IntoIterator<Item = u64>) {
-        self.board.seeds().waiting.extend(seeds);
-        self.board.changed.notify_all();
+        self.queue.seeds().waiting.extend(seeds);
+        self.queue.changed.notify_all();
     }
 
-    /// The result of a seed that has passed in a worker. It waits for one that is running. Otherwise the caller runs the seed.
+    /// The result of a seed that has passed in a worker; waits if it is still running. On `None`, the caller must run the seed.
     pub(super) fn passed(&self, seed: u64) -> Option<SeedResult> {
-        let mut seeds = self.board.seeds();
+        let mut seeds = self.queue.seeds();
         seeds.waiting.retain(|waiting| *waiting != seed);
         let is_running = |seeds: &mut Seeds| matches!(seeds.taken.get(&seed), Some(Progress::Running));
-        seeds = self.board.changed.wait_while(seeds, is_running).unwrap_or_else(PoisonError::into_inner);
+        seeds = self.queue.changed.wait_while(seeds, is_running).unwrap_or_else(PoisonError::into_inner);
         if let Progress::Passed(result) = seeds.taken.remove(&seed)? { Some(*result) } else { None }
     }
 }
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        self.board.seeds().is_closed = true;
-        self.board.changed.notify_all();
+        self.queue.seeds().is_closed = true;
+        self.queue.changed.notify_all();
         for process in &mut self.processes {
             // It may have ended already.
             let _ = process.kill().and_then(|()| process.wait());
@@ -118,12 +119,12 @@ impl Drop for Pool {
     }
 }
 
-impl Board {
+impl SeedQueue {
     fn seeds(&self) -> MutexGuard<'_, Seeds> {
         self.seeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives one worker seeds, from its greeting until either side ends.
+    /// Sends seeds to one worker, from its greeting until either side ends.
     fn feed(&self, mut socket: &UnixStream) {
         let mut lines = BufReader::new(socket).lines();
         let mut is_alive = matches!(lines.next(), Some(Ok(_)));
@@ -146,7 +147,7 @@ impl Board {
     }
 }
 
-/// The command that runs the present test alone. A test has a thread of its name, unless it is a `main` of its own.
+/// The command that runs only the current test. A test runs on a thread of its name, unless it has its own `main`.
 fn this_test() -> Option<Command> {
     let mut command = Command::new(env::current_exe().ok()?);
     match thread::current().name()? {

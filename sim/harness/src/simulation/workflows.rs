@@ -1,4 +1,4 @@
-//! What a check says of its workflows when its seeds have passed, and the files that it leaves.
+//! Reports on the workflows of a check whose seeds have passed, and writes their files.
 
 use std::fs;
 
@@ -34,7 +34,7 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
     for (_, sentence) in summary.accepted() {
         print_uncaptured(&format!("accepted in {name}: {sentence}"));
     }
-    // One seed is mostly the replay of a variant in this very file.
+    // A single seed is usually the replay of a variant from this file, so it must not overwrite the file.
     if tally.seeds > 1 {
         let written = teller.variants_file(summary, tally.seeds).and_then(|variants| {
             let Some(variants) = variants else { return Ok(()) };

@@ -1,6 +1,6 @@
-//! What has become of the requests of each action. Two actions may share a route, and only one of them may ever succeed.
+//! Counts the outcomes of the requests of each action. Two actions may share a route, of which only one may ever succeed.
 //!
-//! These figures decide no verdict.
+//! These figures affect no verdict.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use serde_json::Value;
 use super::{reach, traffic::Counts};
 use crate::report::{Layout, Printer};
 
-/// So many reasons of one action are told apart.
+/// At most this many different reasons for refusal are counted for one action.
 const REASONS_MAX: usize = 32;
 const REASON_CHARS_MAX: usize = 70;
 
-/// The counts by the number of the action in its list, from 1.
+/// The counts of each action, sorted by its number in the list, which starts at 1.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ActionCounts(Vec<ActionCount>);
 
@@ -26,7 +26,7 @@ struct ActionCount {
     number: u16,
     /// Such as `POST /orders/{order}`.
     name: String,
-    /// By [what has become of them](reach).
+    /// The numbers of requests, by [their outcome](reach).
     requests: Counts,
     /// The refusals, by their status and their words.
     reasons: Counts,
@@ -61,18 +61,18 @@ impl ActionCounts {
     pub(super) fn print(&self, out: &dyn Printer) {
         let names: Vec<String> = self.0.iter().map(|it| format!("{:>2}. {}", it.number, readable(&it.name))).collect();
         let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-        for (place, (name, action)) in names.iter().zip(&self.0).enumerate() {
-            let label = if place == 0 { "actions" } else { "" };
+        for (index, (name, action)) in names.iter().zip(&self.0).enumerate() {
+            let label = if index == 0 { "actions" } else { "" };
             out.print(Layout::Status(label), &format!("{name:<width$}  {}", action.words()));
         }
     }
 
     fn action(&mut self, number: u16, name: &str) -> &mut ActionCount {
-        let place = self.0.binary_search_by_key(&number, |action| action.number).unwrap_or_else(|place| {
-            self.0.insert(place, ActionCount { number, name: name.to_owned(), ..ActionCount::default() });
-            place
+        let index = self.0.binary_search_by_key(&number, |action| action.number).unwrap_or_else(|index| {
+            self.0.insert(index, ActionCount { number, name: name.to_owned(), ..ActionCount::default() });
+            index
         });
-        &mut self.0[place]
+        &mut self.0[index]
     }
 }
 
@@ -83,7 +83,7 @@ impl ActionCount {
         }
     }
 
-    /// `5 of 96 succeeded · 40 not sent · 51 refused, 47 with 409 the order is paid`
+    /// Formats the counts, as in `5 of 96 succeeded · 40 not sent · 51 refused, 47 with 409 the order is paid`.
     fn words(&self) -> String {
         let times = |fate: &str| self.requests.get(fate).copied().unwrap_or(0);
         let planned = self.requests.values().sum();

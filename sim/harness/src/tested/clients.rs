@@ -1,4 +1,4 @@
-//! Whether the clients of runs have done anything, and whether anybody has judged it.
+//! Tracks whether the clients of runs have done anything, and whether any property has judged that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,16 +9,16 @@ use dacapo_core::{
 use dacapo_properties::{Judged, Scenario};
 use serde::{Deserialize, Serialize};
 
-/// Unknown functions that are named.
+/// At most this many unknown functions are named.
 const UNKNOWN_MAX: usize = 4;
 
-/// What a scenario with clients has to judge them.
+/// The properties with which a scenario judges its clients.
 #[derive(Debug, Default)]
 pub(super) struct Judges {
-    /// Its own properties, but for those that only count a situation.
+    /// The scenario's own properties, except those that only count a situation.
     own: BTreeSet<&'static str>,
     checkers: BTreeSet<&'static str>,
-    /// What any of the checkers knows.
+    /// The operations (values of `f`) that any of the checkers knows.
     functions: BTreeSet<&'static str>,
 }
 
@@ -37,21 +37,21 @@ impl Judges {
     }
 }
 
-/// Of one run or many.
+/// What the clients did in one or more runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Clients {
-    /// Whether a server was reached, or a checker, an assertion or an invariant has judged anything. It is known only of runs
-    /// with clients that have passed.
+    /// Whether a server was reached, or a checker, an assertion or an invariant has judged anything. `None` unless a run with
+    /// clients has passed.
     tested: Option<bool>,
-    /// Whether a server was reached, likewise.
+    /// Whether a server was reached. `None` unless a run with clients has passed.
     reached: Option<bool>,
-    /// The clients of the run that is watched have reached no server.
+    /// Whether the clients of the current run have reached no server.
     #[serde(skip)]
     were_alone: bool,
     /// The checkers that have judged something.
     busy: BTreeSet<String>,
-    /// Those that have not in some run, each with what it needs for that.
+    /// The checkers that judged nothing in some run, each with what it would have needed.
     idle: BTreeMap<String, String>,
     /// Values of `f` that no checker knows.
     unknown: BTreeSet<String>,
@@ -84,7 +84,7 @@ impl Clients {
         }
     }
 
-    /// Takes what the properties say of a run that has passed.
+    /// Records the results of the properties of a run that has passed.
     pub(super) fn finish(&mut self, judges: &Judges, properties: &[Judged]) {
         let has_judged = properties.iter().any(|it| it.checks > 0 && judges.own.contains(it.name));
         self.tested = self.tested.or(Some(has_judged || !self.were_alone));
@@ -99,7 +99,7 @@ impl Clients {
     }
 
     /// Why nothing was tested, in sentences.
-    pub(super) fn in_vain(&self) -> impl Iterator<Item = String> {
+    pub(super) fn untested(&self) -> impl Iterator<Item = String> {
         const NOTHING: &str = "no client has reached a server, and no checker, assertion or invariant has judged anything; \
                                let a client connect to a program by its name";
         let idle = self.idle.iter().filter(|(name, _)| !self.busy.contains(*name));
@@ -107,7 +107,7 @@ impl Clients {
             .chain((self.tested == Some(false)).then(|| NOTHING.to_owned()))
     }
 
-    /// What may be meant, and probably is not, in sentences.
+    /// Warnings about things that may be intended, but probably are not.
     pub(super) fn doubts(&self) -> impl Iterator<Item = String> {
         let is_alone = (self.tested, self.reached) == (Some(true), Some(false));
         let unknown = self.unknown.iter().map(|f| {

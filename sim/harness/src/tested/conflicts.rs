@@ -1,4 +1,4 @@
-//! The handlers that lose again and again: what they read has changed before they complete. They fail no campaign.
+//! Finds handlers that get conflict after conflict, because what they read changes before they complete. This fails no campaign.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -10,10 +10,10 @@ use dacapo_core::{
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
-/// So many conflicts of one event are warned of. The alert in `ops/alerts.yaml` has the same number.
+/// This many conflicts for one event cause a warning. The alert in `ops/alerts.yaml` has the same number.
 const IN_A_ROW: u32 = 8;
 
-/// By the handler, in words.
+/// The handlers with too many conflicts, keyed by a description of the handler.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Losers(BTreeMap<String, Losses>);
 

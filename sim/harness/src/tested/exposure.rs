@@ -1,4 +1,4 @@
-//! Whether the faults of runs have met anything.
+//! Tracks whether the faults of runs happened while there was any work to disturb.
 //!
 //! A fault meets work if it is active while a client runs, a request waits for its response, or a service handles an event.
 
@@ -10,7 +10,7 @@ use dacapo_core::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Of one run or many. The journals of 0.4.0 and before have none.
+/// Counts over one or more runs. The journals of 0.4.0 and earlier do not have them.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -39,7 +39,7 @@ pub(super) struct ExposureFinder {
 }
 
 impl ExposureFinder {
-    /// `is_busy` says whether a request or an event is under way.
+    /// `is_busy` says whether a request or an event is in flight.
     pub(super) fn observe(&mut self, record: &Record, clients: &BTreeSet<NodeName>, is_busy: bool) {
         let host = &record.node;
         match &record.what {

@@ -11,7 +11,7 @@ use crate::{Plan, acceptance::Acceptance, judging::policy::Needs};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ChangedKeys {
     runs: u64,
-    /// So many of them would pass in a strict campaign too.
+    /// How many of these runs would pass in a strict campaign too.
     #[serde(default)]
     excused: u64,
     /// The lowest seed, and what happened in it.
@@ -23,8 +23,8 @@ impl ChangedKeys {
         self.runs == 0
     }
 
-    /// Takes a violation of its one run.
-    pub(super) fn note(&mut self, message: String) {
+    /// Records a violation in a single run.
+    pub(super) fn record(&mut self, message: String) {
         self.runs = 1;
         self.first.get_or_insert((None, message));
     }
@@ -33,7 +33,7 @@ impl ChangedKeys {
         self.excused = self.runs;
     }
 
-    /// A strict campaign judges keys only in runs with a restore, and may accept what it finds.
+    /// Excuses the run if a strict campaign would pass it: that judges keys only in runs with a restore, and applies acceptances.
     pub(crate) fn excuse_for(&mut self, plan: &Plan, accepted: &[Acceptance]) {
         let Some((_, message)) = &self.first else { return };
         if plan.restores() == 0 || accepted.iter().any(|it| it.fits(plan, PROMISE.name, message)) {

@@ -1,10 +1,10 @@
-//! What the services of a scenario tell of their types before any run.
+//! What the services of a scenario declare about their event types, before any run.
 
 use std::collections::BTreeSet;
 
 use dacapo_properties::Scenario;
 
-/// The former names of variants. No run of the present releases has them, which is no gap.
+/// The former names of event types. No run of the current releases has them, and that is not a gap.
 pub(super) fn aliases(scenario: &dyn Scenario) -> Vec<String> {
     let of_services = scenario.services().into_iter().flat_map(|spec| spec.sample().known_types().aliases());
     of_services.map(|alias| alias.to_string()).collect()

@@ -1,4 +1,4 @@
-//! Says which handlers and routes were never called. A type that several services wait for is said once.
+//! Reports the handlers and routes that were never called. A type that several services wait for is reported once.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use dacapo_core::{EventType, ServiceName};
 const HANDLER_OF: &str = "the handler of ";
 const FOR: &str = " for ";
 
-/// The name under which a run notes whether this handler was called.
+/// The name under which a run records whether this handler was called.
 pub(super) fn handler(service: &ServiceName, taken: &EventType) -> String {
     format!("{HANDLER_OF}{service}{FOR}{taken}")
 }

@@ -1,5 +1,5 @@
-//! Keys that were parked in runs of programs. The simulator retries them, which in production only a person does. Those that
-//! the bus retries by itself are left out.
+//! Collects the keys that were parked in runs of programs. The simulator retries them, but in production only a person would.
+//! Keys that the bus retries by itself are left out.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +10,7 @@ use dacapo_core::{Event, Key, Position, ServiceName, readable::readable};
 use dacapo_picture::words::{clipped, grouped};
 use serde::{Deserialize, Serialize};
 
-/// Keys of a service that are named. Further ones are counted.
+/// At most this many keys of a service are named. Further ones are only counted.
 const NAMED_MAX: usize = 10;
 const REASON_CHARS_MAX: usize = 200;
 
@@ -21,7 +21,7 @@ pub(super) struct ParkedKeys(BTreeMap<ServiceName, OfService>);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct OfService {
     count: u64,
-    /// Those of the lowest seeds, in whatever order runs are added.
+    /// The parked keys of the lowest seeds, whatever the order in which runs are added.
     named: BTreeSet<Parking>,
 }
 
@@ -40,7 +40,7 @@ impl ParkedKeys {
 
     pub(super) fn add(&mut self, other: &Self) {
         for (service, more) in &other.0 {
-            self.note(service, more.count, more.named.iter().cloned());
+            self.record(service, more.count, more.named.iter().cloned());
         }
     }
 
@@ -63,7 +63,7 @@ impl ParkedKeys {
         sentences
     }
 
-    fn note(&mut self, service: &ServiceName, count: u64, named: impl IntoIterator<Item = Parking>) {
+    fn record(&mut self, service: &ServiceName, count: u64, named: impl IntoIterator<Item = Parking>) {
         let sum = self.0.entry(service.clone()).or_default();
         sum.count += count;
         sum.named.extend(named);
@@ -73,7 +73,7 @@ impl ParkedKeys {
     }
 }
 
-/// Finds them in the log of one run.
+/// Finds the parked keys in the log of one run.
 #[derive(Debug, Default)]
 pub(super) struct Finder {
     log: BTreeMap<Position, Arc<Event>>,
@@ -103,7 +103,7 @@ impl Finder {
                 |it| format!("{} (version {})", it.event_type, it.version),
             );
             let reason = clipped(&reason.replace(char::is_control, " "), REASON_CHARS_MAX);
-            self.found.note(&service, 1, [Parking { seed: None, key, event, reason }]);
+            self.found.record(&service, 1, [Parking { seed: None, key, event, reason }]);
         }
     }
 }
@@ -118,7 +118,7 @@ mod tests {
         for seed in (1..=25).rev() {
             let mut run = ParkedKeys::default();
             let parking = Parking { seed: None, key: Key::of("k"), event: "Paid".into(), reason: "no".into() };
-            run.note(&ServiceName::of("mails"), 1, [parking]);
+            run.record(&ServiceName::of("mails"), 1, [parking]);
             run.set_seed(seed);
             sum.add(&run);
         }

@@ -1,12 +1,13 @@
-//! Which routes were raced. A race counts only if its requests met.
+//! Tracks which routes were really raced. A race counts only if its requests *met*, that is, were served at the same time.
+//! A race is either a *hold*, which pauses one request at a step, or a *timing*, which only sends both at about the same time.
 //!
 //! * A hold proves more than a timing: an event loop may read two requests, and still serve them in turn. So if no hold of a
 //!   route has let its rival in, its timings do not count either, unless one has a finding.
-//! * A route without a race that counts is *not raced*. That is a gap, unless its service is deployed to take one request at a
-//!   time. It is none either if the route has nothing to hold, and other requests have met in that service: its handler never waits.
+//! * A route without a race that counts is *not raced*. That is a gap, unless its service is deployed to take one request at a time.
+//!   Nor is it a gap if the route has nothing to hold, and other requests have met in that service: its handler never waits.
 //! * A hold that has blocked its whole service is a gap even if other holds of the route have met.
-//! * The last line names more than the gaps. A handler that seems never to wait may block on a store that is not seen, and a rival
-//!   that stayed behind one held message has not tried that step.
+//! * The campaign's last line mentions more than the gaps. A handler that seems never to wait may block on a store that is not
+//!   observed, and a rival that was queued behind one held message has not tried that step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +29,9 @@ pub(super) struct Races(BTreeMap<String, AtService>);
 struct AtService {
     holds: BTreeMap<Overlap, u64>,
     timings: BTreeMap<Overlap, u64>,
+    /// The service is declared to take one request at a time in production.
     is_deployed_so: bool,
-    /// A finding shows that requests which are sent at once do meet.
+    /// A finding has shown that requests which are sent at once do meet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_proven: bool,
 }
@@ -54,7 +56,7 @@ impl Races {
         self.0.is_empty()
     }
 
-    /// Says that its one race has a finding.
+    /// Records that the single race in this value has a finding.
     pub(super) fn prove(&mut self) {
         for at in self.0.values_mut() {
             at.is_proven = at.timings.contains_key(&Overlap::Met);
@@ -74,7 +76,7 @@ impl Races {
         }
     }
 
-    /// How many count.
+    /// The number of races that count.
     pub(super) fn met(&self) -> u64 {
         let holds = |overlap| self.0.values().filter_map(|at| at.holds.get(&overlap)).sum::<u64>();
         let is_proven = holds(Overlap::Met) > 0 || self.0.values().any(|at| at.is_proven);
@@ -84,12 +86,12 @@ impl Races {
         holds(Overlap::Met) + self.0.values().filter_map(|at| at.timings.get(&Overlap::Met)).sum::<u64>()
     }
 
-    /// How many do not.
+    /// The number of races that do not count.
     pub(super) fn unmet(&self) -> u64 {
         self.0.values().flat_map(|at| at.holds.values().chain(at.timings.values())).sum::<u64>() - self.met()
     }
 
-    /// Says that the route was not raced, or only in part, and why.
+    /// A sentence that the route was not raced, or only in part, and why.
     pub(super) fn shortfall(&self) -> Option<String> {
         let Obstacle { service, overlap, is_deployed_so, .. } = self.obstacle()?;
         let extent = self.extent();
@@ -100,7 +102,7 @@ impl Races {
         if self.met() == 0 { "not raced" } else { "not raced at every point" }
     }
 
-    /// Whether it has a shortfall that its deployment does not explain.
+    /// Whether the route has a shortfall that its deployment does not explain.
     pub(super) fn falls_short(&self) -> bool {
         self.obstacle().is_some_and(|it| !it.is_deployed_so)
     }
@@ -111,7 +113,7 @@ impl Races {
         self.falls_short() && self.obstacle().is_some_and(is_blocked)
     }
 
-    /// The one that says most.
+    /// The most informative reason why races of the route do not count.
     fn obstacle(&self) -> Option<Obstacle<'_>> {
         let mut all = Vec::new();
         for (service, at) in &self.0 {
@@ -133,7 +135,7 @@ impl Races {
     }
 }
 
-/// The routes that a strict campaign lacks, by service, reason and extent.
+/// The routes that are gaps for a strict campaign, by service, reason and extent.
 pub(super) struct Gaps<'a>(BTreeMap<(&'a str, Overlap, &'static str), Vec<&'a str>>);
 
 impl<'a> Gaps<'a> {

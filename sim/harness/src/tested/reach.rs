@@ -1,6 +1,6 @@
-//! How thin a pass was: how many of the planned requests were sent, and which routes seldom succeeded.
+//! Reports how little a passing campaign may have tested: how many planned requests were sent, and which routes seldom succeeded.
 //!
-//! These figures decide no verdict. A brief summary leaves them out if all was sent, and no route is thin.
+//! These figures affect no verdict. A brief summary leaves them out if everything was sent, and no route seldom succeeded.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +10,21 @@ use dacapo_picture::words::grouped;
 use super::traffic::Counts;
 use crate::report::{Layout, Printer, within};
 
-/// What has become of a planned request.
+/// The outcomes of a planned request.
 pub(super) const SUCCEEDED: &str = "succeeded";
 pub(super) const REFUSED: &str = "refused";
 pub(super) const NOT_SENT: &str = "not sent";
 
-/// A route is thin if fewer than one of so many requests succeeded, or fewer than one in so many runs.
+/// A route is *thin* if fewer than one in this many of its requests succeeded, or fewer than one per this many runs.
 const SELDOM: u64 = 10;
 
 /// With its label, a line fits 100 columns.
 const LINE_CHARS: usize = 88;
 
-/// Prints at most two lines. `fates` are by `SERVICE METHOD ROUTE`.
+/// Prints at most two lines. `fates` are the counts of outcomes, keyed by `SERVICE METHOD ROUTE`.
 pub(super) fn print(out: &dyn Printer, fates: &BTreeMap<String, Counts>, runs: u64, untested: &[String]) {
     let total = |fate: &str| fates.values().filter_map(|counts| counts.get(fate)).sum::<u64>();
-    let (sent, seldom) = (total(SUCCEEDED) + total(REFUSED), seldom(fates, runs, untested));
+    let (sent, seldom) = (total(SUCCEEDED) + total(REFUSED), thin_routes(fates, runs, untested));
     let planned = sent + total(NOT_SENT);
     if sent < planned || !seldom.is_empty() {
         let [sent, succeeded] = [sent, total(SUCCEEDED)].map(|part| part * 100 / planned);
@@ -36,8 +36,8 @@ pub(super) fn print(out: &dyn Printer, fates: &BTreeMap<String, Counts>, runs: u
     }
 }
 
-/// The thin routes, that with the fewest successes first.
-fn seldom(fates: &BTreeMap<String, Counts>, runs: u64, untested: &[String]) -> Vec<String> {
+/// The thin routes, sorted by their number of successes.
+fn thin_routes(fates: &BTreeMap<String, Counts>, runs: u64, untested: &[String]) -> Vec<String> {
     let mut thin = Vec::new();
     for (route, counts) in fates {
         let [_, method, path] = route.splitn(3, ' ').collect::<Vec<_>>()[..] else { continue };

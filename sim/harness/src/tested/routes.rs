@@ -1,4 +1,5 @@
-//! What the trials of a recorded test have done to each route, and what they have found.
+//! Counts, for each route, the trials of a recorded test and their findings, and prints that as a table.
+//! Each run fills its own `Routes`; `add` then sums these up for the campaign.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -24,10 +25,10 @@ use crate::{
 
 const ROUTE_CHARS_MAX: usize = 64;
 
-/// So many reasons for what was not tested stand below the table.
+/// At most this many reasons for what was not tested are printed below the table.
 const REASONS_MAX: usize = 6;
 
-/// Of one run or many.
+/// The trials and findings of one or more runs, by route.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -35,29 +36,29 @@ const REASONS_MAX: usize = 6;
 #[expect(clippy::struct_field_names, reason = "journals and `--json` have these names")]
 pub struct Routes {
     routes: BTreeMap<String, Route>,
-    /// By name, and by the route or host that they are about.
+    /// The warnings by their heading, and then by the route or host that they are about.
     warnings: BTreeMap<String, BTreeMap<String, Instance>>,
-    /// The trials that have not done what they aimed at, with their seeds.
+    /// The trials that did not do what they aimed at, as (seed, reason).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     void: Vec<(u64, Reason)>,
-    /// The hosts whose circumstances have not come about.
+    /// The hosts whose circumstances did not happen.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     missed_hosts: BTreeSet<String>,
-    /// The seeds of the races whose held step never came.
+    /// The seeds of the races whose held step was never reached.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     missed_holds: BTreeSet<u64>,
-    /// Only a whole campaign has one.
+    /// Only the value for a whole campaign has a ledger.
     #[serde(skip_serializing_if = "Option::is_none")]
     ledger: Option<Ledger>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Route {
-    /// Races whose requests have not met are not among them.
+    /// The number of races, not counting those whose requests were not served at the same time.
     raced: u64,
     #[serde(default, skip_serializing_if = "Races::is_empty")]
     races: Races,
-    /// Why its races prove nothing, if it has only a copy to race with.
+    /// If the route can race only with a copy of its request, the reason why that proves nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     only_copy: Option<String>,
     #[serde(rename = "struck")]
@@ -70,7 +71,7 @@ struct Route {
     /// One of its trials has missed its step, or could not read its rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_blind_trial: bool,
-    /// Why no trial of it has shown anything, if none has.
+    /// If no trial of the route has shown anything, the reason for that.
     untested: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     kinds: BTreeMap<TrialKind, Trials>,
@@ -125,12 +126,12 @@ impl<'a> RouteRow<'a> {
         self.route.kinds.get(&kind).map(|trials| (trials.run, trials.failed))
     }
 
-    /// Why no trial has shown anything, if none has.
+    /// If no trial of the route has shown anything, the reason for that.
     pub fn untested(self) -> Option<&'a str> {
         self.route.untested.as_deref().filter(|_| self.route.violations.is_empty())
     }
 
-    /// Says that it was not raced, or only in part, and why.
+    /// A sentence that the route was not raced, or only in part, and why.
     pub fn not_raced(self) -> Option<String> {
         self.route.races.shortfall().or_else(|| self.route.only_copy.clone())
     }
@@ -153,14 +154,14 @@ impl<'a> RouteRow<'a> {
 /// The first trial with a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Instance {
-    /// The journals of 0.4.0 and before have the property and the severity only in the heading.
+    /// Journals of 0.4.0 and earlier have the property and the severity only in the heading.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     property: Option<Verdict>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     severity: Option<Severity>,
     seed: Option<u64>,
     text: String,
-    /// The lines that a strict campaign would print of it.
+    /// The lines that a strict campaign would print for this warning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     story: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -193,7 +194,7 @@ impl Instance {
     }
 }
 
-/// `POST /orders in trial 3, …`
+/// Lists routes or hosts with their seeds, as in `POST /orders in trial 3, …`.
 fn with_seeds<'a>(instances: impl Iterator<Item = (&'a String, &'a Instance)>) -> String {
     let with_seed = |(about, instance): (&String, &Instance)| match instance.seed {
         Some(seed) => format!("{} in trial {seed}", readable(about)),
@@ -202,7 +203,7 @@ fn with_seeds<'a>(instances: impl Iterator<Item = (&'a String, &'a Instance)>) -
     instances.map(with_seed).collect::<Vec<_>>().join(", ")
 }
 
-/// Prints each story. A plain warning is told once, and then only names its other routes.
+/// Prints a warning with each of its stories. Without stories, it is described once, and its other routes are only named.
 fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, Instance>) {
     out.print(Layout::Sentence, &format!("{} {}", out.styled(Style::Strong, &"WARNING"), reworded(heading)));
     let mut others = Vec::new();
@@ -268,7 +269,7 @@ impl Routes {
         self.ledger.as_ref()
     }
 
-    /// For each reason that a user should know: what it has kept from being tested, and the reason. The table tells the rest.
+    /// What was not tested, as (names, reason), for each reason that a user should know and that the table does not show.
     pub fn omissions(&self) -> Vec<(String, &str)> {
         let mut lines = Vec::new();
         for (Reason { why, .. }, mut names) in self.left_out(Weight::Named) {
@@ -280,7 +281,7 @@ impl Routes {
         lines
     }
 
-    /// Names what was not tested, for the last line. What a longer campaign would try is not among it.
+    /// Names what was not tested, for the campaign's last line. What a longer campaign would try is left out.
     pub fn not_tested(&self) -> Option<String> {
         let pending = Reason::pending().why;
         let untested = self.rows().filter(|row| row.untested().is_some_and(|why| why != pending));
@@ -406,12 +407,12 @@ impl Routes {
         out.blank();
     }
 
-    /// Says that its one run has not done what it aimed at, so that it counts as no trial of its requests.
+    /// Records that this single run did not do what it aimed at, so that it does not count as a trial. `conclude` sets the seed.
     fn discount(&mut self, reason: Reason) {
         self.void = vec![(0, reason)];
     }
 
-    /// Takes a record of its one run.
+    /// Processes a record of this single run.
     pub(crate) fn observe(&mut self, record: &Record) {
         match &record.what {
             What::Program(InProgram::Trial { route, is_race, untested }) => {
@@ -420,7 +421,7 @@ impl Routes {
             }
             What::Program(InProgram::Raced(meeting)) => self.count_race(meeting),
             What::FaultBegun { .. } => self.routes.values_mut().for_each(|route| route.crashes = 1),
-            // The failure of a provider is no fault of the plan.
+            // The simulator makes a provider fail without a fault in the plan, so its own record counts instead.
             What::Said { .. } if record.node == simulator() => {
                 self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.crashes = 1);
             }
@@ -442,7 +443,7 @@ impl Routes {
             route.raced = route.races.met();
         }
         if meeting.overlap != Overlap::Met {
-            // A timing may miss by chance. The gaps of its route say so if all do.
+            // A timing may miss by chance. If all timings of a route do, its gaps report that.
             let weight = if meeting.is_held && !meeting.is_deployed_so { Weight::Named } else { Weight::Harmless };
             self.discount(Reason::new(weight, meeting.to_string()));
             self.missed_holds.extend((weight == Weight::Named && meeting.overlap == Overlap::Apart).then_some(0));
@@ -472,7 +473,7 @@ impl Routes {
             .insert(about, Instance { property, severity, seed: None, text, story: Vec::new(), diagnosis: None });
     }
 
-    /// Says which seed its one run had, and what that has violated.
+    /// Records the seed of this single run, and the property that it violated, if any.
     pub fn conclude(&mut self, seed: u64, violated: Option<&str>) {
         self.void = self.void.drain(..).filter(|_| violated.is_none()).map(|(_, reason)| (seed, reason)).collect();
         self.missed_holds = self.missed_holds.iter().filter(|_| violated.is_none()).map(|_| seed).collect();
@@ -480,7 +481,7 @@ impl Routes {
         self.routes.values_mut().for_each(|route| route.violations.extend(violated.map(str::to_owned)));
     }
 
-    /// Gives the finding of its one run a story.
+    /// Attaches a story to the finding of this single run.
     pub(crate) fn set_story(&mut self, finding: &Finding) {
         let diagnosis = Diagnosis::of(finding);
         let mut story = Vec::from_iter(diagnosis.title.clone());
@@ -491,7 +492,7 @@ impl Routes {
         }
     }
 
-    /// Says that the finding of its one run is accepted, and so would fail no strict campaign.
+    /// Records that the finding of this single run is accepted, and so would not fail a strict campaign.
     pub(crate) fn accept_warning(&mut self) {
         self.warnings.clear();
         for route in self.routes.values_mut() {
@@ -501,7 +502,7 @@ impl Routes {
         }
     }
 
-    /// Counts its one run, if that is a trial.
+    /// Counts this single run, if it is a trial.
     pub(crate) fn count(&mut self, kind: Option<TrialKind>, has_failed: bool) {
         for route in self.routes.values_mut() {
             if kind == Some(TrialKind::Circumstance) {
@@ -518,7 +519,7 @@ impl Routes {
         for (name, more) in &other.routes {
             let new = || Route { untested: more.untested.clone(), ..Route::default() };
             let route = self.routes.entry(name.clone()).or_insert_with(new);
-            // Webhooks, and races of earlier revisions, count as they are. A hold may take back what timings have counted.
+            // Webhooks, and races of earlier revisions, are simply summed. A hold may invalidate races that timings have counted.
             let others = (route.raced + more.raced).saturating_sub(route.races.met() + more.races.met());
             route.races.add(&more.races);
             (route.raced, route.crashes) = (others + route.races.met(), route.crashes + more.crashes);
@@ -536,7 +537,7 @@ impl Routes {
             for (about, instance) in instances {
                 let first = self.warnings.entry(name.clone()).or_default().entry(about.clone());
                 let first = first.or_insert_with(|| instance.clone());
-                // Of several, the one that was explained is told.
+                // Prefer the instance that has a story, and then the lowest seed.
                 if (instance.story.is_empty(), instance.seed) < (first.story.is_empty(), first.seed) {
                     first.clone_from(instance);
                 }
@@ -544,13 +545,13 @@ impl Routes {
         }
     }
 
-    /// Says how many findings would have failed a strict campaign, if any.
+    /// A sentence on how many findings would have failed a strict campaign, if any.
     pub fn lenient_findings(&self) -> Option<String> {
         let all: usize = self.routes.values().map(|route| route.findings.len()).sum();
         (all > 0).then(|| format!("{} would fail `sim --strict`", count(all as u64, "finding", "findings")))
     }
 
-    /// How many trials were sent to race, and how many were struck.
+    /// The numbers of trials: [races, whether or not they met; trials with a fault].
     pub fn totals(&self) -> [u64; 2] {
         self.routes.values().fold([0, 0], |[raced, crashes], route| {
             [raced + route.raced + route.races.unmet(), crashes + route.crashes]
@@ -568,8 +569,8 @@ impl Routes {
         self.routes.values().filter(|route| route.untested.is_some()).count()
     }
 
-    /// Says so if nothing was tested.
-    pub(super) fn in_vain(&self) -> Option<String> {
+    /// A sentence that nothing was tested, if that is so.
+    pub(super) fn nothing_tested(&self) -> Option<String> {
         const NOTHING: &str =
             "no request could be tested; let the test change something, and then read what it has changed";
         const NOT_YET: &str = "no request could be tested so far; run more trials";
@@ -579,7 +580,7 @@ impl Routes {
             .then(|| if has_more { NOT_YET } else { NOTHING }.to_owned())
     }
 
-    /// Says so if only some routes were, and what else a strict campaign lacks.
+    /// Sentences on the routes that were not tested, if others were, and on the other gaps of a strict campaign.
     pub(super) fn gaps(&self) -> Vec<String> {
         let untested: Vec<&str> = self.rows().filter(|row| row.untested().is_some()).map(|row| row.name).collect();
         let (all, mut gaps) = (self.routes.len(), Vec::new());
@@ -652,7 +653,7 @@ mod tests {
             routes.add_untried("POST /b", &other.why);
             let requests = vec![Claim::new("POST /b", State::LeftOut(other))];
             routes.settle(&Claims { requests, rivals: Vec::new() }, 1..=1);
-            assert_eq!(routes.in_vain().unwrap().contains("let the test"), is_blamed);
+            assert_eq!(routes.nothing_tested().unwrap().contains("let the test"), is_blamed);
         }
     }
 }

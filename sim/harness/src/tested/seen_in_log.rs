@@ -1,4 +1,4 @@
-//! Warnings that single events give rise to: ticks that have failed, and calls whose default keys are at risk.
+//! Warnings about single events: ticks that have failed, and calls whose default idempotency keys are at risk.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use dacapo_picture::words::count;
 use dacapo_properties::one_key_per_intent::Risk;
 use serde::{Deserialize, Serialize};
 
-/// By what has happened, in words.
+/// The runs with each warning, keyed by its text.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SeenInLog(BTreeMap<String, Runs>);
 
@@ -28,15 +28,15 @@ impl SeenInLog {
         self.0.is_empty()
     }
 
-    /// Takes an event of its one run.
+    /// Processes an event of a single run.
     pub(super) fn observe(&mut self, event: &Event) {
         if let Some(what) = failed_tick(event).or_else(|| alike_call(event)) {
             self.0.entry(what).or_default().count = 1;
         }
     }
 
-    /// Takes the risks of calls of its one run, each with the call's type.
-    pub(super) fn note_risks(&mut self, risks: &[(EventType, Risk)]) {
+    /// Records the risks of the calls of a single run, each with the call's type.
+    pub(super) fn add_risks(&mut self, risks: &[(EventType, Risk)]) {
         for (call, risk) in risks {
             let courier = call.as_str().trim_start_matches(CALL_REQUESTED);
             self.0.entry(format!("calls of {courier} {}", risk.words())).or_default().count = 1;

@@ -1,4 +1,4 @@
-//! Follows the records of a run, and notes what it has tested.
+//! Follows the records of a run, and collects what the run has tested.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,7 +35,7 @@ use crate::{
     run::RunOptions,
 };
 
-/// Finds out what runs test, by looking at their records. It follows one run at a time.
+/// Finds out what runs test by observing their records. It follows one run at a time.
 #[derive(Debug, Clone)]
 pub struct Tester(Arc<Mutex<TesterState>>);
 
@@ -43,30 +43,31 @@ pub struct Tester(Arc<Mutex<TesterState>>);
 struct TesterState {
     routes: BTreeMap<ServiceName, Vec<Route>>,
     action_paths: Vec<String>,
-    /// The segments of those routes, and of the paths of actions.
+    /// The path segments of `routes` and of `action_paths`.
     segments: BTreeSet<String>,
     /// See [`Scenario::untested`].
     exempt: Vec<String>,
     doubted_types: BTreeSet<String>,
     /// The hosts that run programs on a bus.
     programs: BTreeSet<NodeName>,
-    /// By host and connection: a program may run several services, such as one with its couriers.
+    /// The service of each host and connection. A program may run several services, such as one with its couriers.
     services: BTreeMap<(NodeName, Option<u64>), ServiceName>,
-    /// The types that each service takes: whether one was delivered.
+    /// The event types that each service takes, each with whether one was delivered.
     types: BTreeMap<ServiceName, BTreeMap<EventType, bool>>,
-    asked: BTreeSet<(ServiceName, &'static str, &'static str)>,
-    /// Method and path by operation, and whether it changes something; until such an operation has succeeded.
+    /// The routes that were called, as (service, method, path).
+    called_routes: BTreeSet<(ServiceName, &'static str, &'static str)>,
+    /// Unanswered operations: their method and path, and whether they change something. Tracked until one such change succeeds.
     open: BTreeMap<u64, (String, bool)>,
     /// The hosts that run clients.
     clients: BTreeSet<NodeName>,
     exposure: ExposureFinder,
     counter: Counter,
     open_events: OpenEvents,
-    /// Only where there are clients.
+    /// Present only if there are clients.
     judges: Option<Judges>,
-    /// Only where programs have a bus.
+    /// Present only if programs have a bus.
     parked: Option<Finder>,
-    /// Only where services make calls.
+    /// Present only if services make calls.
     keys: Option<OneKeyPerIntent>,
     /// How many runs have begun. A plan that is verified runs twice, and counts once.
     runs: u32,
@@ -100,7 +101,7 @@ impl Tester {
         Self(Arc::new(Mutex::new(watched)))
     }
 
-    /// Says which plan runs next. Records do not tell what its requests wait for, nor the routes of those that are not sent.
+    /// Announces the plan that runs next. Records show neither what its requests wait for, nor the routes of unsent ones.
     #[doc(hidden)]
     pub fn prepare_for(&self, plan: &crate::Plan) {
         let TesterState { routes, action_paths, counter, .. } =
@@ -112,18 +113,18 @@ impl Tester {
             let (method, path) = (operation.method_name(), operation.target().split('?').next().unwrap_or_default());
             let found = routes.get(&operation.service).and_then(|routes| find(routes, &method, path, "").ok());
             let route = found.map(|(route, _)| route.template());
-            counter.planned.insert(operation.id, traffic::row_of(&operation.service, &method, route, path));
+            counter.planned.insert(operation.id, traffic::row_label(&operation.service, &method, route, path));
         }
     }
 
-    /// The options of a run that it looks at.
+    /// Adds a tap to the options, through which the tester observes the run.
     pub fn watching(&self, options: RunOptions) -> RunOptions {
         let watched = Arc::clone(&self.0);
         let tap = move |record: &Record| watched.lock().unwrap_or_else(PoisonError::into_inner).observe(record);
         RunOptions { tap: Some(Arc::new(tap)), ..options }
     }
 
-    /// Takes what the properties say of the run that it has looked at, which has passed.
+    /// Records the results of the properties of the observed run, which has passed.
     pub(crate) fn passed(&self, properties: &[Judged]) {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let TesterState { judges: Some(judges), tested, .. } = &mut *watched {
@@ -131,7 +132,7 @@ impl Tester {
         }
     }
 
-    /// What was tested since it was last asked.
+    /// Returns what was tested since the last call, and resets it.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
@@ -144,7 +145,7 @@ impl Tester {
             judges,
             programs,
             types,
-            asked,
+            called_routes,
             mut tested,
             counter,
             mut parked,
@@ -169,7 +170,7 @@ impl Tester {
                 routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.template()))
             {
                 let method = route.method_name();
-                let called = asked.contains(&(service.clone(), method, route.path));
+                let called = called_routes.contains(&(service.clone(), method, route.path));
                 tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
             }
         }
@@ -201,9 +202,9 @@ impl TesterState {
         self.tested.routes.observe(record);
         if let Some(keys) = &mut self.keys {
             if let Err(violation) = keys.follow(record) {
-                self.tested.changed_keys.note(violation.message);
+                self.tested.changed_keys.record(violation.message);
             }
-            self.tested.seen_in_log.note_risks(&keys.take_risks());
+            self.tested.seen_in_log.add_risks(&keys.take_risks());
         }
         if let Some(judges) = &self.judges {
             self.tested.clients.observe(judges, record);
@@ -212,14 +213,14 @@ impl TesterState {
             What::FrameSent { frame: Frame::ToBus(frame), connection } => {
                 let is_program = self.programs.contains(&record.node);
                 self.tested.uses_bus = self.tested.uses_bus.or(is_program.then_some(true));
-                // A hostile client names services, too.
+                // A hostile client also sends service names, so the host's name must match.
                 let is_own = |service: &ServiceName| {
                     self.routes.contains_key(service) && record.node.as_str().starts_with(service.as_str())
                 };
                 if let ToBus::Hello(hello) = &**frame
                     && (is_program || is_own(&hello.service))
                 {
-                    self.note_instance(&record.node, false);
+                    self.add_instance(&record.node, false);
                     self.services.insert(self.instance(record, *connection), hello.service.clone());
                     let types = self.types.entry(hello.service.clone()).or_default();
                     for taken in hello.event_types() {
@@ -228,13 +229,13 @@ impl TesterState {
                 }
             }
             What::FrameReceived { frame: Frame::FromBus(frame), connection } => {
-                self.instance_hears(record, *connection, frame);
+                self.on_bus_frame(record, *connection, frame);
             }
             What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
                 let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
                 self.tested.inspected = self.tested.inspected.max((*operation >= INSPECTIONS_FROM).then_some(true));
                 let route = self.route(service, method, path);
-                self.counter.name(*operation, service, method, route, path);
+                self.counter.set_route(*operation, service, method, route, path);
                 if !self.tested.changed && *operation < INSPECTIONS_FROM {
                     let changes = !is_safe(method) && !is_exempt(&self.exempt, path);
                     self.open.insert(*operation, (format!("{method} {path}"), changes));
@@ -245,8 +246,8 @@ impl TesterState {
                     self.tested.succeeded = true;
                     self.tested.changed |= changes;
                 }
-                Some((asked, changes)) => {
-                    let got = || format!("{asked} got {status}");
+                Some((request, changes)) => {
+                    let got = || format!("{request} got {status}");
                     self.tested.refused.get_or_insert_with(got);
                     if changes {
                         self.tested.change_refused.get_or_insert_with(got);
@@ -254,23 +255,23 @@ impl TesterState {
                 }
                 None => {}
             },
-            What::Program(InProgram::Warning { property, text }) => self.tested.warned.note(record, property, text),
+            What::Program(InProgram::Warning { property, text }) => self.tested.warned.record(record, property, text),
             What::OperationSkipped { operation: INSPECTIONS_FROM.., .. } => {
                 _ = self.tested.inspected.get_or_insert(false);
             }
-            What::Forgotten { .. } => self.note_instance(&record.node, true),
+            What::Forgotten { .. } => self.add_instance(&record.node, true),
             What::CommitDurable { commit } => {
                 commit.events.iter().for_each(|event| self.tested.seen_in_log.observe(event));
                 if let Some(parked) = &mut self.parked {
                     commit.events.iter().for_each(|event| parked.observe(event));
                 }
             }
-            What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
+            What::Program(InProgram::History(entry)) => self.on_client_entry(&record.node, entry),
             _ => {}
         }
     }
 
-    fn instance_hears(&mut self, record: &Record, connection: u64, frame: &FromBus) {
+    fn on_bus_frame(&mut self, record: &Record, connection: u64, frame: &FromBus) {
         let Some(service) = self.services.get(&self.instance(record, connection)) else { return };
         match frame {
             FromBus::Deliver(deliver) => {
@@ -291,14 +292,14 @@ impl TesterState {
         (record.node.clone(), self.programs.contains(&record.node).then_some(connection))
     }
 
-    fn note_instance(&mut self, host: &NodeName, reports_folds: bool) {
+    fn add_instance(&mut self, host: &NodeName, reports_folds: bool) {
         if self.programs.contains(host) {
             let program = host.as_str().rsplit_once('-').map_or(host.as_str(), |(program, _)| program);
             *self.tested.reports_folds.entry(program.to_owned()).or_default() |= reports_folds;
         }
     }
 
-    fn client_says(&mut self, client: &NodeName, entry: &Entry) {
+    fn on_client_entry(&mut self, client: &NodeName, entry: &Entry) {
         let changes = entry.f != "read";
         match entry.entry_type {
             EntryType::Invoke => {}
@@ -316,11 +317,11 @@ impl TesterState {
         }
     }
 
-    /// Notes that the route of a request was called, and returns it; none if it is not known.
+    /// Records that the route of a request was called, and returns its template. Returns `None` if the route is unknown.
     fn route(&mut self, service: &ServiceName, method: &str, path: &str) -> Option<&'static str> {
         let routes = self.routes.get(service)?;
         if let Ok((route, _)) = find(routes, method, path, "") {
-            self.asked.insert((service.clone(), route.method_name(), route.path));
+            self.called_routes.insert((service.clone(), route.method_name(), route.path));
             return Some(route.template());
         }
         if !is_exempt(&self.exempt, path) {

@@ -1,4 +1,4 @@
-//! The figures of a summary: answers by route and status, overlapping requests, and what programs ran into.
+//! Counts what a campaign's summary reports: responses by route and status, overlapping requests, and problems of programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,19 +24,19 @@ use crate::{
     report::{Layout, Printer, within},
 };
 
-/// So many kinds of exits, and folders, are printed.
+/// At most this many kinds of exit are printed, and at most this many folders are recorded.
 const ROWS_MAX: usize = 8;
 
-/// Routes that are told apart. Paths with names in them would make a route each.
+/// At most this many routes are printed. Without a limit, each path with a name in it would get a row of its own.
 const ROUTES_MAX: usize = 500;
 
-/// So many routes that differ in one segment only are taken for one.
-const SIBLINGS: usize = 4;
+/// This many routes or more that differ in only one segment are merged into one.
+const SIBLINGS_TO_MERGE: usize = 4;
 
-/// Fewer refusals of a route may be chance.
-const REFUSALS_TO_DOUBT: u64 = 10;
+/// A route that never succeeded is reported only after this many refusals. Fewer may be chance.
+const REFUSALS_TO_REPORT: u64 = 10;
 
-/// In the place of a status. It is a key in stored JSON, and is printed as "no response".
+/// Replaces the status of an attempt without a response. It is a key in stored JSON, and is printed as "no response".
 const NO_ANSWER: &str = "no answer";
 
 pub(super) type Counts = BTreeMap<String, u64>;
@@ -47,22 +47,22 @@ pub(super) type Counts = BTreeMap<String, u64>;
 pub(super) struct Traffic {
     /// Requests that were sent, each once.
     pub(super) requests: u64,
-    /// Those that were under way at the same time as another.
+    /// The number of requests that were in flight at the same time as another.
     overlapped: u64,
     /// Whether a run had more than one request.
     had_several: bool,
     /// Attempts, by `SERVICE METHOD ROUTE` and by status.
     answers: BTreeMap<String, Counts>,
-    /// The requests of workloads, by route and by [what has become of them](reach).
+    /// The requests of workloads, by route and by [their outcome](reach).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     planned: BTreeMap<String, Counts>,
     /// The requests of workloads by action, with the reasons of their refusals.
     #[serde(skip_serializing_if = "ActionCounts::is_empty")]
     actions: ActionCounts,
-    /// The segments of known routes and actions, which are no ids.
+    /// The path segments of known routes and actions. These are never taken for ids.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) segments: BTreeSet<String>,
-    /// The fields of events that requests have named in vain.
+    /// The `${event.…}` placeholders that were sent unfilled, because no awaited event had the field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unfilled: Counts,
     /// Calls that the simulator refused, by `HOST: CALL`.
@@ -71,13 +71,13 @@ pub(super) struct Traffic {
     exits: Counts,
     /// Hosts that were not ready, with the time that was waited for them.
     not_ready: BTreeMap<String, u64>,
-    /// Folders that have appeared by themselves, each with a host that has used it.
+    /// Folders that the simulator created because a program used them without creating them, each with one such host.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     appeared: BTreeMap<String, String>,
     /// Whether clients have made any of the requests.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_clients: bool,
-    /// The assertions of programs that some run must meet, by name: whether one has.
+    /// The assertions of programs that at least one run must meet, by name. The value is true once a run has met it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     assertions: BTreeMap<String, bool>,
     #[serde(skip_serializing_if = "Waits::is_empty")]
@@ -92,18 +92,18 @@ impl Traffic {
         self.segments.extend(other.segments.iter().cloned());
         for (table, more) in [(&mut self.answers, &other.answers), (&mut self.planned, &other.planned)] {
             for (route, counts) in more {
-                add(table.entry(route.clone()).or_default(), counts);
+                add_counts(table.entry(route.clone()).or_default(), counts);
             }
             if table.len() > ROUTES_MAX {
-                *table = folded(table, &self.segments);
+                *table = merge_routes(table, &self.segments);
             }
         }
         self.actions.add(&other.actions);
-        add(&mut self.unfilled, &other.unfilled);
-        add(&mut self.refused_calls, &other.refused_calls);
-        add(&mut self.exits, &other.exits);
+        add_counts(&mut self.unfilled, &other.unfilled);
+        add_counts(&mut self.refused_calls, &other.refused_calls);
+        add_counts(&mut self.exits, &other.exits);
         self.not_ready.extend(other.not_ready.clone());
-        other.appeared.iter().for_each(|(folder, host)| self.has_appeared(folder, host));
+        other.appeared.iter().for_each(|(folder, host)| self.add_appeared(folder, host));
         self.waits.add(&other.waits);
         self.has_clients |= other.has_clients;
         for (name, is_met) in &other.assertions {
@@ -116,13 +116,13 @@ impl Traffic {
         unmet.map(|(name, _)| format!("the assertion `{name}` was never met"))
     }
 
-    fn has_appeared(&mut self, folder: &str, host: &str) {
+    fn add_appeared(&mut self, folder: &str, host: &str) {
         if self.appeared.len() < ROWS_MAX && !self.appeared.contains_key(folder) {
             self.appeared.insert(folder.to_owned(), host.to_owned());
         }
     }
 
-    pub(super) fn appeared(&self) -> impl Iterator<Item = String> {
+    pub(super) fn folder_warnings(&self) -> impl Iterator<Item = String> {
         self.appeared.iter().map(|(folder, host)| {
             readable(&format!(
                 "{host} uses the directory {folder} without making it, and on Linux it would not appear by itself; make it in \
@@ -132,7 +132,7 @@ impl Traffic {
         })
     }
 
-    pub(super) fn never_overlapped(&self) -> Option<String> {
+    pub(super) fn no_overlap_warning(&self) -> Option<String> {
         let remedy = if self.has_clients {
             "run several clients (`NAME:3=COMMAND`, `replicas: 3`)"
         } else {
@@ -147,9 +147,9 @@ impl Traffic {
     }
 
     /// The routes of services that have had a 2xx, such as `GET /orders/{id}`.
-    pub(super) fn succeeded(&self) -> BTreeSet<String> {
+    pub(super) fn succeeded_routes(&self) -> BTreeSet<String> {
         let mut routes = BTreeSet::new();
-        for (route, statuses) in folded(&self.answers, &self.segments) {
+        for (route, statuses) in merge_routes(&self.answers, &self.segments) {
             if let Some((service, route)) = route.split_once(' ')
                 && service != "bus"
                 && statuses.keys().any(|status| status.starts_with('2'))
@@ -160,15 +160,15 @@ impl Traffic {
         routes
     }
 
-    /// Names the routes that have refused every request.
+    /// Returns a sentence for each route that has refused every request, unless `untested` exempts it.
     pub(super) fn never_succeeded(&self, untested: &[String]) -> Vec<String> {
         let mut sentences = Vec::new();
-        // With more routes told apart, a strict campaign that has passed could become inconclusive.
-        for (route, statuses) in folded(&self.answers, &BTreeSet::new()) {
+        // Known segments are merged too. With more distinct routes, a strict campaign that passes could become inconclusive.
+        for (route, statuses) in merge_routes(&self.answers, &BTreeSet::new()) {
             let refusals = || statuses.iter().filter(|(status, _)| status.starts_with('4'));
             if let Some((status, _)) = refusals().max_by_key(|(_, times)| **times)
                 && let [service, method, path] = route.splitn(3, ' ').collect::<Vec<_>>()[..]
-                && refusals().map(|(_, times)| times).sum::<u64>() >= REFUSALS_TO_DOUBT
+                && refusals().map(|(_, times)| times).sum::<u64>() >= REFUSALS_TO_REPORT
                 && !statuses.keys().any(|status| status.starts_with(['2', '3']))
                 && !super::is_exempt(untested, path)
             {
@@ -180,7 +180,7 @@ impl Traffic {
         sentences
     }
 
-    pub(super) fn not_ready(&self) -> impl Iterator<Item = String> {
+    pub(super) fn not_ready_warnings(&self) -> impl Iterator<Item = String> {
         self.not_ready.iter().map(|(host, after_us)| {
             format!(
                 "{host} was not ready after {}, when faults and requests began; check its probe, or wait longer \
@@ -190,7 +190,7 @@ impl Traffic {
         })
     }
 
-    pub(super) fn unfilled(&self) -> impl Iterator<Item = String> {
+    pub(super) fn unfilled_warnings(&self) -> impl Iterator<Item = String> {
         self.unfilled.iter().map(|(field, times)| {
             format!(
                 "`${{{}}}` was sent as it stands in {}, since no awaited event had it; check `after_event`, and write \
@@ -202,22 +202,22 @@ impl Traffic {
     }
 
     pub(super) fn print_reach(&self, out: &dyn Printer, runs: u64, untested: &[String]) {
-        reach::print(out, &folded(&self.planned, &self.segments), runs, untested);
+        reach::print(out, &merge_routes(&self.planned, &self.segments), runs, untested);
     }
 
-    pub(super) fn print_answers(&self, out: &dyn Printer) {
+    pub(super) fn print_responses(&self, out: &dyn Printer) {
         let mut table = self.answers.clone();
-        for (route, fates) in &self.planned {
-            if let Some(times) = fates.get(reach::NOT_SENT) {
+        for (route, outcomes) in &self.planned {
+            if let Some(times) = outcomes.get(reach::NOT_SENT) {
                 table.entry(route.clone()).or_default().insert(reach::NOT_SENT.to_owned(), *times);
             }
         }
-        let mut rows: Vec<(String, Counts)> = folded(&table, &self.segments).into_iter().collect();
+        let mut rows: Vec<(String, Counts)> = merge_routes(&table, &self.segments).into_iter().collect();
         rows.sort_by_key(|(_, statuses)| std::cmp::Reverse(statuses.values().sum::<u64>()));
         if rows.len() > ROUTES_MAX {
             let (rest, mut sum) = (rows.split_off(ROUTES_MAX - 1), Counts::new());
             for (_, statuses) in &rest {
-                add(&mut sum, statuses);
+                add_counts(&mut sum, statuses);
             }
             rows.push((format!("{} other routes", rest.len()), sum));
         }
@@ -229,7 +229,7 @@ impl Traffic {
                 .collect();
             format!("{route:<width$}  {}", statuses.join(" · "))
         };
-        print(out, "responses", rows.iter().map(row));
+        print_labelled(out, "responses", rows.iter().map(row));
         self.actions.print(out);
         self.waits.print(out);
         if self.requests > 0 {
@@ -238,68 +238,68 @@ impl Traffic {
         }
     }
 
-    /// With a width, they share one line.
+    /// Prints the calls that the simulator refused. If `width` is given, they share one line.
     pub(super) fn print_refusals(&self, out: &dyn Printer, width: Option<usize>) {
-        // Runtimes look there for a description of the hardware, and do without it.
+        // Runtimes read /sys/ for a description of the hardware and work without it, so those refusals are left out.
         let notable = self.refused_calls.iter().filter(|(what, _)| !what.contains("the real machine's /sys/"));
-        let mut lines: Vec<String> = notable.map(with_times).collect();
+        let mut lines: Vec<String> = notable.map(format_with_count).collect();
         if let Some(width) = width.filter(|_| !lines.is_empty()) {
             lines = vec![within(width, &lines)];
         }
-        print(out, "refused", lines.into_iter());
+        print_labelled(out, "refused", lines.into_iter());
     }
 
     pub(super) fn print_exits(&self, out: &dyn Printer) {
         let more = self.exits.len().saturating_sub(ROWS_MAX);
         let more = (more > 0).then(|| format!("and {more} in other ways"));
-        print(out, "exits", self.exits.iter().take(ROWS_MAX).map(with_times).chain(more));
+        print_labelled(out, "exits", self.exits.iter().take(ROWS_MAX).map(format_with_count).chain(more));
     }
 }
 
-fn with_times((what, times): (&String, &u64)) -> String {
+fn format_with_count((what, times): (&String, &u64)) -> String {
     format!("{what} ({})", count(*times, "time", "times"))
 }
 
-fn print(out: &dyn Printer, label: &str, lines: impl Iterator<Item = String>) {
+fn print_labelled(out: &dyn Printer, label: &str, lines: impl Iterator<Item = String>) {
     for (index, line) in lines.enumerate() {
         out.print(Layout::Status(if index == 0 { label } else { "" }), &readable(&line));
     }
 }
 
-fn add(sum: &mut Counts, more: &Counts) {
+fn add_counts(sum: &mut Counts, more: &Counts) {
     for (name, n) in more {
         *sum.entry(name.clone()).or_default() += n;
     }
 }
 
-/// The table with a `*` for each segment in which many routes differ, and nothing else does. The first segment stays, as do
-/// the `known` ones.
-fn folded(answers: &BTreeMap<String, Counts>, known: &BTreeSet<String>) -> BTreeMap<String, Counts> {
-    let mut answers = answers.clone();
-    let depth = answers.keys().map(|route| route.split('/').count()).max().unwrap_or(0);
-    for place in 2..depth {
+/// Merges routes that differ in only one segment, if there are enough of them, and writes `*` for that segment.
+/// The first segment and the `known` ones are never replaced.
+fn merge_routes(table: &BTreeMap<String, Counts>, known: &BTreeSet<String>) -> BTreeMap<String, Counts> {
+    let mut table = table.clone();
+    let depth = table.keys().map(|route| route.split('/').count()).max().unwrap_or(0);
+    for position in 2..depth {
         let starred = |route: &str| {
             let segments = route
                 .split('/')
                 .enumerate()
-                .map(|(index, segment)| if index == place && !known.contains(segment) { "*" } else { segment });
+                .map(|(index, segment)| if index == position && !known.contains(segment) { "*" } else { segment });
             segments.collect::<Vec<_>>().join("/")
         };
         let mut siblings = BTreeMap::new();
-        // A route with `{id}` is the service's own.
-        for route in answers.keys().filter(|route| !route.contains('{')) {
+        // A route with `{id}` was declared by the service, and does not count as a sibling.
+        for route in table.keys().filter(|route| !route.contains('{')) {
             *siblings.entry(starred(route)).or_insert(0) += 1;
         }
-        for (route, statuses) in std::mem::take(&mut answers) {
-            let starred = Some(starred(&route)).filter(|it| siblings.get(it).is_some_and(|n| *n >= SIBLINGS));
-            add(answers.entry(starred.unwrap_or(route)).or_default(), &statuses);
+        for (route, statuses) in std::mem::take(&mut table) {
+            let starred = Some(starred(&route)).filter(|it| siblings.get(it).is_some_and(|n| *n >= SIBLINGS_TO_MERGE));
+            add_counts(table.entry(starred.unwrap_or(route)).or_default(), &statuses);
         }
     }
-    answers
+    table
 }
 
-/// `SERVICE METHOD ROUTE`. Where routes are not known, a segment with a digit or a placeholder is taken for an id.
-pub(super) fn row_of(service: &ServiceName, method: &str, route: Option<&str>, path: &str) -> String {
+/// Formats `SERVICE METHOD ROUTE`. If the route is not known, a segment with a digit or a placeholder is taken for an id.
+pub(super) fn row_label(service: &ServiceName, method: &str, route: Option<&str>, path: &str) -> String {
     let guessed = || {
         let is_version = |segment: &str| segment.len() == 2 && segment.starts_with('v');
         let is_id = |segment: &str| {
@@ -310,31 +310,31 @@ pub(super) fn row_of(service: &ServiceName, method: &str, route: Option<&str>, p
     format!("{service} {method} {}", route.map_or_else(guessed, str::to_owned))
 }
 
-/// Counts one run.
+/// Builds the `Traffic` of one run from the records of its trace.
 #[derive(Debug, Default)]
 pub(super) struct Counter {
-    /// The row of each operation.
+    /// The row label of each operation, as `row_label` formats it.
     routes: BTreeMap<u64, String>,
-    /// The row of each of the plan's operations, by its path as it is written.
+    /// The row label of each of the plan's operations, from its path as the plan has it.
     pub(super) planned: BTreeMap<u64, String>,
     /// The number and the name of each operation's action.
     pub(super) actions: BTreeMap<u64, (u16, String)>,
-    /// The reason of the last refusal of each such operation.
+    /// The reason for the last refusal of each operation that has an action.
     reasons: BTreeMap<u64, String>,
-    /// The operations of clients that are under way, by client and process. They are numbered from the top down.
-    of_clients: BTreeMap<(NodeName, String), u64>,
+    /// The ids of clients' operations in flight, by client and process. These ids count down from `u64::MAX`.
+    client_operations: BTreeMap<(NodeName, String), u64>,
     /// The type of the event that each operation waits for.
     pub(super) awaited: BTreeMap<u64, EventType>,
-    /// What has become of each operation. After a restore, the last time counts.
-    fates: BTreeMap<u64, &'static str>,
-    under_way: BTreeSet<u64>,
+    /// The outcome of each operation. If a restore repeats an operation, its last outcome counts.
+    outcomes: BTreeMap<u64, &'static str>,
+    in_flight: BTreeSet<u64>,
     overlapped: BTreeSet<u64>,
     traffic: Traffic,
 }
 
 impl Counter {
-    /// Says which route an operation has.
-    pub(super) fn name(
+    /// Records the route under which an operation is counted.
+    pub(super) fn set_route(
         &mut self,
         operation: u64,
         service: &ServiceName,
@@ -342,15 +342,15 @@ impl Counter {
         route: Option<&str>,
         path: &str,
     ) {
-        self.routes.insert(operation, row_of(service, method, route, path));
+        self.routes.insert(operation, row_label(service, method, route, path));
     }
 
     pub(super) fn observe(&mut self, record: &Record) {
         self.traffic.waits.observe(&self.awaited, &record.what);
-        let once =
+        let increment =
             |counts: &mut Counts, what: &str| *counts.entry(format!("{}: {what}", record.node)).or_default() += 1;
         match &record.what {
-            // What is looked at in the end races with nothing.
+            // Final reads race with nothing, so they are not counted.
             What::OperationSent { operation, attempt, path, body, .. } if *operation < INSPECTIONS_FROM => {
                 self.traffic.requests += u64::from(*attempt == 1);
                 if *attempt == 1
@@ -358,46 +358,46 @@ impl Counter {
                 {
                     *self.traffic.unfilled.entry(field.to_owned()).or_default() += 1;
                 }
-                self.begun(*operation);
+                self.record_start(*operation);
             }
             What::OperationAnswered { operation, status, body, .. } => {
                 if *status >= 400 && self.actions.contains_key(operation) {
                     self.reasons.insert(*operation, reason_of(*status, body));
                 }
-                self.fates.insert(*operation, if *status < 400 { reach::SUCCEEDED } else { reach::REFUSED });
-                self.ended(*operation, status.to_string());
+                self.outcomes.insert(*operation, if *status < 400 { reach::SUCCEEDED } else { reach::REFUSED });
+                self.record_end(*operation, status.to_string());
             }
-            What::OperationSkipped { operation, .. } => _ = self.fates.insert(*operation, reach::NOT_SENT),
+            What::OperationSkipped { operation, .. } => _ = self.outcomes.insert(*operation, reach::NOT_SENT),
             What::OperationUnknown { operation, error, .. } => {
                 let status = asking::unsettled_status(error);
-                self.ended(*operation, status.map_or_else(|| NO_ANSWER.to_owned(), |status| status.to_string()));
+                self.record_end(*operation, status.map_or_else(|| NO_ANSWER.to_owned(), |status| status.to_string()));
             }
-            What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
+            What::Program(InProgram::History(entry)) => self.observe_client_entry(&record.node, entry),
             What::Stopped { .. } => {
-                let all = std::mem::take(&mut self.of_clients).into_iter();
+                let all = std::mem::take(&mut self.client_operations).into_iter();
                 let (open, others): (BTreeMap<_, _>, _) = all.partition(|((client, _), _)| *client == record.node);
-                self.of_clients = others;
+                self.client_operations = others;
                 for operation in open.into_values() {
-                    self.ended(operation, "info".to_owned());
+                    self.record_end(operation, "info".to_owned());
                 }
             }
             What::Program(InProgram::Assertion(it)) if it.is_due => {
                 *self.traffic.assertions.entry(it.name.clone()).or_default() |= it.evaluation == Evaluation::Met;
             }
-            What::Program(InProgram::Refused { call }) => once(&mut self.traffic.refused_calls, call),
+            What::Program(InProgram::Refused { call }) => increment(&mut self.traffic.refused_calls, call),
             What::Program(exit @ InProgram::Exited { .. }) => {
-                // Times and numbers of processes would make each exit one of its own.
-                let words = clipped(&exit.to_string(), 120);
-                let is_like = |known: &&String| {
-                    let letters = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
-                    letters(known) == letters(&format!("{}: {words}", record.node))
+                // Digits are ignored, since times and process ids would make every exit look different.
+                let description = clipped(&exit.to_string(), 120);
+                let is_same_exit = |known: &&String| {
+                    let without_digits = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+                    without_digits(known) == without_digits(&format!("{}: {description}", record.node))
                 };
-                match self.traffic.exits.keys().find(is_like).cloned() {
+                match self.traffic.exits.keys().find(is_same_exit).cloned() {
                     Some(known) => *self.traffic.exits.entry(known).or_default() += 1,
-                    None => once(&mut self.traffic.exits, &words),
+                    None => increment(&mut self.traffic.exits, &description),
                 }
             }
-            What::Program(InProgram::Appeared { folder }) => self.traffic.has_appeared(folder, record.node.as_str()),
+            What::Program(InProgram::Appeared { folder }) => self.traffic.add_appeared(folder, record.node.as_str()),
             What::Program(InProgram::Begun { after_us, not_ready }) => {
                 self.traffic.not_ready.extend(not_ready.iter().map(|host| (host.clone(), *after_us)));
             }
@@ -405,40 +405,40 @@ impl Counter {
         }
     }
 
-    fn client_says(&mut self, client: &NodeName, entry: &Entry) {
+    fn observe_client_entry(&mut self, client: &NodeName, entry: &Entry) {
         let process = (client.clone(), entry.process.clone());
         let outcome = match entry.entry_type {
             EntryType::Invoke => {
                 let operation = u64::MAX - self.traffic.requests;
                 let name = client.as_str().rsplit_once('-').map_or(client.as_str(), |(name, _)| name);
                 self.routes.insert(operation, format!("{name} {}", clipped(&entry.f, 60)));
-                self.of_clients.insert(process, operation);
+                self.client_operations.insert(process, operation);
                 (self.traffic.requests, self.traffic.has_clients) = (self.traffic.requests + 1, true);
-                return self.begun(operation);
+                return self.record_start(operation);
             }
             EntryType::Ok => "ok",
             EntryType::Fail => "fail",
             _ => "info",
         };
-        if let Some(operation) = self.of_clients.remove(&process) {
-            self.ended(operation, outcome.to_owned());
+        if let Some(operation) = self.client_operations.remove(&process) {
+            self.record_end(operation, outcome.to_owned());
         }
     }
 
     /// Whether a request waits for its response.
     pub(super) fn is_busy(&self) -> bool {
-        !self.under_way.is_empty()
+        !self.in_flight.is_empty()
     }
 
-    fn begun(&mut self, operation: u64) {
-        self.under_way.insert(operation);
-        if self.under_way.len() > 1 {
-            self.overlapped.extend(&self.under_way);
+    fn record_start(&mut self, operation: u64) {
+        self.in_flight.insert(operation);
+        if self.in_flight.len() > 1 {
+            self.overlapped.extend(&self.in_flight);
         }
     }
 
-    fn ended(&mut self, operation: u64, status: String) {
-        self.under_way.remove(&operation);
+    fn record_end(&mut self, operation: u64, status: String) {
+        self.in_flight.remove(&operation);
         if let Some(route) = self.routes.get(&operation) {
             *self.traffic.answers.entry(route.clone()).or_default().entry(status).or_default() += 1;
         }
@@ -446,13 +446,13 @@ impl Counter {
 
     pub(super) fn into_traffic(mut self) -> Traffic {
         for (operation, route) in self.planned {
-            if let Some(fate) = self.fates.get(&operation) {
-                *self.traffic.planned.entry(route).or_default().entry((*fate).to_owned()).or_default() += 1;
+            if let Some(outcome) = self.outcomes.get(&operation) {
+                *self.traffic.planned.entry(route).or_default().entry((*outcome).to_owned()).or_default() += 1;
             }
         }
         for (operation, (number, name)) in &self.actions {
-            if let Some(fate) = self.fates.get(operation) {
-                self.traffic.actions.count(*number, name, fate, self.reasons.get(operation).map(String::as_str));
+            if let Some(outcome) = self.outcomes.get(operation) {
+                self.traffic.actions.count(*number, name, outcome, self.reasons.get(operation).map(String::as_str));
             }
         }
         Traffic { overlapped: self.overlapped.len() as u64, had_several: self.traffic.requests > 1, ..self.traffic }
@@ -473,7 +473,7 @@ mod tests {
         for (round, paths) in (0..).zip(rounds) {
             for (operation, path) in (round * 10..).zip(*paths) {
                 let (method, path, body) = ("PUT".to_owned(), (*path).to_owned(), String::new());
-                counter.name(operation, &service, &method, None, &path);
+                counter.set_route(operation, &service, &method, None, &path);
                 let service = service.clone();
                 counter.observe(&record(What::OperationSent { operation, attempt: 1, service, method, path, body }));
             }
@@ -493,7 +493,7 @@ mod tests {
     fn ids_and_names_make_no_routes_of_their_own() {
         let users = ["/users/ann/cart", "/users/bob/cart", "/users/eve/cart", "/users/lou/cart"];
         let plain = Plain::default();
-        counted(&[&users, &["/v1/items/7"], &["/v1/items/a8"], &["/login"]]).print_answers(&plain);
+        counted(&[&users, &["/v1/items/7"], &["/v1/items/a8"], &["/login"]]).print_responses(&plain);
         assert_eq!(
             plain.text(),
             "responses  shop PUT /users/*/cart  201: 4\n           shop PUT /v1/items/*    201: 2\n           \
@@ -515,8 +515,8 @@ mod tests {
 
     #[test]
     fn requests_one_after_the_other_do_not_overlap() {
-        assert!(counted(&[&["/a"], &["/a"]]).never_overlapped().is_some());
-        assert_eq!(counted(&[&["/a", "/a"]]).never_overlapped(), None);
-        assert_eq!(counted(&[&["/a"]]).never_overlapped(), None, "a lone request has nothing to meet");
+        assert!(counted(&[&["/a"], &["/a"]]).no_overlap_warning().is_some());
+        assert_eq!(counted(&[&["/a", "/a"]]).no_overlap_warning(), None);
+        assert_eq!(counted(&[&["/a"]]).no_overlap_warning(), None, "a lone request has nothing to meet");
     }
 }

@@ -1,4 +1,4 @@
-//! How many requests have waited for an event, and how many of them in vain.
+//! Counts the requests that waited for an event: those that were sent after it, and those whose event never came.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ impl Waits {
         }
     }
 
-    /// Takes a record of a run whose operations await these types.
+    /// Counts one record of a run. `awaited` holds the type of event that each operation waits for.
     pub(super) fn observe(&mut self, awaited: &BTreeMap<u64, EventType>, what: &What) {
         let (operation, is_sent) = match what {
             What::OperationSent { operation, attempt: 1, .. } => (operation, true),
@@ -56,8 +56,8 @@ impl Waits {
         }
     }
 
-    /// The types for which every request has waited in vain, in sentences.
-    pub(super) fn always_in_vain(&self) -> impl Iterator<Item = String> {
+    /// Returns a sentence for each type of event that never came for any request that waited for it.
+    pub(super) fn never_sent_warnings(&self) -> impl Iterator<Item = String> {
         self.0.iter().filter(|(_, outcomes)| outcomes.sent == 0).map(|(event_type, _)| {
             format!(
                 "no request that waits for {event_type} was ever sent; check type, key and data of its `after_event`"
@@ -82,8 +82,8 @@ mod tests {
         waits.observe(&awaited, &What::OperationSkipped { operation: 2, because: 1 });
         assert!(waits.is_empty(), "it has never waited");
         waits.observe(&awaited, &What::OperationSkipped { operation: 2, because: 2 });
-        assert!(waits.always_in_vain().any(|sentence| sentence.contains("waits for Paid")));
+        assert!(waits.never_sent_warnings().any(|sentence| sentence.contains("waits for Paid")));
         waits.add(&Waits([(paid, Outcomes { sent: 1, not_sent: 0 })].into()));
-        assert_eq!(waits.always_in_vain().count(), 0);
+        assert_eq!(waits.never_sent_warnings().count(), 0);
     }
 }

@@ -1,5 +1,5 @@
-//! The warnings about programs in one run or many. They fail no campaign unless their property is demanded. Those that
-//! excuse a run make a strict campaign inconclusive.
+//! Collects the warnings about programs over one run or many. A warning fails a campaign only if its property is demanded.
+//! Some warnings *excuse* a run, which leaves it unjudged. These make a strict campaign inconclusive.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::Warning;
 use crate::judging::properties::needs_of;
 
-/// Instances of a warning that are named: the first ones that differ in more than numbers.
-const NAMED_MAX: usize = 3;
+/// At most this many instances of a warning are listed: the first ones that differ in more than their digits.
+const EXAMPLES_MAX: usize = 3;
 const TEXT_CHARS_MAX: usize = 300;
 
 /// The warnings that leave a run unjudged: the property, the excuse, and what to do.
@@ -20,14 +20,14 @@ const EXCUSES: [(&str, &str, &str); 2] = [
     ("no_excused_assertion", "an excused assertion", "let each client handle a failed exchange before it asserts"),
 ];
 
-/// By the names of their properties.
+/// The instances of each warning, by the name of its property.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct WarningCounts(BTreeMap<String, Instances>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Instances {
     runs: u64,
-    /// Seed, step and sentence. They are those of the lowest seeds, in whatever order runs are added.
+    /// The seed, step and sentence of each example. The lowest seeds are retained, in whatever order runs are added.
     first: Vec<(Option<u64>, u64, String)>,
 }
 
@@ -36,8 +36,8 @@ impl WarningCounts {
         self.0.is_empty()
     }
 
-    /// Takes a warning of its one run.
-    pub(super) fn note(&mut self, record: &Record, property: &str, text: &str) {
+    /// Records a warning. `self` must cover a single run.
+    pub(super) fn record(&mut self, record: &Record, property: &str, text: &str) {
         let instances = self.0.entry(property.to_owned()).or_default();
         instances.runs = 1;
         instances.add(&[(
@@ -59,7 +59,7 @@ impl WarningCounts {
         }
     }
 
-    /// The runs that excuses have left unjudged, in sentences.
+    /// Returns a sentence for each excuse, which says how many runs it left unjudged.
     pub(super) fn unjudged(&self) -> impl Iterator<Item = String> {
         EXCUSES.iter().filter_map(|(property, excuse, remedy)| {
             Some(format!("{excuse} left {} unjudged; {remedy}", count(self.0.get(*property)?.runs, "run", "runs")))
@@ -73,7 +73,7 @@ impl WarningCounts {
                 format!("  {}{}", seed.map(|seed| format!("{noun} {seed}: ")).unwrap_or_default(), readable(sentence))
             });
             let heading = format!("{property} would fail in {}", count(*runs, "run", "runs"));
-            let advice = stand_in(first.iter().map(|it| it.2.as_str())).filter(|_| property == "no_unknown_host");
+            let advice = mock_advice(first.iter().map(|it| it.2.as_str())).filter(|_| property == "no_unknown_host");
             let text = [heading].into_iter().chain(lines).chain(advice).collect::<Vec<_>>().join("\n");
             Warning::new(property, needs_of(property), text)
         };
@@ -81,8 +81,8 @@ impl WarningCounts {
     }
 }
 
-/// The lines that give the public names in these sentences to a service.
-fn stand_in<'a>(sentences: impl Iterator<Item = &'a str>) -> Option<String> {
+/// Returns advice on how to mock the public host names that these sentences report as looked up.
+fn mock_advice<'a>(sentences: impl Iterator<Item = &'a str>) -> Option<String> {
     let is_public =
         |name: &&str| name.contains('.') && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
     let names = sentences.filter_map(|sentence| sentence.split_once(" looked up ")?.1.split(',').next());
@@ -101,6 +101,6 @@ impl Instances {
         self.first.sort();
         let mut shapes = std::collections::BTreeSet::new();
         self.first.retain(|(.., sentence)| shapes.insert(sentence.replace(char::is_numeric, "")));
-        self.first.truncate(NAMED_MAX);
+        self.first.truncate(EXAMPLES_MAX);
     }
 }

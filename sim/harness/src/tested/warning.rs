@@ -1,4 +1,4 @@
-//! What runs have shown that fails no campaign, as values.
+//! The type for a problem that runs have shown, but that does not fail the campaign.
 
 use dacapo_core::finding::Diagnosis;
 
@@ -11,15 +11,15 @@ use crate::judging::policy::Needs;
 pub struct Warning {
     /// Its property, or else a name for its kind.
     pub property: String,
-    /// What its campaign lacks to fail for it.
+    /// What the campaign would need in order to fail for this warning.
     pub needs: Needs,
     /// A heading, and any further lines.
     pub text: String,
-    /// The route or host that a trial has found it in.
+    /// The route or host in which a trial found the problem.
     pub about: Option<String>,
     /// The number of that trial.
     pub trial: Option<u64>,
-    /// Only one with a story has that.
+    /// Only a warning that has a story has a diagnosis.
     pub diagnosis: Option<Diagnosis>,
 }
 

@@ -1,7 +1,7 @@
-//! What led to a record: the earlier ones about the same event, operation, connection, commit, key or node.
+//! Gathers what led to a record: earlier records about the same event, operation, connection, commit, key or node.
 //!
-//! The five records before a difference are mostly about something else. Whoever asks why an event was delivered
-//! differently wants its publishing, its commit and its former deliveries, however long ago they were.
+//! The five records just before a difference are mostly about something else. To see why an event was delivered
+//! differently, a reader needs its publishing, its commit and its previous deliveries, however long ago they were.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -23,7 +23,7 @@ use crate::{
 
 /// Records kept of each subject.
 const RECORDS_PER_SUBJECT: usize = 4;
-/// A record is about its few most telling subjects; a commit may name hundreds.
+/// Only this many subjects of a record are used, the most informative ones. A commit may name hundreds.
 const SUBJECTS_MAX: usize = 6;
 
 /// What a record is about.
@@ -68,7 +68,7 @@ pub struct Context {
     pub records: Vec<Record>,
 }
 
-/// Carries the plan out once more up to the difference, and gathers what the differing records are about.
+/// Runs the plan once more up to the difference, and collects the last records about each subject of the differing records.
 pub(super) fn gather(
     runner: &dyn Runner,
     plan: &Plan,
@@ -78,18 +78,18 @@ pub(super) fn gather(
 ) -> Result<Vec<Context>, PlanError> {
     let Some(step) = one.or(other).map(|record| record.step) else { return Ok(Vec::new()) };
     let mut subjects: Vec<Subject> = Vec::new();
-    for subject in one.into_iter().chain(other).flat_map(|record| of(record).into_iter().take(SUBJECTS_MAX)) {
+    for subject in one.into_iter().chain(other).flat_map(|record| subjects_of(record).into_iter().take(SUBJECTS_MAX)) {
         if !subjects.contains(&subject) {
             subjects.push(subject);
         }
     }
     let wanted: BTreeSet<Subject> = subjects.iter().cloned().collect();
-    let kept: Arc<Mutex<BTreeMap<Subject, VecDeque<Record>>>> = Arc::default();
-    let keeper = Arc::clone(&kept);
+    let recent: Arc<Mutex<BTreeMap<Subject, VecDeque<Record>>>> = Arc::default();
+    let recent_in_tap = Arc::clone(&recent);
     let tap = move |record: &Record| {
-        for subject in of(record).into_iter().filter(|subject| wanted.contains(subject)) {
-            let mut kept = keeper.lock().unwrap_or_else(PoisonError::into_inner);
-            let records = kept.entry(subject).or_default();
+        for subject in subjects_of(record).into_iter().filter(|subject| wanted.contains(subject)) {
+            let mut recent = recent_in_tap.lock().unwrap_or_else(PoisonError::into_inner);
+            let records = recent.entry(subject).or_default();
             if records.len() == RECORDS_PER_SUBJECT {
                 records.pop_front();
             }
@@ -99,72 +99,72 @@ pub(super) fn gather(
     let until = Some(step - 1);
     let options = RunOptions { keep: Keep::None, until, tap: Some(Arc::new(tap)), ..options.clone() };
     runner.run(plan, &options)?;
-    let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
-    let context = |about: Subject| kept.remove(&about).map(|records| Context { about, records: records.into() });
+    let mut recent = recent.lock().unwrap_or_else(PoisonError::into_inner);
+    let context = |about: Subject| recent.remove(&about).map(|records| Context { about, records: records.into() });
     Ok(subjects.into_iter().filter_map(context).collect())
 }
 
-/// What a record is about, the most telling first.
-fn of(record: &Record) -> Vec<Subject> {
+/// Returns what a record is about, the most informative subject first.
+fn subjects_of(record: &Record) -> Vec<Subject> {
     let node = &record.node;
-    let mut about = Vec::new();
+    let mut subjects = Vec::new();
     match &record.what {
         What::OperationSent { operation, .. }
         | What::OperationAnswered { operation, .. }
         | What::OperationUnknown { operation, .. }
-        | What::OperationSkipped { operation, .. } => about.push(Subject::Operation(*operation)),
+        | What::OperationSkipped { operation, .. } => subjects.push(Subject::Operation(*operation)),
         What::FrameSent { connection, frame } | What::FrameReceived { connection, frame } => {
-            of_frame(frame, &mut about);
-            about.push(Subject::Connection(node.clone(), *connection));
+            add_frame_subjects(frame, &mut subjects);
+            subjects.push(Subject::Connection(node.clone(), *connection));
         }
         What::Connected { connection } | What::Showed { connection, .. } | What::Disconnected { connection } => {
-            about.push(Subject::Connection(node.clone(), *connection));
+            subjects.push(Subject::Connection(node.clone(), *connection));
         }
         What::CommitSubmitted { sequence, .. } | What::CommitFailed { sequence, .. } => {
-            about.push(Subject::Commit(*sequence));
+            subjects.push(Subject::Commit(*sequence));
         }
         What::CommitDurable { commit } => {
-            about.push(Subject::Commit(commit.sequence));
-            about.extend(commit.events.iter().map(|event| Subject::Event(event.position)));
-            about.extend(commit.completions.iter().map(|completion| Subject::Event(completion.position)));
-            about.extend(commit.events.iter().map(|event| Subject::Key(event.key.clone())));
+            subjects.push(Subject::Commit(commit.sequence));
+            subjects.extend(commit.events.iter().map(|event| Subject::Event(event.position)));
+            subjects.extend(commit.completions.iter().map(|completion| Subject::Event(completion.position)));
+            subjects.extend(commit.events.iter().map(|event| Subject::Key(event.key.clone())));
         }
         What::HandlerBegun { position, .. }
         | What::HandlerEnded { position, .. }
         | What::HandlerChecked { position, .. }
         | What::Viewed { position, .. } => {
-            about.push(Subject::Event(*position));
+            subjects.push(Subject::Event(*position));
         }
-        What::Applied { key, position, .. } => about.extend([Subject::Event(*position), Subject::Key(key.clone())]),
-        What::Forgotten { key: Some(key), .. } => about.push(Subject::Key(key.clone())),
+        What::Applied { key, position, .. } => subjects.extend([Subject::Event(*position), Subject::Key(key.clone())]),
+        What::Forgotten { key: Some(key), .. } => subjects.push(Subject::Key(key.clone())),
         What::FaultBegun { fault } | What::FaultEnded { fault } | What::FaultNeverFired { fault } => {
-            about.push(Subject::Fault(*fault));
+            subjects.push(Subject::Fault(*fault));
         }
         _ => {}
     }
-    about.push(Subject::Node(node.clone()));
-    about
+    subjects.push(Subject::Node(node.clone()));
+    subjects
 }
 
-fn of_frame(frame: &Frame, about: &mut Vec<Subject>) {
+fn add_frame_subjects(frame: &Frame, subjects: &mut Vec<Subject>) {
     match frame {
         Frame::ToBus(frame) => match &**frame {
-            ToBus::Complete(complete) => about.push(Subject::Event(complete.position)),
-            ToBus::Nack(nack) => about.push(Subject::Event(nack.position)),
-            ToBus::Extend(extend) => about.push(Subject::Event(extend.position)),
+            ToBus::Complete(complete) => subjects.push(Subject::Event(complete.position)),
+            ToBus::Nack(nack) => subjects.push(Subject::Event(nack.position)),
+            ToBus::Extend(extend) => subjects.push(Subject::Event(extend.position)),
             ToBus::Publish(publish) => {
-                about.extend(publish.events.iter().map(|event| Subject::Key(event.key.clone())));
+                subjects.extend(publish.events.iter().map(|event| Subject::Key(event.key.clone())));
             }
             _ => {}
         },
         Frame::FromBus(frame) => match &**frame {
             FromBus::Deliver(deliver) => {
-                about.extend([Subject::Event(deliver.event.position), Subject::Key(deliver.event.key.clone())]);
+                subjects.extend([Subject::Event(deliver.event.position), Subject::Key(deliver.event.key.clone())]);
             }
-            FromBus::Completed(completed) => about.push(Subject::Event(completed.position)),
-            FromBus::Conflict(conflict) => about.push(Subject::Event(conflict.position)),
-            FromBus::Fenced(fenced) => about.push(Subject::Event(fenced.position)),
-            FromBus::Rejected(rejected) => about.push(Subject::Event(rejected.position)),
+            FromBus::Completed(completed) => subjects.push(Subject::Event(completed.position)),
+            FromBus::Conflict(conflict) => subjects.push(Subject::Event(conflict.position)),
+            FromBus::Fenced(fenced) => subjects.push(Subject::Event(fenced.position)),
+            FromBus::Rejected(rejected) => subjects.push(Subject::Event(rejected.position)),
             _ => {}
         },
     }

@@ -1,17 +1,17 @@
-//! Where two records differ: two lines for people may read the same.
+//! Finds the field in which two records differ. This is needed because their printed lines may look the same.
 
 use std::fmt;
 
 use dacapo_core::trace::Record;
 use serde_json::Value;
 
-/// Characters that are shown before and after the first that differs.
-const AROUND: usize = 24;
+/// This many characters are shown before and after the first one that differs.
+const CONTEXT_CHARS: usize = 24;
 
 /// Fields that differ because others do; they are named only if nothing else differs.
 const DERIVED: [&str; 5] = [".id", ".digest", ".dacapofact", ".dacapokeyedfact", dacapo_core::lineage::ATTRIBUTE];
 
-/// The first field in which two records of a step differ, and what stands there in each.
+/// The first field in which two records of a step differ, and its value in each.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field {
     /// Such as `operation_answered.body`.
@@ -33,41 +33,41 @@ impl Field {
     pub fn of(one: &Record, other: &Record) -> Option<Self> {
         let value = |record: &Record| serde_json::to_value(record).unwrap_or_default();
         let mut all = Vec::new();
-        differing(&value(one), &value(other), "", &mut all);
+        collect_differences(&value(one), &value(other), "", &mut all);
         all.into_iter()
             .min_by_key(|field| !field.name.contains(".data") && DERIVED.iter().any(|name| field.name.ends_with(name)))
     }
 }
 
-/// Gathers all fields that differ below this one.
-fn differing(one: &Value, other: &Value, name: &str, all: &mut Vec<Field>) {
+/// Adds to `all` every differing leaf field at or below the path `name`.
+fn collect_differences(one: &Value, other: &Value, name: &str, all: &mut Vec<Field>) {
     match (one, other) {
         _ if one == other => {}
         (Value::Object(ones), Value::Object(others)) => {
             for field in ones.keys().chain(others.keys().filter(|field| !ones.contains_key(*field))) {
-                differing(&one[field], &other[field], &format!("{name}.{field}"), all);
+                collect_differences(&one[field], &other[field], &format!("{name}.{field}"), all);
             }
         }
         (Value::Array(ones), Value::Array(others)) => {
             for index in 0..ones.len().max(others.len()) {
-                differing(&one[index], &other[index], &format!("{name}.{}", index + 1), all);
+                collect_differences(&one[index], &other[index], &format!("{name}.{}", index + 1), all);
             }
         }
         _ => {
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let (one, other) = (text(one), text(other));
-            let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
+            let common = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
             let name = name.trim_start_matches(".what").trim_start_matches('.').to_owned();
-            all.push(Field { name, one: around(&one, same), other: around(&other, same) });
+            all.push(Field { name, one: excerpt(&one, common), other: excerpt(&other, common) });
         }
     }
 }
 
-/// The text around a character, with a sign where something is left out.
-fn around(text: &str, at: usize) -> String {
-    let from = at.saturating_sub(AROUND);
-    let shown: String = text.chars().skip(from).take(at - from + AROUND).collect();
-    let (before, after) = (from > 0, text.chars().count() > at + AROUND);
+/// Returns the text around the character at index `at`, with `…` where something is left out.
+fn excerpt(text: &str, at: usize) -> String {
+    let from = at.saturating_sub(CONTEXT_CHARS);
+    let shown: String = text.chars().skip(from).take(at - from + CONTEXT_CHARS).collect();
+    let (before, after) = (from > 0, text.chars().count() > at + CONTEXT_CHARS);
     format!("{}{shown}{}", if before { "…" } else { "" }, if after { "…" } else { "" })
 }
 

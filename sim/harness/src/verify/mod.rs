@@ -1,12 +1,12 @@
-//! The same plan twice: are the runs the same, record by record?
+//! Checks determinism: runs a plan twice, and finds the first record in which the two runs differ.
 //!
-//! Fingerprints tell whether. Checkpoints, one after every few hundred records, tell between which two the first
-//! difference lies: they are chained, so equal ones mean that everything before them was equal, and the first that
-//! differ are found by bisection. For the record itself the plan is carried out twice more up to there, with the
-//! records of that stretch kept and no others. What leaked need not leak at the same place again, so this is tried a
-//! few times over. Last comes one run that gathers what led to it ([`Context`]).
+//! The fingerprints show whether the runs differ. A *checkpoint* is a hash taken every few hundred records. Checkpoints are
+//! chained, so equal ones mean that everything before them was equal, and bisection finds the first that differ.
+//! To find the record itself, the plan runs twice more up to that checkpoint, keeping only the records of that interval.
+//! Nondeterminism need not show at the same step again, so this is tried several times.
+//! A last run gathers the records that led to the difference ([`Context`]).
 //!
-//! Of programs the system calls are compared too, since they can differ while the records do not.
+//! For programs, the system calls are compared too, since they can differ while the records do not.
 
 mod context;
 mod field;
@@ -33,7 +33,7 @@ use crate::{
 /// How many records just before the first difference are shown, whatever they are about.
 const BEFORE_RECORDS: u64 = 5;
 
-/// How often a pair of runs is made again to find the differing record.
+/// At most this many further pairs of runs are searched for the differing record.
 const TRIES_MAX: u32 = 8;
 
 /// Two runs of one plan that are not the same.
@@ -57,21 +57,21 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// How two runs of a plan differ, if they do. The first record that differs is known if both kept all theirs.
+    /// Returns how two runs of a plan differ, if they do. The first differing record is known only if both kept all records.
     pub fn between(one: &Outcome, other: &Outcome) -> Option<Box<Self>> {
         if one.fingerprint == other.fingerprint {
             return None;
         }
         let kept_all = [one, other].iter().all(|run| run.records.len() as u64 == run.steps);
         let (ones, others) = if kept_all { (&one.records[..], &other.records[..]) } else { (&[][..], &[][..]) };
-        let at = ones.iter().zip(others).take_while(|(one, other)| one == other).count();
+        let first_differing = ones.iter().zip(others).take_while(|(one, other)| one == other).count();
         Some(Box::new(Self {
             seed: one.seed,
             fingerprints: (one.fingerprint, other.fingerprint),
             equal_until: equal_until(one, other),
-            before: ones[at.saturating_sub(BEFORE_RECORDS as usize)..at].to_vec(),
-            one: ones.get(at).cloned(),
-            other: others.get(at).cloned(),
+            before: ones[first_differing.saturating_sub(BEFORE_RECORDS as usize)..first_differing].to_vec(),
+            one: ones.get(first_differing).cloned(),
+            other: others.get(first_differing).cloned(),
             led: Vec::new(),
         }))
     }
@@ -81,22 +81,22 @@ impl Difference {
         Field::of(self.one.as_ref()?, self.other.as_ref()?)
     }
 
-    /// What led to the records, and how the system calls differ, in words.
-    pub(crate) fn led_and_calls(&self) -> (&[Context], Option<&str>) {
+    /// Splits `led` into the context of the differing records and the description of how the system calls differ.
+    pub(crate) fn context_and_calls(&self) -> (&[Context], Option<&str>) {
         match self.led.split_last().map(|(last, others)| (&last.records[..], others)) {
             Some(([Record { step: 0, what: What::Said { text }, .. }], others)) => (others, Some(text)),
             _ => (&self.led, None),
         }
     }
 
-    /// Adds how the system calls differ. This struct is released, and cannot get a field for that.
+    /// Appends to `led` how the system calls differ. This struct is part of a released API, and cannot get a field for that.
     fn add_calls(&mut self, text: String) {
         let record = Record { step: 0, at: Timestamp(0), node: simulator(), what: What::Said { text } };
         self.led.push(Context { about: Subject::Node(simulator()), records: vec![record] });
     }
 }
 
-/// What comes of verifying a plan.
+/// The result of verifying a plan.
 #[derive(Debug)]
 pub struct Verified {
     /// The first run.
@@ -125,7 +125,7 @@ impl AuditedRun {
         Ok(Self { outcome: runner.run_audited(plan, options, &mut calls)?, calls })
     }
 
-    /// How the system calls of another run of the plan differ, if they do, in words. Further runs find that out.
+    /// Describes how the system calls of `other` differ, if they do. Runs the plan again to find the first differing call.
     pub(crate) fn differing_calls(
         &self,
         other: &Self,
@@ -143,15 +143,15 @@ impl AuditedRun {
 #[derive(Debug)]
 pub(crate) enum RunComparison {
     Equal,
-    /// Only their system calls differ: the warning.
+    /// Only their system calls differ. Holds the text of the warning.
     Calls(String),
     /// Their traces differ.
     Traces(Box<Difference>),
 }
 
 impl RunComparison {
-    /// Puts together how traces and calls differ.
-    pub(crate) fn of(plan: &Plan, traces: Option<Box<Difference>>, calls: Option<String>) -> Self {
+    /// Combines the difference of the traces and that of the system calls.
+    pub(crate) fn new(plan: &Plan, traces: Option<Box<Difference>>, calls: Option<String>) -> Self {
         match (traces, calls) {
             (None, None) => Self::Equal,
             (None, Some(calls)) => Self::Calls(report::difference::of_calls_alone(plan, &calls)),
@@ -180,13 +180,13 @@ pub(crate) fn compare(
     let second = AuditedRun::run(runner, plan, options)?;
     let mut traces = Difference::between(&first.outcome, &second.outcome);
     if let Some(difference) = &mut traces {
-        find_record(runner, plan, options, difference)?;
+        find_first_difference(runner, plan, options, difference)?;
     }
-    Ok(RunComparison::of(plan, traces, first.differing_calls(&second, runner, plan, options)?))
+    Ok(RunComparison::new(plan, traces, first.differing_calls(&second, runner, plan, options)?))
 }
 
 /// Adds the first record that differs, and what led to it, if further runs differ too.
-fn find_record(
+fn find_first_difference(
     runner: &dyn Runner,
     plan: &Plan,
     options: &RunOptions,
@@ -194,18 +194,18 @@ fn find_record(
 ) -> Result<(), PlanError> {
     let mut after = difference.equal_until;
     for _ in 0..TRIES_MAX {
-        let found = stretch(runner, plan, options, after)?;
+        let found = probe(runner, plan, options, after)?;
         match found {
-            StretchOutcome::Here { before, one, other } => {
+            IntervalOutcome::Found { before, one, other } => {
                 difference.led = context::gather(runner, plan, options, one.as_deref(), other.as_deref())?;
                 difference.before = before;
                 difference.one = one.map(|record| *record);
                 difference.other = other.map(|record| *record);
                 break;
             }
-            StretchOutcome::Earlier(step) => after = step,
-            StretchOutcome::Nothing => {
-                // It leaks now and then: another pair may differ elsewhere.
+            IntervalOutcome::Earlier(step) => after = step,
+            IntervalOutcome::Equal => {
+                // The nondeterminism shows only sometimes. Another pair of runs may differ at another step.
                 let (one, other) = (runner.run(plan, options)?, runner.run(plan, options)?);
                 if one.fingerprint != other.fingerprint {
                     after = equal_until(&one, &other);
@@ -216,7 +216,7 @@ fn find_record(
     Ok(())
 }
 
-/// Up to which step two runs are certainly equal: that of the last checkpoint that they share.
+/// Returns the step of the last checkpoint that two runs share. Up to that step they are certainly equal.
 fn equal_until(one: &Outcome, other: &Outcome) -> u64 {
     let (one, other) = (&one.checkpoints, &other.checkpoints);
     let (mut equal, mut differs) = (0, one.len().min(other.len()));
@@ -227,31 +227,31 @@ fn equal_until(one: &Outcome, other: &Outcome) -> u64 {
     equal as u64 * CHECKPOINT_RECORDS
 }
 
-/// What two further runs show of one stretch.
-enum StretchOutcome {
+/// What two further runs show in the interval between two checkpoints.
+enum IntervalOutcome {
     /// The first record that differs.
-    Here { before: Vec<Record>, one: Option<Box<Record>>, other: Option<Box<Record>> },
-    /// These two differ before it, after this step.
+    Found { before: Vec<Record>, one: Option<Box<Record>>, other: Option<Box<Record>> },
+    /// The runs already differ before the interval. They are equal up to this step.
     Earlier(u64),
-    /// These two are equal up to its end.
-    Nothing,
+    /// The runs are equal up to the end of the interval.
+    Equal,
 }
 
-/// Carries the plan out twice up to the next checkpoint after a step, and compares the records since then.
-fn stretch(runner: &dyn Runner, plan: &Plan, options: &RunOptions, after: u64) -> Result<StretchOutcome, PlanError> {
+/// Runs the plan twice up to the next checkpoint after the step `after`, and compares the records since that step.
+fn probe(runner: &dyn Runner, plan: &Plan, options: &RunOptions, after: u64) -> Result<IntervalOutcome, PlanError> {
     let through = after + CHECKPOINT_RECORDS;
     let keep = Keep::Between { after: after.saturating_sub(BEFORE_RECORDS), through };
     let keeping = RunOptions { keep, until: Some(through), ..options.clone() };
     let (one, other) = (runner.run(plan, &keeping)?, runner.run(plan, &keeping)?);
     if one.fingerprint == other.fingerprint {
-        return Ok(StretchOutcome::Nothing);
+        return Ok(IntervalOutcome::Equal);
     }
     let equal = equal_until(&one, &other);
     if equal < after {
-        return Ok(StretchOutcome::Earlier(equal));
+        return Ok(IntervalOutcome::Earlier(equal));
     }
     let at = one.records.iter().zip(&other.records).take_while(|(one, other)| one == other).count();
     let before = one.records[at.saturating_sub(BEFORE_RECORDS as usize)..at].to_vec();
     let (one, other) = (one.records.into_iter().nth(at), other.records.into_iter().nth(at));
-    Ok(StretchOutcome::Here { before, one: one.map(Box::new), other: other.map(Box::new) })
+    Ok(IntervalOutcome::Found { before, one: one.map(Box::new), other: other.map(Box::new) })
 }

@@ -1,6 +1,6 @@
-//! The workflows of one seed or many: how many were judged, their variants, and what was found.
+//! Sums up the workflows of one seed or many: how many were judged, their variants, and their deviations from baselines.
 //!
-//! Seeds are added in their order, and the first example of anything stays.
+//! Seeds are added in order, and only the first example of anything is retained.
 
 use std::collections::BTreeMap;
 
@@ -14,24 +14,24 @@ use crate::{
     judging::policy::Needs, plan::Plan, tested::Warning,
 };
 
-/// Further paths of declared workflows are not kept. Those that have broken an invariant have twice the room.
+/// At most this many variants of declared workflows are stored. For those that broke an invariant, the limit is doubled.
 const DECLARED_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WorkflowSummary {
     pub(super) judged: u64,
-    /// By the reason.
+    /// The number of workflows that were not judged, by reason.
     pub(super) unjudged: BTreeMap<String, u64>,
-    /// The runs that have final reads, and those in which these were compared.
+    /// The number of runs that have final reads. The next field counts those in which the reads were compared.
     pub(super) with_reads: u64,
     pub(super) with_compared_reads: u64,
-    /// Sorted.
+    /// Sorted by variant.
     pub(super) variants: Vec<(Variant, Reach)>,
-    /// Sorted; each with its number of cases, and its first run.
+    /// The variants of declared workflows, sorted, each with its number of cases and its first run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) declared: Vec<(DeclaredVariant, u64, Origin)>,
-    /// What only the second runs of seeds have shown, by what differs.
+    /// The deviations that only runs with faults have shown, by the description of what differs.
     pub(super) found: BTreeMap<String, DeviationCount>,
     accepted: Vec<(Acceptance, u64)>,
 }
@@ -46,13 +46,13 @@ pub struct Origin {
     pub is_strict: bool,
 }
 
-/// Where a variant was reached.
+/// How often a variant was reached, and in which run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reach {
     pub(super) count: u64,
     pub(super) in_baseline: bool,
     pub(super) origin: Option<Origin>,
-    /// The plan of a baseline that has it, unless a seed has.
+    /// The plan of a baseline that reached the variant. It is dropped once `origin` is known.
     pub(super) plan: Option<String>,
 }
 
@@ -74,10 +74,10 @@ impl Origin {
 
 impl DeviationCount {
     pub(super) fn new(origin: Origin, plan: &Plan, requests: &[u64]) -> Self {
-        Self { times: 0, seeds: 1, origin, plan: compact(plan), requests: requests.to_vec() }
+        Self { times: 0, seeds: 1, origin, plan: to_compact_json(plan), requests: requests.to_vec() }
     }
 
-    /// `… (7 times in 3 seeds, first in seed 2)`
+    /// Formats a heading that ends like `… (7 times in 3 seeds, first in seed 2)`.
     pub(super) fn heading(&self, what: &str) -> String {
         let (times, seeds) = (count(self.times, "time", "times"), count(self.seeds, "seed", "seeds"));
         let what = readable(what);
@@ -109,7 +109,7 @@ impl WorkflowSummary {
         (all > 0).then(|| parts.join("; "))
     }
 
-    /// Keeps only the variants. The journals of 0.5.0 have comparisons that nobody has asked for.
+    /// Keeps only the variants. Journals written by version 0.5.0 contain comparisons that were not requested.
     pub fn forget_comparison(&mut self) {
         let Self { variants, declared, .. } = std::mem::take(self);
         *self = Self { variants, declared, ..Self::default() };
@@ -119,7 +119,7 @@ impl WorkflowSummary {
         !self.found.is_empty()
     }
 
-    /// A line for each finding, where no further run can tell more.
+    /// Returns a one-line warning for each finding, for when no further run can add detail.
     pub fn brief_warnings(&self) -> impl Iterator<Item = Warning> {
         self.found.iter().map(|(what, found)| Warning::new(PROPERTY, Needs::STRICT, found.heading(what)))
     }
@@ -136,8 +136,8 @@ impl WorkflowSummary {
         self.judged += other.judged;
         self.with_reads += other.with_reads;
         self.with_compared_reads += other.with_compared_reads;
-        for (why, number) in &other.unjudged {
-            *self.unjudged.entry(why.clone()).or_default() += number;
+        for (reason, number) in &other.unjudged {
+            *self.unjudged.entry(reason.clone()).or_default() += number;
         }
         for (variant, reach) in &other.variants {
             self.add_reach(variant, reach.clone());
@@ -156,7 +156,7 @@ impl WorkflowSummary {
         }
     }
 
-    /// The paths of the declared workflows in a run. What is accepted has not failed the campaign.
+    /// Summarises the declared workflows of a run. A variant whose violation is accepted does not count as broken.
     pub(crate) fn of_declared(run: &SeedResult, plan: &Plan) -> Self {
         let (mut summary, origin) = (Self::default(), Origin::of(plan, run.engine));
         for (variant, count) in &run.marks.invariants.variants {
@@ -167,10 +167,10 @@ impl WorkflowSummary {
     }
 
     fn add_declared(&mut self, variant: &DeclaredVariant, count: u64, origin: &Origin) {
-        let room = if variant.broken.is_some() { 2 * DECLARED_MAX } else { DECLARED_MAX };
+        let limit = if variant.broken.is_some() { 2 * DECLARED_MAX } else { DECLARED_MAX };
         match self.declared.binary_search_by(|(known, ..)| known.cmp(variant)) {
             Ok(index) => self.declared[index].1 += count,
-            Err(index) if self.declared.len() < room => {
+            Err(index) if self.declared.len() < limit => {
                 self.declared.insert(index, (variant.clone(), count, origin.clone()));
             }
             Err(_) => {}
@@ -186,8 +186,8 @@ impl WorkflowSummary {
         }
     }
 
-    pub(super) fn add_of_baseline(&mut self, variant: &Variant, plan: &Plan) {
-        self.add_reach(variant, Reach { in_baseline: true, plan: Some(compact(plan)), ..Reach::default() });
+    pub(super) fn add_baseline_variant(&mut self, variant: &Variant, plan: &Plan) {
+        self.add_reach(variant, Reach { in_baseline: true, plan: Some(to_compact_json(plan)), ..Reach::default() });
     }
 
     pub(super) fn add_accepted(&mut self, acceptance: &Acceptance, times: u64) {
@@ -211,6 +211,6 @@ impl WorkflowSummary {
     }
 }
 
-fn compact(plan: &Plan) -> String {
+fn to_compact_json(plan: &Plan) -> String {
     serde_json::to_string(plan).expect("plans are plain data")
 }

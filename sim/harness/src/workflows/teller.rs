@@ -1,4 +1,4 @@
-//! The end of a campaign: the variants get their commands, and plans are saved.
+//! Reports on workflows at the end of a campaign: gives each variant its replay command, and saves plans.
 
 use std::{
     fs, io,
@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::summary::{Origin, WorkflowSummary};
 use crate::{acceptance::Acceptance, engine::Engine, invariants::paths::DeclaredVariant, plan::Plan};
 
-/// What `dacapo sim` and a test do in different ways.
+/// Reports a campaign's workflows. Its fields hold what differs between `dacapo sim` and a Rust test.
 pub struct Teller<'a> {
     /// Where plans are saved.
     pub directory: &'a Path,
@@ -28,12 +28,13 @@ pub struct Teller<'a> {
     pub replay_seed: &'a dyn Fn(&Origin) -> String,
     /// The lines that say how to accept a finding.
     pub accept: &'a dyn Fn(&Acceptance) -> Vec<String>,
+    /// The time limit for shrinking.
     pub shrink_within: Duration,
-    /// Measures that time in place of the system's clock, so that Ctrl-C can end it.
+    /// Measures `shrink_within` in place of the system's clock, so that Ctrl-C can end the shrinking.
     pub clock: Option<Arc<dyn Clock>>,
-    /// Hears the number of each finding, and of all, before that is shrunk.
+    /// Is called before each finding is shrunk, with the finding's number and the total number of findings.
     pub progress: &'a dyn Fn(usize, usize),
-    /// Plans that are tried at once.
+    /// The number of plans that are tried in parallel.
     pub jobs: usize,
 }
 
@@ -61,8 +62,8 @@ impl Teller<'_> {
     ) -> io::Result<Option<String>> {
         let mut declared = Vec::new();
         for (DeclaredVariant { workflow, path, broken }, count, origin) in summary.declared.iter().cloned() {
-            let of_bug = broken.as_deref().and_then(|invariant| replay_bug(origin.seed, invariant));
-            let (seed, replay) = (origin.seed, of_bug.unwrap_or_else(|| (self.replay_seed)(&origin)));
+            let bug_replay = broken.as_deref().and_then(|invariant| replay_bug(origin.seed, invariant));
+            let (seed, replay) = (origin.seed, bug_replay.unwrap_or_else(|| (self.replay_seed)(&origin)));
             declared.push(SimulatedPath { workflow, path, broken, count, seed, replay });
         }
         let guessed = match self.variants(summary, seeds)? {
@@ -90,7 +91,7 @@ impl Teller<'_> {
         Ok((!variants.is_empty()).then(|| ReachedVariants::new(seeds, variants)))
     }
 
-    /// A later campaign replaces the file of the same finding or variant.
+    /// Saves a plan in a file named after the digest `about`. A later campaign replaces the file of the same finding or variant.
     pub(super) fn save(&self, kind: &str, about: u64, plan: &Plan) -> io::Result<PathBuf> {
         let file = self.directory.join(format!("{kind}-{:08x}.json", digest_of(about, &plan.scenario) >> 32));
         fs::create_dir_all(self.directory)?;

@@ -1,4 +1,4 @@
-//! The variants of the workflows in a run. They follow from its log alone, as those of production do.
+//! Counts the variants of the workflows in a run. They are derived from its log alone, as in production.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,7 +31,7 @@ impl PassedRun {
         let (mut log, mut lost_keys, mut steps) = (Vec::<&Arc<Event>>::new(), BTreeSet::new(), Steps::default());
         for record in &self.records {
             if let What::CommitDurable { commit } = &record.what {
-                log.extend(commit.events.iter().filter(|event| !is_of_simulator(event)));
+                log.extend(commit.events.iter().filter(|event| !is_from_simulator(event)));
             } else if let What::LogReplaced { position, .. } = record.what {
                 let kept = log.partition_point(|event| event.position <= position);
                 lost_keys.extend(log.drain(kept..).map(|event| event.key.clone()));
@@ -46,22 +46,22 @@ impl PassedRun {
 }
 
 impl Plan {
-    /// A bus with a planted bug or a lying disk says nothing about its services.
+    /// Whether the run's workflows are analysed. A bus with a planted bug or a lying disk says nothing about its services.
     pub(crate) fn has_workflows(&self, scenario: &dyn Scenario) -> bool {
         has_bus(scenario) && !self.has_trial() && self.bug.is_none() && self.expects() != Expects::Detection
     }
 }
 
-/// Makes a run, and returns the records of its log. If it `is_compared`, also those of its requests, states and calls.
-pub(crate) fn recording<T>(
+/// Calls `run`, and also returns the records of the log. If `is_compared`, adds those of requests, states and calls.
+pub(crate) fn run_recording<T>(
     options: &RunOptions,
     is_compared: bool,
     run: impl FnOnce(&RunOptions) -> Result<T, PlanError>,
 ) -> Result<(T, Vec<Record>), PlanError> {
-    let kept = Arc::new(Mutex::new(Vec::new()));
-    let of_tap = Arc::clone(&kept);
+    let recorded = Arc::new(Mutex::new(Vec::new()));
+    let recorded_in_tap = Arc::clone(&recorded);
     let outcome = run(&tapped(options, move |record| {
-        let records = || of_tap.lock().unwrap_or_else(PoisonError::into_inner);
+        let records = || recorded_in_tap.lock().unwrap_or_else(PoisonError::into_inner);
         // A runner may repeat a run, and the last one counts.
         if record.step == 1 {
             records().clear();
@@ -78,14 +78,14 @@ pub(crate) fn recording<T>(
             records().push(record.clone());
         }
     }))?;
-    let records = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
+    let records = std::mem::take(&mut *recorded.lock().unwrap_or_else(PoisonError::into_inner));
     Ok((outcome, records))
 }
 
 pub(super) fn count(steps: &Steps, workflows: &[Workflow], lost_keys: &BTreeSet<Key>) -> BTreeMap<Variant, u64> {
     let mut variants = BTreeMap::new();
     for workflow in workflows {
-        // A restore leaves halves of workflows, which no code has brought about.
+        // A restore leaves incomplete workflows, which are not the doing of the services' code.
         if !workflow.is_partial && !lost_keys.contains(&steps.all()[workflow.steps[0]].key) {
             *variants.entry(steps.variant(workflow)).or_default() += 1;
         }
@@ -93,8 +93,8 @@ pub(super) fn count(steps: &Steps, workflows: &[Workflow], lost_keys: &BTreeSet<
     variants
 }
 
-/// Whether the simulator's own operator or hostile client has published it.
-pub(super) fn is_of_simulator(event: &Event) -> bool {
+/// Whether the simulator's own operator or hostile client published the event.
+pub(super) fn is_from_simulator(event: &Event) -> bool {
     let (source, event_type) = (event.source.as_str(), event.event_type.as_str());
     source == "stranger" || (source == "operator" && event_type == "Noted")
 }

@@ -11,7 +11,7 @@ use dacapo_core::details::is_safe;
 
 use super::{Sequence, TRIES};
 
-/// With so many actions, half of the sequences are walks.
+/// With this many actions in the list, half of the sequences are walks.
 const EVEN_AT_ACTIONS: u64 = 6;
 
 const WALK_LENGTHS: [usize; 7] = [3, 6, 6, 12, 12, 20, 40];
@@ -20,7 +20,7 @@ const WALK_LENGTHS: [usize; 7] = [3, 6, 6, 12, 12, 20, 40];
 const TARGETS: [usize; 3] = [2, 3, 4];
 const FURTHER_REQUESTS: [usize; 3] = [3, 6, 12];
 
-/// A tour goes back for up to so many actions in a row.
+/// A tour goes back for up to this many actions in a row.
 const STRETCH_MAX: u64 = 3;
 
 /// Chances, in percent.
@@ -34,7 +34,7 @@ const ON_TARGET: u64 = 70;
 const HURRIED_IF_RELAXED: u64 = 5;
 
 impl Sequence<'_> {
-    /// Adds all its requests. `room` says about how many more the run takes.
+    /// Adds all requests of the sequence. `room` is roughly how many more the run can take.
     pub(super) fn grow(&mut self, room: usize) -> Result<(), String> {
         // A tour that is always cut short would never reach the last actions.
         let is_cramped = room < self.action_count();
@@ -66,16 +66,16 @@ impl Sequence<'_> {
                 self.repeat();
                 continue;
             }
-            let in_turn = match last {
-                Some(place) if self.draw.chance(SAME_ACTION) => Some(place),
+            let next_in_order = match last {
+                Some(index) if self.draw.chance(SAME_ACTION) => Some(index),
                 _ if !self.draw.chance(self.rates.orderly) => None,
-                Some(place) => Some((place + 1) % self.rates.weights.len()),
+                Some(index) => Some((index + 1) % self.rates.weights.len()),
                 None => Some(0),
             };
-            let place = in_turn.unwrap_or_else(|| self.rates.any_action(self.draw));
-            last = Some(place);
-            if in_turn.is_none() || self.draw.chance(self.rates.weights[place]) {
-                self.perform(place, false)?;
+            let index = next_in_order.unwrap_or_else(|| self.rates.any_action(self.draw));
+            last = Some(index);
+            if next_in_order.is_none() || self.draw.chance(self.rates.weights[index]) {
+                self.perform(index, false)?;
             }
         }
         Ok(())
@@ -99,20 +99,20 @@ impl Sequence<'_> {
             self.collect_needs(*target, &mut chosen);
         }
         // An action may depend on earlier ones that it does not name.
-        for place in 0..chosen.last().copied().unwrap_or(0) {
-            if self.takes(place, DETOUR) {
-                self.collect_needs(place, &mut chosen);
+        for index in 0..chosen.last().copied().unwrap_or(0) {
+            if self.includes(index, DETOUR) {
+                self.collect_needs(index, &mut chosen);
             }
         }
-        for place in &chosen {
-            self.perform_relaxed(*place)?;
+        for index in &chosen {
+            self.perform_relaxed(*index)?;
         }
         self.rates.sticky = 90;
         let chosen = Vec::from_iter(chosen);
         for _ in 0..*self.draw.pick(&FURTHER_REQUESTS) {
             let among = if self.draw.chance(ON_TARGET) { &targets } else { &chosen };
-            let place = *self.draw.pick(among);
-            self.perform(place, false)?;
+            let index = *self.draw.pick(among);
+            self.perform(index, false)?;
         }
         Ok(())
     }
@@ -121,9 +121,9 @@ impl Sequence<'_> {
         let share = *self.draw.pick(&TOUR_SHARES);
         let going_back = *self.draw.pick(&GOING_BACK);
         let mut chosen = BTreeSet::new();
-        for place in 0..self.action_count() {
-            if self.takes(place, share) {
-                self.collect_needs(place, &mut chosen);
+        for index in 0..self.action_count() {
+            if self.includes(index, share) {
+                self.collect_needs(index, &mut chosen);
             }
         }
         let mut chosen = Vec::from_iter(chosen);
@@ -133,8 +133,8 @@ impl Sequence<'_> {
         self.rates.sticky = 100;
         // All that follows a timer waits for it, and a tour is long.
         self.rates.patient /= 4;
-        for (done, place) in chosen.iter().enumerate() {
-            self.perform_relaxed(*place)?;
+        for (done, index) in chosen.iter().enumerate() {
+            self.perform_relaxed(*index)?;
             if self.draw.chance(going_back) {
                 self.go_back(&chosen[..=done])?;
             }
@@ -147,53 +147,53 @@ impl Sequence<'_> {
         let from = self.draw.below(order.len() as u64) as usize;
         let to = from + self.draw.below((order.len() - from) as u64) as usize;
         let postponed = order[from];
-        order[from..=to].sort_by_cached_key(|place| {
+        order[from..=to].sort_by_cached_key(|index| {
             let mut needs = BTreeSet::new();
-            self.collect_needs(*place, &mut needs);
+            self.collect_needs(*index, &mut needs);
             needs.contains(&postponed)
         });
     }
 
-    /// Takes a few of these actions again. It leaves out those that would begin another workflow.
+    /// Repeats a few of the `passed` actions. It leaves out those that would begin another workflow.
     fn go_back(&mut self, passed: &[usize]) -> Result<(), String> {
-        let mut places = passed.to_vec();
-        places.retain(|place| self.steps.iter().any(|step| step.action == *place && !self.begins_workflow(step)));
-        if places.is_empty() {
+        let mut indices = passed.to_vec();
+        indices.retain(|index| self.steps.iter().any(|step| step.action == *index && !self.begins_workflow(step)));
+        if indices.is_empty() {
             return Ok(());
         }
-        let first = self.draw.below(places.len() as u64) as usize;
+        let first = self.draw.below(indices.len() as u64) as usize;
         let length = 1 + self.draw.below(STRETCH_MAX) as usize;
-        places[first..].iter().take(length).try_for_each(|place| self.perform(*place, false))
+        indices[first..].iter().take(length).try_for_each(|index| self.perform(*index, false))
     }
 
     fn begins_workflow(&self, step: &super::Step) -> bool {
         step.after.is_empty() && self.catalogue.actions.list[step.action].makes.is_some()
     }
 
-    /// Whether an action is among those of which a pass takes this share, in percent. A low weight makes that rarer.
-    fn takes(&mut self, place: usize, share: u64) -> bool {
-        self.draw.chance(share) && self.draw.chance(self.catalogue.actions.list[place].weight_in_percent())
+    /// Draws whether a pass includes an action, with the chance `share`, in percent. A low weight reduces that chance.
+    fn includes(&mut self, index: usize, share: u64) -> bool {
+        self.draw.chance(share) && self.draw.chance(self.catalogue.actions.list[index].weight_in_percent())
     }
 
     /// Adds a request on the latest ids, seldom in a race, and without a timer that would end its workflow early.
-    fn perform_relaxed(&mut self, place: usize) -> Result<(), String> {
+    fn perform_relaxed(&mut self, index: usize) -> Result<(), String> {
         let usual = (self.rates.sticky, self.rates.hurried, self.rates.patient);
         (self.rates.sticky, self.rates.hurried, self.rates.patient) = (100, HURRIED_IF_RELAXED, 0);
-        let performed = self.perform(place, true);
+        let performed = self.perform(index, true);
         (self.rates.sticky, self.rates.hurried, self.rates.patient) = usual;
         performed
     }
 
     /// Adds an action to the chosen ones, with its predecessor and a maker of each of its ids.
-    fn collect_needs(&mut self, place: usize, chosen: &mut BTreeSet<usize>) {
-        if !chosen.insert(place) {
+    fn collect_needs(&mut self, index: usize, chosen: &mut BTreeSet<usize>) {
+        if !chosen.insert(index) {
             return;
         }
         let catalogue = self.catalogue;
-        if let Some(earlier) = catalogue.predecessor(&catalogue.actions.list[place]) {
+        if let Some(earlier) = catalogue.predecessor(&catalogue.actions.list[index]) {
             self.collect_needs(earlier, chosen);
         }
-        for name in &catalogue.samples[place] {
+        for name in &catalogue.samples[index] {
             let makers = catalogue.makers(catalogue.pool_of(name));
             if !makers.is_empty() && !makers.iter().any(|maker| chosen.contains(maker)) {
                 let maker = *self.draw.pick(&makers);

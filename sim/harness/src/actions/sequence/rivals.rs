@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Bindings, Draft, PAUSES_US, RACE_GAPS_US, Sequence, Step};
 
+/// The number of a sequence's rivals is drawn from this list.
 const RIVALS: [u32; 4] = [0, 1, 2, 2];
 
 /// Chances, in percent.
@@ -17,16 +18,16 @@ const RACE: u64 = 60;
 const YOUNGEST_LEADS: u64 = 70;
 const OTHER_OWNER: u64 = 60;
 
-/// A body may name other ids each time that it is drawn.
+/// How often a body is redrawn at most, since it may name other ids each time.
 const DRAFTS_MAX: usize = 6;
 
 struct Rival {
     leader: usize,
-    /// Its own ids and steps, by those that they stand in for.
+    /// The rival's own ids and steps, keyed by the originals that they replace.
     ids: BTreeMap<usize, usize>,
     steps: BTreeMap<usize, usize>,
     lag_us: u64,
-    /// From 1.
+    /// The rival's number, from 1.
     number: u32,
 }
 
@@ -38,19 +39,19 @@ impl Sequence<'_> {
             let gaps_us: &[u64] = if self.draw.chance(RACE) { &RACE_GAPS_US } else { &PAUSES_US };
             let longest_us = *self.draw.pick(gaps_us);
             let lag_us = self.draw.below(longest_us + 1);
-            let mut rival = Rival { leader, ids: self.stand_ins(leader), steps: BTreeMap::new(), lag_us, number };
-            for place in 0..originals {
-                if self.steps[place].is_about(leader) {
-                    self.copy(place, &mut rival)?;
+            let mut rival = Rival { leader, ids: self.substitutes(leader), steps: BTreeMap::new(), lag_us, number };
+            for index in 0..originals {
+                if self.steps[index].is_about(leader) {
+                    self.copy_step(index, &mut rival)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// One of the ids that a request brings together: mostly the youngest, and rather that of an early request.
+    /// Draws one of the ids that a request uses together: mostly the youngest, and preferably from an early request.
     fn draw_leader(&mut self, originals: usize) -> Option<usize> {
-        let mut meetings: Vec<Vec<usize>> = (0..originals).map(|place| self.own_ids(place)).collect();
+        let mut meetings: Vec<Vec<usize>> = (0..originals).map(|index| self.own_ids(index)).collect();
         meetings.retain(|ids| ids.len() > 1);
         if meetings.is_empty() {
             return None;
@@ -61,18 +62,18 @@ impl Sequence<'_> {
     }
 
     /// The ids that a step makes or sends, the youngest first.
-    fn own_ids(&self, place: usize) -> Vec<usize> {
-        let (step, made) = (&self.steps[place], self.id_made_by(place));
+    fn own_ids(&self, index: usize) -> Vec<usize> {
+        let (step, made) = (&self.steps[index], self.id_made_by(index));
         let sent = step.draft.names.iter().map(|name| step.bindings[name]);
         made.into_iter().chain(sent.filter(|id| Some(*id) != made)).collect()
     }
 
-    fn id_made_by(&self, place: usize) -> Option<usize> {
-        self.ids.iter().position(|id| id.made_by == Some(place))
+    fn id_made_by(&self, index: usize) -> Option<usize> {
+        self.ids.iter().position(|id| id.made_by == Some(index))
     }
 
-    /// Chooses others for the leader and for some of its owners, as far as no request has to make them.
-    fn stand_ins(&mut self, leader: usize) -> BTreeMap<usize, usize> {
+    /// Chooses replacements for the leader and for some of its owners, among the ids that no request has to make.
+    fn substitutes(&mut self, leader: usize) -> BTreeMap<usize, usize> {
         let mut replaced: Vec<usize> = self.ids[leader].made_with.values().copied().collect();
         replaced.retain(|_| self.draw.chance(OTHER_OWNER));
         for needed in self.ids[leader].made_by.iter().flat_map(|maker| &self.steps[*maker].after) {
@@ -80,21 +81,21 @@ impl Sequence<'_> {
         }
         replaced.push(leader);
         replaced.retain(|id| self.ids[*id].made_by.is_none());
-        let mut stand_ins = BTreeMap::new();
+        let mut substitutes = BTreeMap::new();
         for old in replaced {
             let (pool, value) = (&self.ids[old].pool, &self.ids[old].value);
             let mut others: Vec<usize> = (0..self.ids.len()).collect();
             others.retain(|id| self.ids[*id].made_by.is_none());
             others.retain(|id| self.ids[*id].pool == *pool && self.ids[*id].value != *value);
-            stand_ins.extend(self.choose(&others, None).map(|new| (old, new)));
+            substitutes.extend(self.choose(&others, None).map(|new| (old, new)));
         }
-        stand_ins
+        substitutes
     }
 
-    fn copy(&mut self, place: usize, rival: &mut Rival) -> Result<(), String> {
-        let Step { action, mut bindings, after, mut moment, .. } = self.steps[place].clone();
+    fn copy_step(&mut self, index: usize, rival: &mut Rival) -> Result<(), String> {
+        let Step { action, mut bindings, after, mut moment, .. } = self.steps[index].clone();
         let Some(draft) = self.draft_within(action, &bindings)? else { return Ok(()) };
-        let made = self.id_made_by(place).map(|old| (old, self.ids[old].pool.clone()));
+        let made = self.id_made_by(index).map(|old| (old, self.ids[old].pool.clone()));
         if let Some((_, pool)) = &made {
             if self.catalogue.actions.pools.get(pool).is_some_and(|it| self.count_ids(pool) >= it.size()) {
                 return Ok(());
@@ -109,15 +110,15 @@ impl Sequence<'_> {
             return Ok(());
         }
         if let Some((old, pool)) = made {
-            let new = self.make(&pool, &self.catalogue.actions.list[action], &bindings);
+            let new = self.make_id(&pool, &self.catalogue.actions.list[action], &bindings);
             bindings.insert(pool, new);
             rival.ids.insert(old, new);
         }
         moment.at_us += rival.lag_us;
         moment.customer = (moment.customer + rival.number) % self.shape.customers;
-        let moment = self.with_due_customer(moment, action, &after);
-        rival.steps.insert(place, self.steps.len());
-        self.add(action, draft, bindings, after, moment);
+        let moment = self.with_required_customer(moment, action, &after);
+        rival.steps.insert(index, self.steps.len());
+        self.add_step(action, draft, bindings, after, moment);
         Ok(())
     }
 
@@ -132,7 +133,7 @@ impl Sequence<'_> {
         Ok(None)
     }
 
-    /// Whether its ids differ and fit each other, and it needs nothing that was done for an id which the rival has replaced.
+    /// Whether a request's ids differ and fit each other, and it needs no step that was about an id which the rival replaced.
     fn is_sendable(&self, bindings: &Bindings, after: &BTreeSet<usize>, rival: &Rival) -> bool {
         let is_replaced = |id: &usize| *id == rival.leader || rival.ids.contains_key(id);
         let mut needed = after.iter().flat_map(|step| self.steps[*step].bindings.values());

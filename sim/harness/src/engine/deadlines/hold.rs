@@ -1,10 +1,10 @@
-//! What a fault keeps waiting. Each engine has its own means to do that.
+//! What a fault of deadlines holds back. Each engine has its own means of holding it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use dacapo_core::{Key, NodeName, ServiceName};
 
-/// What waits.
+/// The deliveries, calls or messages that are held back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum HoldTarget {
     Service(ServiceName),
@@ -28,7 +28,7 @@ impl HoldTarget {
     }
 }
 
-/// What waits now. All copies show the same.
+/// What is held back at the moment. Clones share this state.
 #[derive(Debug, Clone, Default)]
 pub struct Hold(Arc<Mutex<Option<HoldTarget>>>);
 
@@ -48,7 +48,7 @@ impl Hold {
         if let Some(HoldTarget::Outside(outside)) = &*self.held() { Some(outside.clone()) } else { None }
     }
 
-    pub(in crate::engine) fn keeps_messages_of(&self, host: &NodeName) -> bool {
+    pub(in crate::engine) fn holds_messages_of(&self, host: &NodeName) -> bool {
         matches!(&*self.held(), Some(HoldTarget::Request(customer, _)) if customer == host)
     }
 

@@ -5,10 +5,10 @@
 //! * It keeps that event or request waiting, and all wall clocks jump to the deadline. Monotonic clocks do not.
 //! * When the timer has fired or the call has ended, the wait goes on for the fault's lag, so that the consequences come first.
 //! * A call first fails for the lag, since only attempts and their pauses use its deadline up.
-//! * If it has a key lifetime and the fault several deadlines, time then jumps beyond that lifetime.
-//! * Then it ends, or time jumps to the workflow's next deadline.
+//! * If the call has a key lifetime and the fault has several deadlines, time then jumps beyond that lifetime.
+//! * Then the fault ends, or time jumps to the workflow's next deadline.
 //!
-//! Which events and requests it meets depends on their keys and ids, so shrinking can take all others out.
+//! Which events and requests a fault picks depends on their keys and ids, so shrinking can remove all others.
 
 mod hold;
 mod workflow;
@@ -40,24 +40,25 @@ use crate::{
 /// The faults of a run that let deadlines pass.
 #[derive(Debug, Default)]
 pub(super) struct Deadlines {
-    /// Those that have not begun.
+    /// The faults that have not begun.
     pending: Vec<Fault>,
     active: Option<ActiveFault>,
-    /// None if the plan has no such fault.
+    /// What is being held back; `None` if the plan has no such fault.
     pub(super) hold: Option<Hold>,
     /// What has happened since the last [step](Self::step).
     occasions: Vec<Occasion>,
+    /// The event types that each service takes.
     types: BTreeMap<ServiceName, Vec<EventType>>,
     /// The operations that have an `after`.
     followers: BTreeSet<u64>,
     /// The keys that have ever had a timer.
     timed_keys: BTreeSet<Key>,
     aims_at_calls: bool,
-    /// False in older plans, where waiting used a deadline up.
+    /// False in older plans, in which mere waiting used up a call's deadline.
     lets_calls_fail_first: bool,
 }
 
-/// Where a fault may begin.
+/// An event or request at which a fault may begin.
 #[derive(Debug)]
 enum Occasion {
     Event(Arc<Event>),
@@ -82,7 +83,7 @@ struct Call {
     position: Position,
     key: Key,
     deadline: WallTime,
-    /// The deadline is when its external service has forgotten its idempotency key.
+    /// Whether `deadline` is the time at which the external service has forgotten the call's idempotency key.
     outlives_key: bool,
 }
 
@@ -93,7 +94,7 @@ enum Stage {
     Lags { until_us: u64 },
 }
 
-/// What a step is decided by.
+/// The state of the run from which a step is decided.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct StepContext<'a> {
     pub(super) timers: &'a WaitingTimers,
@@ -130,8 +131,8 @@ impl Deadlines {
         }
     }
 
-    /// Whether a step may come without any time passing.
-    pub(super) fn needs_look(&self) -> bool {
+    /// Whether a step may be due even if no time passes.
+    pub(super) fn needs_check(&self) -> bool {
         self.active.is_some() || !self.occasions.is_empty()
     }
 
@@ -155,7 +156,7 @@ impl Deadlines {
         self.occasions.extend(events.cloned().map(Occasion::Event));
     }
 
-    /// A later attempt is no occasion, since it would mostly meet the timer that its first one has set.
+    /// Only a request's first attempt is an occasion. A later one would mostly meet the timer that the first has set.
     pub(super) fn observe_request(&mut self, customer: &NodeName, what: &What) {
         if let What::OperationSent { operation, attempt: 1, method, path, body, .. } = what
             && !self.pending.is_empty()
@@ -167,7 +168,7 @@ impl Deadlines {
         }
     }
 
-    /// These faults have ended.
+    /// Releases the hold if the active fault is among `faults`, which have ended.
     pub(super) fn end(&mut self, faults: &[u32]) {
         if self.active.take_if(|active| faults.contains(&active.fault)).is_some() {
             self.set_held(None);
@@ -180,15 +181,15 @@ impl Deadlines {
         *self = Self { hold: self.hold.take(), ..Self::default() };
     }
 
-    /// The next thing to do now. The caller does it, and asks again.
-    pub(super) fn step(&mut self, chance: &Chance, present: StepContext<'_>) -> Option<Step> {
+    /// Returns the next thing to do now. The caller does it, and calls again.
+    pub(super) fn step(&mut self, chance: &Chance, context: StepContext<'_>) -> Option<Step> {
         let occasions = std::mem::take(&mut self.occasions);
         let Some(active) = &mut self.active else {
-            return occasions.iter().find_map(|occasion| self.begin_at(occasion, chance, present));
+            return occasions.iter().find_map(|occasion| self.begin_at(occasion, chance, context));
         };
-        let lagging = Stage::Lags { until_us: present.now_us.saturating_add(active.lag_us) };
+        let lagging = Stage::Lags { until_us: context.now_us.saturating_add(active.lag_us) };
         match &active.stage {
-            Stage::AwaitsTimer(timer, due) if present.timers.due(timer) != Some(*due) => {
+            Stage::AwaitsTimer(timer, due) if context.timers.due(timer) != Some(*due) => {
                 let key = timer.key.clone();
                 active.stage = lagging;
                 if active.swaps_hold {
@@ -200,8 +201,8 @@ impl Deadlines {
                 active.stage = lagging;
                 Some(Step::ChangeHold)
             }
-            Stage::Lags { until_us } if *until_us <= present.now_us => {
-                let Some((to, stage, deadline)) = active.next_deadline(present) else {
+            Stage::Lags { until_us } if *until_us <= context.now_us => {
+                let Some((to, stage, deadline)) = active.next_deadline(context) else {
                     return Some(Step::End(active.fault));
                 };
                 (active.stage, active.jumps_left) = (stage, active.jumps_left - 1);
@@ -212,11 +213,11 @@ impl Deadlines {
         }
     }
 
-    fn begin_at(&mut self, occasion: &Occasion, chance: &Chance, present: StepContext<'_>) -> Option<Step> {
+    fn begin_at(&mut self, occasion: &Occasion, chance: &Chance, context: StepContext<'_>) -> Option<Step> {
         for (index, fault) in self.pending.iter().enumerate() {
-            if matches!(fault.trigger, Trigger::At { us } if us <= present.now_us)
-                && let Some((held, active)) = self.meet(fault, occasion, chance, present)
-                && active.next_deadline(present).is_some()
+            if matches!(fault.trigger, Trigger::At { us } if us <= context.now_us)
+                && let Some((held, active)) = self.try_occasion(fault, occasion, chance, context)
+                && active.next_deadline(context).is_some()
             {
                 self.set_held(Some(held));
                 self.active = Some(active);
@@ -226,15 +227,15 @@ impl Deadlines {
         None
     }
 
-    /// What a fault would keep waiting at an occasion; none if it passes that over.
-    fn meet(
+    /// Returns what a fault would hold back at an occasion, with its state; `None` if it skips that occasion.
+    fn try_occasion(
         &self,
         fault: &Fault,
         at: &Occasion,
         chance: &Chance,
-        present: StepContext<'_>,
+        context: StepContext<'_>,
     ) -> Option<(HoldTarget, ActiveFault)> {
-        let StepContext { timers, bus_time, now_us, .. } = present;
+        let StepContext { timers, bus_time, now_us, .. } = context;
         let active = |workflow, jumps_left, lag_us| {
             let stage = Stage::Lags { until_us: now_us };
             ActiveFault { fault: fault.id, workflow, call: None, jumps_left, lag_us, swaps_hold: false, stage }
@@ -251,20 +252,20 @@ impl Deadlines {
                 Some((held.clone(), ActiveFault { swaps_hold: !handled, ..active(workflow, 1, *lag_us) }))
             }
             (Harm::DeadlinePasses { waits, share_permille, lag_us, deadlines }, Occasion::Event(event)) => {
-                let meets = |name: &ServiceName| {
+                let is_picked = |name: &ServiceName| {
                     let identity = (fault.id, name, &event.key, &event.event_type);
-                    // A service mostly just folds its own events on a timer's key, so those are met less often.
+                    // A service mostly just folds its own events on a timer's key, so those are picked less often.
                     let is_own = name.as_str() == event.source.as_str() && self.timed_keys.contains(&event.key);
                     let draws: u32 = if is_own { 3 } else { 1 };
                     (0..draws).all(|draw| chance.happens("deadline passes", &(identity, draw), *share_permille))
                 };
                 if let Waits::Outside(_) = waits {
-                    let (outside, call) = Call::of(event).filter(|(to, _)| waits.is_outside(to) && meets(to))?;
+                    let (outside, call) = Call::of(event).filter(|(to, _)| waits.is_outside(to) && is_picked(to))?;
                     if self.aims_at_calls && aim::spares(fault, chance, &event.key, event.version) {
                         return None;
                     }
                     let (mut active, fails_first) = match key_forgotten_at(event) {
-                        Some(deadline) if *deadlines > 1 && deadline <= present.limit => {
+                        Some(deadline) if *deadlines > 1 && deadline <= context.limit => {
                             let call = Some(Call { deadline, outlives_key: true, ..call });
                             (ActiveFault { call, ..active(Workflow::default(), 1, *lag_us) }, true)
                         }
@@ -280,7 +281,7 @@ impl Deadlines {
                 }
                 timers.iter().next()?;
                 let mut takers = self.types.iter().filter(|(_, types)| types.contains(&event.event_type));
-                let service = takers.find(|(service, _)| meets(service))?.0.clone();
+                let service = takers.find(|(service, _)| is_picked(service))?.0.clone();
                 let held = if *waits == Waits::Key {
                     HoldTarget::Lane(service, event.key.clone())
                 } else {
@@ -307,13 +308,13 @@ impl Deadlines {
 }
 
 impl ActiveFault {
-    /// When its next deadline is, the stage that awaits it, and its words.
-    fn next_deadline(&self, present: StepContext<'_>) -> Option<(WallTime, Stage, String)> {
+    /// Returns the time of the next deadline, the stage that awaits it, and its description.
+    fn next_deadline(&self, context: StepContext<'_>) -> Option<(WallTime, Stage, String)> {
         if self.jumps_left == 0 {
             return None;
         }
         let mut all = Vec::new();
-        if let Some((timer, due)) = self.workflow.next_timer(present.timers, present.bus_time) {
+        if let Some((timer, due)) = self.workflow.next_timer(context.timers, context.bus_time) {
             let words = format!("the timer {} of {} is due", timer.name, timer.key);
             all.push((due, Stage::AwaitsTimer(timer, due), words));
         }
@@ -325,11 +326,11 @@ impl ActiveFault {
             };
             all.push((*deadline, Stage::AwaitsCall, words));
         }
-        all.into_iter().filter(|(time, ..)| *time <= present.limit).min_by_key(|(time, ..)| *time)
+        all.into_iter().filter(|(time, ..)| *time <= context.limit).min_by_key(|(time, ..)| *time)
     }
 }
 
-/// Two lifetimes after a call, so that the keys of later calls are forgotten too.
+/// When a call's idempotency key counts as forgotten: after two lifetimes, so that the keys of later calls are too.
 fn key_forgotten_at(call: &Event) -> Option<WallTime> {
     let length_us = u64::try_from(2 * key_lifetime(call)?.as_micros()).ok()?;
     call.time.0.checked_add(length_us).map(WallTime)

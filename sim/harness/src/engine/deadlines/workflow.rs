@@ -1,6 +1,6 @@
-//! Which timers belong to an event or a request.
+//! Guesses which timers belong to an event or a request.
 //!
-//! A timer belongs to it if they share a correlation, or if it mentions the id in the timer's key: `/orders/7/pay` and
+//! A timer belongs to one if they share a correlation, or if it mentions the id in the timer's key: `/orders/7/pay` and
 //! `payment-7` both mention `order-7`. A wrong guess only wastes a fault, since any timer may fall due at any time.
 
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ impl Workflow {
         Self { correlation: None, name, data }
     }
 
-    /// Its first timer that is due after `now`.
+    /// The workflow's first timer that is due after `now`. Timers that only its data mentions come last.
     pub(super) fn next_timer(&self, timers: &WaitingTimers, now: WallTime) -> Option<(TimerId, WallTime)> {
         let mut own = Vec::new();
         for (timer, due) in timers.iter().filter(|(_, due)| *due > now) {
@@ -40,12 +40,12 @@ impl Workflow {
         own.into_iter().min().map(|(_, due, timer)| (timer.clone(), due))
     }
 
-    /// If nothing links it to a timer, present or past, takes the one that was set last for its own. Older timers of that
-    /// length are due before it.
+    /// If nothing links the workflow to a present or past timer, adopts the timer that was set last. Older timers of the same
+    /// length are due before that one.
     pub(super) fn or_latest(self, timed_keys: &BTreeSet<Key>, timers: &WaitingTimers, now: WallTime) -> Self {
         let is_linked =
             timed_keys.iter().any(|key| mentions(&self.name, key)) || self.next_timer(timers, now).is_some();
-        match timers.set_last() {
+        match timers.latest_set() {
             Some(timer) if !is_linked => Self::of_texts(timer.key.as_str(), ""),
             _ => self,
         }
@@ -56,7 +56,7 @@ fn words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
 }
 
-/// The id in a key is its last word with a digit, or else its last word.
+/// Whether `known` holds the id in a key. That id is the key's last word with a digit, or else its last word.
 fn mentions(known: &BTreeSet<String>, key: &Key) -> bool {
     let numbered = words(key.as_str()).rfind(|word| word.contains(|c: char| c.is_ascii_digit()));
     numbered.or_else(|| words(key.as_str()).next_back()).is_some_and(|id| known.contains(id))

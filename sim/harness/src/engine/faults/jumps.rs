@@ -12,29 +12,29 @@ use crate::{
 };
 
 impl FaultTable {
-    /// What faults keep waiting while deadlines pass; none if the plan has no such fault.
+    /// What faults hold back while deadlines pass; `None` if the plan has no such fault.
     pub fn hold(&self) -> Option<&Hold> {
         self.deadlines.hold.as_ref()
     }
 
-    /// Takes a record of a customer.
+    /// Passes a customer's record to the faults of deadlines.
     pub fn observe_request(&mut self, host: &NodeName, what: &What) {
         self.deadlines.observe_request(host, what);
     }
 
     /// Whether [`pass_deadlines`](Self::pass_deadlines) may have something to do.
     pub fn watches_deadlines(&self) -> bool {
-        self.deadlines.needs_look()
+        self.deadlines.needs_check()
     }
 
-    /// Lets those faults begin, go on and end. Engines call it after commits and requests, and at each
+    /// Lets the faults of deadlines begin, go on and end. Engines call it after commits and requests, and at each
     /// [change](Self::next_change_us). Returns the simulator's records.
     pub fn pass_deadlines(&mut self, timers: &WaitingTimers, now_us: u64) -> Vec<What> {
         let mut records = Vec::new();
         while self.watches_deadlines() {
             let bus_time = self.bus_time(now_us);
-            let present = StepContext { timers, now_us, bus_time, limit: self.wall_clocks.limit(bus_time) };
-            match self.deadlines.step(&self.chance, present) {
+            let context = StepContext { timers, now_us, bus_time, limit: self.wall_clocks.limit(bus_time) };
+            match self.deadlines.step(&self.chance, context) {
                 None => break,
                 Some(Step::Begin(fault)) => {
                     self.state_of(fault).begun_us = Some(now_us);
@@ -49,13 +49,13 @@ impl FaultTable {
                     records.push(What::FaultEnded { fault });
                 }
             }
-            self.changed(1);
+            self.record_changes(1);
         }
         records
     }
 
-    /// Services have nothing to do. If the run is to go on, its next timer becomes [owed](WaitingTimers::owed), and this
-    /// returns the simulator's records.
+    /// Called when services have nothing to do. If the run is to go on, its next timer becomes [owed](WaitingTimers::owed),
+    /// and this returns the simulator's records.
     ///
     /// Time jumps to `lead_us` before that timer. Within that lead, periodic jobs notice the jump and renew their leases.
     pub fn await_next_timer(&mut self, timers: &mut WaitingTimers, lead_us: u64, now_us: u64) -> Option<Vec<What>> {
@@ -74,7 +74,7 @@ impl FaultTable {
             return None;
         }
         self.wall_clocks.skip(by_us);
-        self.changed(1);
+        self.record_changes(1);
         Some(time_jump::record(by_us, purpose))
     }
 

@@ -1,4 +1,4 @@
-//! Shortens a statement, a row or a body so that the deciding values stay. Times go first, and then other items of its lists.
+//! Shortens a statement, a row or a body so that the deciding values stay. Times are dropped first, then other list items.
 
 use std::collections::BTreeSet;
 
@@ -15,20 +15,20 @@ pub(super) fn abridged(text: &str, deciding: &BTreeSet<&str>, chars_max: usize) 
     let mut items: Vec<String> =
         text.split(", ").map(|item| if decides(item) { item.to_owned() } else { without_times(item) }).collect();
     // The first and the last item of a list also hold the words around it.
-    let is_spare = |n: &usize| {
+    let can_drop = |n: &usize| {
         let item = &items[*n];
         let is_inside = item.matches('(').count() == item.matches(')').count() && !item.contains([';', '{', '}']);
         is_inside && !decides(item) && !item.contains(") ") && !item.to_ascii_lowercase().contains(" where ")
     };
-    let mut spare: Vec<usize> = (1..items.len()).filter(is_spare).collect();
-    spare.sort_by_key(|n| items[*n].contains(GAP));
-    while let Some(n) = spare.pop().filter(|_| joined(&items).chars().count() > chars_max) {
+    let mut droppable: Vec<usize> = (1..items.len()).filter(can_drop).collect();
+    droppable.sort_by_key(|n| items[*n].contains(GAP));
+    while let Some(n) = droppable.pop().filter(|_| joined(&items).chars().count() > chars_max) {
         GAP.clone_into(&mut items[n]);
     }
     shortened(&joined(&items), chars_max)
 }
 
-/// A step on a file that is too long loses the file's folders, which say less than the content after them.
+/// Drops the file's folders from a step on a file that is too long. They say less than the content after them.
 pub(super) fn without_folders(text: &str, path: &str, chars_max: usize) -> String {
     match path.rsplit_once('/') {
         Some((folders, name)) if folders.starts_with('/') && text.chars().count() > chars_max => {
@@ -38,7 +38,7 @@ pub(super) fn without_folders(text: &str, path: &str, chars_max: usize) -> Strin
     }
 }
 
-/// The text with a gap for each date that has a time of day.
+/// Returns the text with `…` for each date that has a time of day.
 pub(super) fn without_times(text: &str) -> String {
     const FORM: &[u8] = b"0000-00-00T00:00";
     let fits = |(byte, form): (&u8, &u8)| match form {

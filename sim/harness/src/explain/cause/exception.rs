@@ -3,14 +3,14 @@
 use dacapo_core::trace::What;
 use dacapo_picture::detail::{Action, Kind, Request};
 
-use super::{Facts, trail::is_own_request};
+use super::{Facts, trail::is_client_request};
 
 /// Some servers log an error only after their response.
 const LATE_US: u64 = 100_000;
 
-/// The exception, if one was printed, and the response.
-pub(super) fn of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>) -> Vec<&'a Action> {
-    let mut calls = request.actions.iter().filter(|it| is_own_request(it));
+/// Returns the exception, if one was printed, and the 5xx response. It is empty if the request has not failed.
+pub(super) fn find<'a>(facts: &Facts<'a, '_>, request: &Request<'a>) -> Vec<&'a Action> {
+    let mut calls = request.actions.iter().filter(|it| is_client_request(it));
     let failed = calls.find_map(|call| Some((call, facts.reply(call).filter(|reply| reply.is_error)?)));
     let Some((call, response)) = failed else { return Vec::new() };
     // Behind a proxy, another host has failed first.
@@ -22,7 +22,7 @@ pub(super) fn of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>) -> Vec<&'a Ac
         it.kind == Kind::Log && it.is_error && is_of_host && may_be_own && !it.meaning.content.contains(" HTTP/1.")
     };
     let meanwhile = facts.past.detail.actions.iter().filter(|it| it.id > call.id && it.at.0 <= response.at.0 + LATE_US);
-    // An exception stands above or below its frames, which are set in.
+    // An exception is printed above or below its stack frames, which are indented.
     let is_frame = |step: u64| {
         facts.past.at(step).is_some_and(|it| matches!(&it.what, What::Said { text } if text.starts_with([' ', '\t'])))
     };

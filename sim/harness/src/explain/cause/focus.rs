@@ -1,4 +1,4 @@
-//! Chooses the requests whose steps are told.
+//! Chooses the requests whose steps a story shows.
 
 use std::{
     cmp::Reverse,
@@ -12,21 +12,21 @@ use dacapo_picture::detail::{
     values,
 };
 
-use super::{Facts, trail::is_own_request};
+use super::{Facts, trail::is_client_request};
 
-/// Requests that are told where nothing is special about any.
+/// At most this many requests are shown if none stands out.
 const PLAIN_MAX: usize = 2;
-/// So many later requests are compared with each.
+/// In the search for a race, each request is compared with this many later ones.
 const NEIGHBOURS_MAX: usize = 16;
 
-/// Some requests, and why they are told.
+/// The requests to show, and the reason for choosing them.
 pub(super) struct Focus<'a, 'f> {
     pub(super) requests: Vec<&'f Request<'a>>,
     pub(super) why: Reason<'a>,
 }
 
 pub(super) enum Reason<'a> {
-    /// Both used this table, key or file at the same time, as so many other pairs did.
+    /// Both requests used this table, key or file at the same time. The number says how many other pairs did so too.
     Race(&'a str, usize),
     /// This call went over a connection whose earlier reply nobody had waited for.
     Inherited(&'a Action),
@@ -37,7 +37,7 @@ pub(super) enum Reason<'a> {
     Named,
 }
 
-/// A trial tells all its tried requests.
+/// Chooses the requests. For a trial they are always all its requests under test.
 pub(super) fn choose<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[u64]) -> Focus<'a, 'f> {
     let all: Vec<&Request<'a>> = facts.requests.values().filter(|it| !facts.is_trial || it.is_at(named)).collect();
     let focus = explanation(facts, &all, named).unwrap_or(Focus { requests: Vec::new(), why: Reason::Named });
@@ -52,27 +52,27 @@ fn explanation<'a, 'f>(facts: &'f Facts<'a, '_>, all: &[&'f Request<'a>], named:
     let is_named = |it: &&Request<'_>| it.is_at(named) || it.actions.iter().any(is_last);
     let named: Vec<&Request<'a>> = all.iter().copied().filter(is_named).collect();
     let mut focus = if facts.past.violation.property == "starts_again" {
-        lost(facts, all).or_else(|| cut(all))
+        lost(facts, all).or_else(|| interrupted(all))
     } else {
         inherited(facts, &named)
             .or_else(|| disturbed(facts, all, &named))
             .or_else(|| disturbed_other(facts, all, &named))
             .or_else(|| cut_at_start(facts, &named))
             .or_else(|| overwritten(all, &named))
-            .or_else(|| plain(&named))
+            .or_else(|| fallback(&named))
     }?;
     focus.requests.sort_by_key(|request| request.step);
     focus.requests.dedup_by_key(|request| request.step);
     Some(focus)
 }
 
-/// One of `some` that has met a power cut, a race or a crash.
+/// Looks among `some` for a request that has met a power cut, a race or a crash.
 fn disturbed<'a, 'f>(
     facts: &Facts<'a, '_>,
     all: &[&'f Request<'a>],
     some: &[&'f Request<'a>],
 ) -> Option<Focus<'a, 'f>> {
-    lost(facts, some).or_else(|| race(all, some)).or_else(|| cut(some))
+    lost(facts, some).or_else(|| race(all, some)).or_else(|| interrupted(some))
 }
 
 /// A write that was not raced itself may still have been undone by another request's crash.
@@ -82,7 +82,7 @@ fn disturbed_other<'a, 'f>(
     named: &[&'f Request<'a>],
 ) -> Option<Focus<'a, 'f>> {
     let mut written = BTreeSet::new();
-    for ((_, object), used) in named.iter().copied().flat_map(uses) {
+    for ((_, object), used) in named.iter().copied().flat_map(usages) {
         written.extend((!used.written.is_empty()).then_some(object));
     }
     if written.is_empty() {
@@ -90,10 +90,10 @@ fn disturbed_other<'a, 'f>(
     }
     let (between, mut later) = (named.first()?.step..named.last()?.step, all.to_vec());
     later.retain(|request| between.contains(&request.step) && changes_file(request, &written));
-    lost(facts, &later).or_else(|| cut(&later))
+    lost(facts, &later).or_else(|| interrupted(&later))
 }
 
-/// A tried request may have been cut before it had done anything.
+/// A request under test may have been interrupted before it had done anything.
 fn cut_at_start<'a, 'f>(facts: &Facts<'a, '_>, named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let request = named.iter().find(|request| facts.is_trial && has_stop(request))?;
     Some(Focus { requests: vec![request], why: Reason::Cut })
@@ -111,11 +111,11 @@ fn is_write(action: &Action) -> bool {
     is_access(action) && action.effect == Effect::Write
 }
 
-/// Whether an action uses data. A client's own request of HTTP only asks for that.
+/// Whether an action uses data. A client's own HTTP request does not: it only asks a host to.
 pub(super) fn is_access(action: &Action) -> bool {
     matches!(action.kind, Kind::Call | Kind::File)
         && action.effect >= Effect::Read
-        && !(action.is_error || action.is_of_database || is_own_request(action))
+        && !(action.is_error || action.is_of_database || is_client_request(action))
 }
 
 fn writes(request: &Request<'_>) -> bool {
@@ -156,26 +156,26 @@ fn overwritten<'a, 'f>(all: &[&'f Request<'a>], named: &[&'f Request<'a>]) -> Op
     Some(Focus { requests: vec![first, other], why: Reason::Named })
 }
 
-fn plain<'a, 'f>(named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
+fn fallback<'a, 'f>(named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let mut requests: Vec<_> = named.iter().copied().filter(|it| it.actions.iter().any(|it| is_access(it))).collect();
     requests.sort_by_key(|request| Reverse((writes(request), request.step)));
     requests.truncate(PLAIN_MAX);
     (!requests.is_empty()).then_some(Focus { requests, why: Reason::Named })
 }
 
-fn cut<'a, 'f>(some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
+fn interrupted<'a, 'f>(some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let is_cut =
         |request: &Request<'_>| request.actions.iter().skip_while(|it| !is_access(it)).any(|it| it.kind == Kind::Stop);
     let request = some.iter().filter(|request| is_cut(request)).max_by_key(|request| writes(request))?;
     Some(Focus { requests: vec![request], why: Reason::Cut })
 }
 
-/// The last of these requests that changed a file which a power cut then took back.
+/// The last of these requests that changed a file whose change a power cut then undid.
 fn lost<'a, 'f>(facts: &Facts<'a, '_>, some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     facts.past.records.iter().rev().find_map(|record| {
         let What::Program(InProgram::Lost { file, .. }) = &record.what else { return None };
         let before = facts.past.detail.actions.iter().rev().skip_while(|it| it.step >= record.step);
-        // What was synced, or stands in a folder that was, is not what the cut has taken.
+        // A change that was synced, or is in a folder that was, is not what the cut has undone.
         let (mut count, folder) = (0, file.rsplit_once('/').map_or("", |(folder, _)| folder));
         let mut changes = before.filter(|it| it.is_on(&record.node)).take_while(|it| {
             count += usize::from(it.kind == Kind::Sync && (it.object == *file || it.object == folder));
@@ -190,8 +190,8 @@ fn lost<'a, 'f>(facts: &Facts<'a, '_>, some: &[&'f Request<'a>]) -> Option<Focus
     })
 }
 
-/// A request that took over a connection on which a reply was still due, with the request before it and the first of that
-/// chain.
+/// A request that took over a connection on which a reply was still pending, with the request before it and the first of
+/// that chain.
 fn inherited<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let mut calls = named.iter().rev().flat_map(|request| &request.actions).filter(|it| it.kind == Kind::Call);
     calls.find_map(|call| {
@@ -199,11 +199,11 @@ fn inherited<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[&'f Request<'a>]) -> Opt
         let earlier = actions[..actions.partition_point(|it| it.id < call.id)].iter().rev();
         let earlier = earlier.take_while(|it| it.kind != Kind::Connect || it.connection != call.connection);
         let earlier = earlier.filter(|it| it.kind == Kind::Call && it.connection == call.connection);
-        let is_left = |it: &&Action| facts.reply(it).is_some() && facts.answer_before_reply(it).is_some();
-        let chain: Vec<&Action> = earlier.take_while(is_left).collect();
+        let is_abandoned = |it: &&Action| facts.reply(it).is_some() && facts.answer_before_reply(it).is_some();
+        let chain: Vec<&Action> = earlier.take_while(is_abandoned).collect();
         let (previous, first) = (*chain.first()?, *chain.last()?);
         let requests = [first, previous, call].into_iter().filter_map(|it| facts.requests.get(&it.request?)).collect();
-        // A client that keeps count of replies is right to go on, so the old reply has to show.
+        // A client that counts its replies may rightly reuse the connection. So the old reply must show in the response.
         let stale = &facts.reply(previous)?.meaning.content;
         let answer = call.cause.and_then(|id| facts.replies.get(&id))?;
         let shows = facts.answer_before_reply(call).is_some()
@@ -214,20 +214,21 @@ fn inherited<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[&'f Request<'a>]) -> Opt
 
 /// How a request uses one table, key or file.
 #[derive(Default)]
-struct Use<'a> {
+struct Usage<'a> {
+    /// The id of its first access, or of the opening of the file.
     first: u64,
-    /// Its last access, or the end of its transaction.
+    /// The id of its last access, or of the end of its transaction.
     last: u64,
     reads_first: bool,
-    /// It does more than to insert rows.
+    /// Whether it does more than insert rows.
     meets_rows: bool,
     /// The conditions of its writes, which name rows; empty if it only reads.
     written: BTreeSet<&'a [Cell]>,
 }
 
-/// By the server or machine, and the object there.
-fn uses<'a>(request: &Request<'a>) -> BTreeMap<(&'a str, &'a str), Use<'a>> {
-    let (mut all, mut opened, mut ended) = (BTreeMap::<_, Use<'_>>::new(), BTreeMap::new(), 0);
+/// How a request uses each object, keyed by (server or machine, object).
+fn usages<'a>(request: &Request<'a>) -> BTreeMap<(&'a str, &'a str), Usage<'a>> {
+    let (mut all, mut opened, mut ended) = (BTreeMap::<_, Usage<'_>>::new(), BTreeMap::new(), 0);
     for action in request.actions.iter().copied() {
         let site = if action.is_on_file() { action.machine.as_str() } else { action.peer.as_str() };
         let key = (site, if action.object.is_empty() { site } else { action.object.as_str() });
@@ -237,7 +238,7 @@ fn uses<'a>(request: &Request<'a>) -> BTreeMap<(&'a str, &'a str), Use<'a>> {
             opened.insert(key, action.id);
         } else if is_access(action) {
             let (first, reads_first) = (opened.get(&key).copied().unwrap_or(action.id), action.effect == Effect::Read);
-            let used = all.entry(key).or_insert_with(|| Use { first, reads_first, ..Use::default() });
+            let used = all.entry(key).or_insert_with(|| Usage { first, reads_first, ..Usage::default() });
             used.last = action.id;
             used.meets_rows |= !only_inserts(action);
             used.written.extend((action.effect > Effect::Read).then_some(rows_of(action)));
@@ -255,18 +256,18 @@ fn uses<'a>(request: &Request<'a>) -> BTreeMap<(&'a str, &'a str), Use<'a>> {
 
 /// The two requests that are most likely to have raced, of which one is among `some`.
 fn race<'a, 'f>(all: &[&'f Request<'a>], some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
-    let used: Vec<_> = all.iter().map(|request| uses(request)).collect();
-    let is_meant = |n: usize| some.binary_search_by_key(&all[n].step, |it| it.step).is_ok();
+    let used: Vec<_> = all.iter().map(|request| usages(request)).collect();
+    let is_wanted = |n: usize| some.binary_search_by_key(&all[n].step, |it| it.step).is_ok();
     let is_cut: Vec<bool> = all.iter().copied().map(has_stop).collect();
     let mut found = Vec::new();
     for (a, b) in (0..all.len()).flat_map(|a| (a + 1..all.len()).take(NEIGHBOURS_MAX).map(move |b| (a, b))) {
-        let meant = [a, b].into_iter().filter(|n| is_meant(*n)).count();
+        let wanted = [a, b].into_iter().filter(|n| is_wanted(*n)).count();
         for (object, one, other) in used[a].iter().filter_map(|(it, one)| Some((it.1, one, used[b].get(it)?))) {
             let writers = [one, other].into_iter().filter(|it| !it.written.is_empty());
             let score = writers.map(|it| 2 + usize::from(it.reads_first)).sum::<usize>();
-            let meet = (one.meets_rows || other.meets_rows) && one.first < other.last && other.first < one.last;
-            if meant > 0 && score > 0 && meet && !is_cut[a] && !is_cut[b] {
-                found.push(((score, !one.written.is_disjoint(&other.written), meant), Reverse((a, b)), object));
+            let overlap = (one.meets_rows || other.meets_rows) && one.first < other.last && other.first < one.last;
+            if wanted > 0 && score > 0 && overlap && !is_cut[a] && !is_cut[b] {
+                found.push(((score, !one.written.is_disjoint(&other.written), wanted), Reverse((a, b)), object));
             }
         }
     }

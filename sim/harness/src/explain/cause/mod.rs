@@ -1,16 +1,17 @@
-//! The cause of a violation among programs, from the detail of its run.
+//! Explains the cause of a violation among programs, from the detail of its run. Here a *step* is one action of a program,
+//! such as a statement, a call or a write to a file. The *deciding* steps are those that brought the violation about.
 //!
 //! | module | content |
 //! |---|---|
-//! | `focus` | which requests are told, and why |
-//! | `trail` | what is wrong, and who else has used it |
-//! | `patterns` | the steps that decide, and their name |
+//! | `focus` | which requests are shown, and why |
+//! | `trail` | the wrong item, and which other requests have used it |
+//! | `patterns` | the deciding steps, and the name of their pattern |
 //! | `roles` | the steps to look at if there is no pattern |
 //! | `exception` | what a host has printed about a 5xx |
 //! | `choice` | which steps get a line |
-//! | `steps`, `abridge` | those lines |
+//! | `steps`, `abridge` | writing and shortening those lines |
 //! | `stall` | what each host of a stuck run did last |
-//! | `undone` | what a request that a crash has cut would have gone on to do |
+//! | `undone` | what a request that a crash has interrupted would have gone on to do |
 
 mod abridge;
 mod choice;
@@ -35,13 +36,13 @@ pub(crate) use self::undone::add_undone;
 use super::Past;
 use crate::plan::TrialOutline;
 
-/// Of a statement or a call on a file, and of a reply.
+/// The lengths at which a statement or a call on a file is cut, and at which a reply is.
 const TEXT_CHARS_MAX: usize = 120;
 const REPLY_CHARS_MAX: usize = 60;
-/// Of an error. A longer one loses its middle, since its cause often stands last.
+/// The length at which an error is cut. A longer one loses its middle, since its cause is often at its end.
 pub(super) const ERROR_CHARS_MAX: usize = 300;
 
-/// What is told of the cause.
+/// The part of a story that explains the cause.
 #[derive(Default)]
 pub(super) struct Cause<'a> {
     /// The requests that it is about, in the order of their letters.
@@ -49,24 +50,24 @@ pub(super) struct Cause<'a> {
     pub(super) lines: Vec<Line>,
     /// The actions behind the lines.
     pub(super) shown: BTreeSet<u64>,
-    /// Those of them that decide.
+    /// The deciding ones among those actions.
     pub(super) deciding: BTreeSet<u64>,
 }
 
-/// The detail of a run, ready for questions.
+/// The detail of a run, indexed for queries.
 struct Facts<'a, 'p> {
     past: &'p Past<'a>,
     requests: BTreeMap<u64, Request<'a>>,
     replies: BTreeMap<u64, &'a Action>,
     is_trial: bool,
-    /// It is a trial in which work overlaps, and nothing fails.
+    /// Whether it is a trial in which work overlaps, and no fault is injected.
     is_race: bool,
-    /// The tables that are no bookkeeping; empty if that is not known.
+    /// The tables that hold state rather than bookkeeping; empty if that is not known.
     state_tables: BTreeSet<String>,
 }
 
 impl<'a> Cause<'a> {
-    /// `named` are steps of the requests that the violation rests on. In a trial they are the tried ones.
+    /// `named` are trace steps of the requests that the violation rests on. In a trial they are the requests under test.
     pub(super) fn of(past: &Past<'a>, named: &[u64], trial: Option<&TrialOutline>) -> Self {
         if past.detail.actions.is_empty() || past.is_about_events() {
             return Self::default();
@@ -89,7 +90,7 @@ impl<'a> Cause<'a> {
         cause
     }
 
-    /// ` [A]`, for the line of the request that began at this step.
+    /// The label, such as ` [A]`, for the line of the request that began at this step.
     pub(super) fn label(&self, step: u64) -> String {
         let nth = self.requests.iter().position(|request| request.step == step);
         nth.map(|nth| format!(" [{}]", Request::letter(nth))).unwrap_or_default()
@@ -101,14 +102,14 @@ impl<'a> Facts<'a, '_> {
         self.replies.get(&call.id).copied()
     }
 
-    /// The answer that a host gave to its own caller before it had the reply to this call.
+    /// The response that a host sent to its own caller before it had the reply to this call, if it did so.
     fn answer_before_reply(&self, call: &Action) -> Option<&'a Action> {
         let answer = *self.replies.get(&call.cause?)?;
         let is_early = self.reply(call).is_none_or(|it| it.read_at.is_none_or(|at| at > answer.at));
         (call.kind == Kind::Call && answer.host == call.host && answer.id > call.id && is_early).then_some(answer)
     }
 
-    /// `GET a → 7`, or `syncs /data/log`.
+    /// Describes an action with its reply, such as `GET a → 7` or `syncs /data/log`.
     /// The `deciding` columns and values are the last to be left out.
     fn exchange(&self, action: &Action, deciding: &BTreeSet<&str>) -> String {
         let brief = |it: &Action, chars_max| {
@@ -132,7 +133,7 @@ impl<'a> Facts<'a, '_> {
     }
 }
 
-/// The only row of a reply with the names of its columns, unless the statement shows those. The deciding ones come first.
+/// Formats a reply's only row with the names of its columns, unless the statement shows those. Deciding columns come first.
 fn named_row(call: &Action, reply: &Action, statement: &str, deciding: &BTreeSet<&str>) -> Option<String> {
     let mut cells: Vec<_> = call.meaning.row.iter().collect();
     let is_clear = !statement.contains(['*', '…']) && reply.text.chars().count() <= REPLY_CHARS_MAX;
@@ -144,7 +145,7 @@ fn named_row(call: &Action, reply: &Action, statement: &str, deciding: &BTreeSet
     Some(format!("({})", abridged(&cells.join(", "), deciding, REPLY_CHARS_MAX)))
 }
 
-/// What is alike in all actions of one kind: the verb, and the object without its numbers.
+/// What all actions of one kind have in common: the verb, and the object without its numbers.
 fn shape(action: &Action) -> ((&str, Option<Operation>), String) {
     let words = action.object.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.contains(char::is_numeric));
     if action.is_on_file() {

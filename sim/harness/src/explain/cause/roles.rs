@@ -1,14 +1,14 @@
-//! Chooses the steps to look at if neither a pattern nor a stale read names them. The first of these that there is counts:
+//! Chooses the steps to look at if neither a pattern nor a stale read identifies them. The first of these that exists is used:
 //!
 //! 1. The changes on both sides of a host's stop.
-//! 2. A call to a provider that has failed or got no response. In a strike, a statement counts too.
-//! 3. The last step of a racer before its 5xx.
-//! 4. The last change of what is wrong. For a read that stays stale, that is the change which it misses.
+//! 2. A call to a provider that has failed or got no response. In a crash trial, a statement counts too.
+//! 3. The last step of a racing request before its 5xx.
+//! 4. The last change of the wrong item. For a read that stays stale, that is the change which it misses.
 
 use dacapo_core::finding::{Role, TrialKind, Verdict};
 use dacapo_picture::detail::{Action, Kind};
 
-use super::{Facts, choice::Choice, trail::touches};
+use super::{Facts, choice::Choice, trail::accesses_of};
 
 pub(super) fn without_pattern<'a>(facts: &Facts<'a, '_>, choice: &Choice<'a>) -> Vec<(&'a Action, Role)> {
     let around_stop = around_stop(choice);
@@ -34,7 +34,7 @@ fn around_stop<'a>(Choice { steps, undone, .. }: &Choice<'a>) -> Vec<(&'a Action
 
 fn is_failed_call(facts: &Facts<'_, '_>, step: &Action) -> bool {
     let is_crash = facts.past.finding.is_some_and(|finding| finding.kind == TrialKind::Strike);
-    let counts = touches(&[step]).iter().any(|it| it.is_call() || is_crash && step.request.is_some());
+    let counts = accesses_of(&[step]).iter().any(|it| it.is_call() || is_crash && step.request.is_some());
     let is_unanswered = facts.reply(step).is_none_or(|reply| reply.read_at.is_none());
     step.kind == Kind::Call && counts && (is_unanswered || facts.has_failed(step))
 }
@@ -44,9 +44,9 @@ fn before_error<'a>(steps: &[&'a Action]) -> Option<&'a Action> {
     steps
         .iter()
         .copied()
-        .rfind(|step| step.id < error.id && step.request == error.request && !touches(&[step]).is_empty())
+        .rfind(|step| step.id < error.id && step.request == error.request && !accesses_of(&[step]).is_empty())
 }
 
 fn changes(step: &Action) -> bool {
-    touches(&[step]).iter().any(|it| it.changes())
+    accesses_of(&[step]).iter().any(|it| it.changes())
 }

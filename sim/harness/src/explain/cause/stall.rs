@@ -1,5 +1,5 @@
-//! What each host of a stuck run did last: its error, the call that had no reply, what it no longer sends, and where its
-//! threads wait.
+//! Describes what each host of a stuck run did last: its last error, the call that got no reply, the periodic calls that it
+//! no longer sends, and where its threads wait.
 
 use std::{
     cmp::Reverse,
@@ -19,10 +19,10 @@ use dacapo_picture::{
 use super::{Cause, ERROR_CHARS_MAX, Facts, TEXT_CHARS_MAX, shape, steps};
 
 const HOSTS_MAX: usize = 5;
-/// Steps of the last request that failed.
+/// At most this many steps of the last failed request are shown.
 const STEPS_MAX: usize = 3;
-/// A call that was made in so many different seconds is a habit. It has ended after a silence of so many times its longest pause.
-const HABIT_MIN: usize = 3;
+/// A call is periodic if it was made in this many different seconds. It has stopped after this many times its longest pause.
+const PERIODIC_MIN: usize = 3;
 
 pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
     let mut cause = last_request(facts).unwrap_or_default();
@@ -41,7 +41,7 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
         }
         let mut lines = vec![Heading.line(format!("{host} waits: {}", waits.join("; ")))];
         let output = last_error(facts, host, since.max(begun.map_or(0, |it| it.step)), !is_database);
-        let calls = if is_client { Vec::new() } else { calls(facts, &own, cause.requests.first()) };
+        let calls = if is_client { Vec::new() } else { describe_calls(facts, &own, cause.requests.first()) };
         lines.extend(output.into_iter().chain(calls).map(|text| Detail.line(text)));
         hosts.push(lines);
     }
@@ -54,11 +54,11 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
     cause
 }
 
-/// What the last request did that has not succeeded.
+/// Describes the final steps of the last request that has not succeeded.
 fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
     let failed =
         facts.requests.values().filter(|it| !it.has_succeeded && it.actions.iter().any(|it| it.kind == Kind::Call));
-    // One that has just begun has had no time to fail.
+    // A request that has only just begun has had no time to fail.
     let end_us = facts.past.detail.actions.last()?.at.0;
     let until_us = |it: &Request<'_>| it.end.map_or(if end_us - it.at.0 > 5_000_000 { end_us } else { 0 }, |it| it.1.0);
     let request = failed.max_by_key(|it| (facts.past.names(&it.host), until_us(it)))?;
@@ -82,31 +82,31 @@ fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
     })
 }
 
-/// The last error that a host has written since a step, or else its last line.
+/// The last error that a host has written after the step `since`. With `or_any`, its last line is taken if there is no error.
 fn last_error(facts: &Facts<'_, '_>, host: &NodeName, since: u64, or_any: bool) -> Option<String> {
     let own = facts.past.records.iter().rev().take_while(|it| it.step > since).filter(|it| it.node == *host);
-    let mut lines = own.filter_map(|record| Some((record.at, crate::explain::output::written(record)?)));
+    let mut lines = own.filter_map(|record| Some((record.at, crate::explain::output::output_of(record)?)));
     let error = lines.clone().find(|(_, line)| tells_of_error(line)).map(|it| ("error", it));
     let (what, (at, line)) = error.or_else(|| lines.next().filter(|_| or_any).map(|it| ("line", it)))?;
     Some(format!("its last {what}, at {at}: {}", shortened(line.trim(), ERROR_CHARS_MAX)))
 }
 
-/// What the calls of a host say. Those on a table or key that the failed request uses come first.
-fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -> Vec<String> {
+/// Describes what a host's calls reveal. Calls on a table or key that the failed request uses are preferred.
+fn describe_calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -> Vec<String> {
     let is_related = |call: &Action| {
         !call.object.is_empty() && failed.is_some_and(|it| it.actions.iter().any(|it| it.object == call.object))
     };
     let calls: Vec<&Action> = own.iter().copied().filter(|it| it.kind == Kind::Call && it.peer != it.host).collect();
     let end_us = own.last().map_or(0, |it| it.at.0);
-    let mut habits: BTreeMap<_, Vec<&Action>> = BTreeMap::new();
+    let mut by_shape: BTreeMap<_, Vec<&Action>> = BTreeMap::new();
     for call in &calls {
-        habits.entry(shape(call)).or_default().push(call);
+        by_shape.entry(shape(call)).or_default().push(call);
     }
     let shown = |call: &Action| format!("at {} to {}: {}", call.at, call.peer, call.brief(TEXT_CHARS_MAX));
-    let is_last = |call: &Action| habits[&shape(call)].last().is_some_and(|it| it.id == call.id);
+    let is_last = |call: &Action| by_shape[&shape(call)].last().is_some_and(|it| it.id == call.id);
     let closing = |call: &Action| own.iter().find(|it| it.kind == Kind::Close && it.connection == call.connection);
     let mut lines = Vec::new();
-    // Whoever closes a connection with a reply in it no longer wants that reply.
+    // A host that closes a connection with an unread reply no longer wants that reply.
     let unanswered =
         calls.iter().filter(|call| facts.reply(call).is_none_or(|it| it.read_at.is_none() && closing(call).is_none()));
     let unanswered = unanswered.max_by_key(|it| (it.effect != Effect::Session, is_last(it), is_related(it), it.id));
@@ -120,14 +120,14 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
         lines.push(format!("its last message without a response, {}; {fate}{again}", shown(call)));
     }
     let seconds = |all: &[&Action]| all.chunk_by(|one, next| one.at.0 / 1_000_000 == next.at.0 / 1_000_000).count();
-    let has_ended = |all: &&Vec<&Action>| {
+    let has_stopped = |all: &&Vec<&Action>| {
         let pause_us = all.windows(2).map(|pair| pair[1].at.0 - pair[0].at.0).max().unwrap_or(0);
         let is_own_work = all.iter().any(|it| it.request.is_none()) && all[0].effect >= Effect::Read;
         let silence_us = end_us - all[all.len() - 1].at.0;
-        seconds(all) >= HABIT_MIN && is_own_work && silence_us > HABIT_MIN as u64 * pause_us
+        seconds(all) >= PERIODIC_MIN && is_own_work && silence_us > PERIODIC_MIN as u64 * pause_us
     };
     if let Some(all @ [.., last]) =
-        habits.values().filter(has_ended).max_by_key(|it| (is_related(it[0]), seconds(it))).map(Vec::as_slice)
+        by_shape.values().filter(has_stopped).max_by_key(|it| (is_related(it[0]), seconds(it))).map(Vec::as_slice)
         && unanswered.is_none_or(|call| shape(call) != shape(last))
     {
         lines.insert(0, format!("it no longer sends what it sent {} times, last {}", all.len(), shown(last)));
@@ -141,13 +141,13 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
         let exchange = facts.exchange(last, &BTreeSet::new());
         lines.push(format!("it has {open} to {}{newest}; its last message, at {}: {exchange}", last.peer, last.at));
     }
-    lines.extend(failing(facts, own));
-    lines.extend(unused(own, &calls));
+    lines.extend(errors_without_calls(facts, own));
+    lines.extend(unused_connections(own, &calls));
     lines
 }
 
-/// The errors with which a host has answered without calling anybody, although it calls others for its other requests.
-fn failing(facts: &Facts<'_, '_>, own: &[&Action]) -> Option<String> {
+/// Describes the errors with which a host has responded without making any call, although it makes calls for other requests.
+fn errors_without_calls(facts: &Facts<'_, '_>, own: &[&Action]) -> Option<String> {
     let served: BTreeSet<u64> = own.iter().filter(|it| it.kind == Kind::Call).filter_map(|it| it.cause).collect();
     let is_idle =
         |it: &&&Action| it.kind == Kind::Reply && it.is_error && it.cause.is_some_and(|id| !served.contains(&id));
@@ -162,8 +162,8 @@ fn failing(facts: &Facts<'_, '_>, own: &[&Action]) -> Option<String> {
     ))
 }
 
-/// The connections that a host has made since its last real call, and has only set up.
-fn unused(own: &[&Action], calls: &[&Action]) -> Option<String> {
+/// Describes the connections that a host has opened since its last real call, and has set up but never used.
+fn unused_connections(own: &[&Action], calls: &[&Action]) -> Option<String> {
     let last = calls.iter().rfind(|it| it.effect != Effect::Session)?;
     let made: Vec<_> = own.iter().filter(|it| it.id > last.id && it.kind == Kind::Connect && !it.is_error).collect();
     let closed =

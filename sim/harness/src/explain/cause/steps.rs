@@ -1,4 +1,4 @@
-//! What some requests did, in the order of the run, in a few lines.
+//! Writes the lines that say what some requests did, in the order of the run.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +18,13 @@ use super::{
     Cause, ERROR_CHARS_MAX, Facts, REPLY_CHARS_MAX,
     choice::{self, Choice},
     focus::{Focus, Reason},
-    trail::does_to_file,
+    trail::did_file_op,
 };
 
-/// A trial tells no times, but a pause between two steps that is longer than any hold.
+/// A trial's story shows no times, only pauses of at least this length between two steps. That is longer than any hold.
 const PAUSE_US: u64 = 3_000_000;
 const UNDONE_MAX: usize = 3;
-/// Of a host that has failed outside of a request.
+/// How many last steps are shown of a host that has failed outside of a request.
 const LAST_STEPS_MAX: usize = 3;
 
 pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &[u64]) -> Cause<'a> {
@@ -36,7 +36,7 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, name
     let (mut lines, deciding) = (vec![Heading.line(heading(facts, &focus, &choice))], deciding_words(facts, &choice));
     let decides: BTreeSet<u64> = choice.decision.steps.iter().map(|it| it.id).collect();
     let roles = choice.decision.roles.clone();
-    let about = |action: &Action, mut line: Line| {
+    let annotate = |action: &Action, mut line: Line| {
         (line.is_deciding, line.source) = (decides.contains(&action.id), action.source.clone());
         line.role = roles.iter().find(|(step, _)| step.id == action.id).map(|(_, role)| *role);
         line
@@ -52,7 +52,7 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, name
             _ => String::new(),
         };
         let (words, remark) = (words(facts, action, &deciding), remark(facts, action, &focus.why));
-        lines.push(about(action, Step.line(format!("{letter}{mark} {words}{remark}{whose}{when}"))));
+        lines.push(annotate(action, Step.line(format!("{letter}{mark} {words}{remark}{whose}{when}"))));
         if action.at > previous.at {
             previous = action;
         }
@@ -69,7 +69,7 @@ pub(super) fn describe<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, name
         undone.sort_by_key(|it| !decides.contains(&it.id));
         undone.truncate(UNDONE_MAX);
         undone.sort_by_key(|it| it.id);
-        lines.extend(undone.iter().map(|it| about(it, Detail.line(format!("   {}", words(facts, it, &deciding))))));
+        lines.extend(undone.iter().map(|it| annotate(it, Detail.line(format!("   {}", words(facts, it, &deciding))))));
     }
     lines.extend(decision.pattern);
     let first = focus.requests.iter().filter_map(|it| it.actions.iter().find(|it| !it.is_routine()));
@@ -90,7 +90,7 @@ fn deciding_words<'a>(facts: &Facts<'a, '_>, choice: &Choice<'a>) -> BTreeSet<&'
     words
 }
 
-/// The letter of a step, and words for its request if that is none of the told ones.
+/// The letter of a step's request and, if that request is not among the shown ones, a note that names it.
 fn owner(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, action: &Action) -> (char, String) {
     let nth = focus.requests.iter().position(|it| Some(it.step) == action.request);
     match (nth, action.request.and_then(|step| facts.requests.get(&step))) {
@@ -109,7 +109,7 @@ fn route(request: &Request<'_>) -> String {
     request.asked.split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 
-/// Adds what the host that has failed did last, unless that is told already.
+/// Adds the last steps of the host that has failed, unless they are shown already.
 pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     let past = facts.past;
     let has_failed = |what: &What| {
@@ -128,8 +128,8 @@ pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     }
 }
 
-fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded, .. }: &Choice<'_>) -> String {
-    // The story of a trial has no lines that bear the letters.
+fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, omitted, .. }: &Choice<'_>) -> String {
+    // A trial's story has no other lines that explain the letters, so the heading names the routes.
     let letters = match focus.requests[..] {
         [] => "others".to_owned(),
         [_] if facts.is_trial => "the request".to_owned(),
@@ -150,7 +150,7 @@ fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded,
         Reason::Lost(_) | Reason::Named => format!("What {letters} did"),
     };
     let mut notes = Vec::new();
-    notes.extend((*folded > 0).then(|| count(*folded as u64, "step is not shown", "steps are not shown")));
+    notes.extend((*omitted > 0).then(|| count(*omitted as u64, "step is not shown", "steps are not shown")));
     notes.extend(steps.iter().any(|it| it.request.is_none()).then(|| "a step with - is background work".to_owned()));
     notes.extend(steps.iter().any(|it| it.is_guess).then(|| "a step with ? may belong to another request".to_owned()));
     if notes.is_empty() { format!("{head}:") } else { format!("{head} ({}):", notes.join("; ")) }
@@ -161,14 +161,14 @@ fn who(action: &Action) -> String {
     if has_peer { format!("{} → {}", action.host, action.peer) } else { action.host.clone() }
 }
 
-/// A step with its time.
+/// Describes a step with its time.
 pub(super) fn line(facts: &Facts<'_, '_>, action: &Action) -> String {
     format!("{} at {}", words(facts, action, &BTreeSet::new()), action.at)
 }
 
 fn words(facts: &Facts<'_, '_>, action: &Action, deciding: &BTreeSet<&str>) -> String {
     let text = match action.kind {
-        // A page of HTML says nothing in so few words.
+        // The first few words of an HTML page say nothing, so an error gets more room only if it is not HTML.
         Kind::Reply if action.is_error && !action.text.contains('<') => {
             format!("responds with {}", action.brief(ERROR_CHARS_MAX))
         }
@@ -178,7 +178,7 @@ fn words(facts: &Facts<'_, '_>, action: &Action, deciding: &BTreeSet<&str>) -> S
     format!("{}: {text}", who(action))
 }
 
-/// What only a later step shows of an action.
+/// A remark on an action that only a later step reveals, such as that it was never synced.
 fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Reason<'_>) -> String {
     if let Some(at) = facts.answer_before_reply(action).and(facts.reply(action)).and_then(|reply| reply.read_at) {
         return format!(" (read at {at}, after {} had responded)", action.host);
@@ -186,7 +186,7 @@ fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Reason<'_>) -> String {
     let Reason::Lost(cut) = why else { return String::new() };
     let later = facts.past.detail.actions.iter().filter(|it| it.id > action.id && it.step < cut.step);
     let mut syncs = later.filter(|it| it.kind == Kind::Sync && it.host == action.host && !it.is_error);
-    let is_write = does_to_file(action, Operation::Change);
+    let is_write = did_file_op(action, Operation::Change);
     let is_unsynced = is_write && !syncs.any(|it| it.inode == action.inode || it.object.is_empty());
     if is_unsynced { " (not synced)".to_owned() } else { String::new() }
 }

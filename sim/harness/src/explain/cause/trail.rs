@@ -1,10 +1,10 @@
-//! Follows the wrong value to all that have read and written it, on any host.
+//! Finds the data that is wrong in a run, and the actions on any host that have read or written it.
 //!
-//! **What is wrong.** In a trial, those are the tables and providers that differ from calm runs. If no table differs, and outside
-//! of trials, they are what was read for the responses that the violation rests on.
+//! **Wrong data.** In a trial, the wrong data is in the tables and providers that differ from the baseline. If no table
+//! differs, and outside of trials, it is the data that was read for the responses on which the violation is based.
 //!
-//! **Who else is told.** In a trial: workers, callbacks and retries that use what is wrong, or rows of the told requests.
-//! Other runs are long, so there only changes count: those that name the wrong value, or else those that no request has caused.
+//! **Other actions in the story.** A trial shows the workers, callbacks and retries that use wrong data, or rows of the shown
+//! requests. Other runs are long, so they show only writes: those that mention the wrong value, or else those of no request.
 
 use std::collections::BTreeSet;
 
@@ -16,44 +16,46 @@ use dacapo_picture::detail::{
 
 use super::Facts;
 
-/// Steps of others that are considered in a trial, and that are told elsewhere.
+/// At most this many actions outside the shown requests are collected in a trial.
 const OTHERS_MAX: usize = 40;
+/// At most this many such actions are shown outside of trials.
 const SUSPECTS_MAX: usize = 3;
 
-/// One access of an action.
+/// An access to a table, key, file or provider, with the action that made it.
 #[derive(Clone, Copy)]
 pub(super) struct ActionAccess<'a> {
     pub(super) action: &'a Action,
     pub(super) access: &'a Access,
 }
 
-/// What is wrong, and who has used it besides the told requests.
+/// The wrong data, and the actions outside the shown requests that have used it.
 #[derive(Default)]
 pub(super) struct Trail<'a> {
+    /// The store and the name of each object, such as a table, that holds wrong data.
     wrong: BTreeSet<(Store, &'a str)>,
     pub(super) others: Vec<&'a Action>,
 }
 
-pub(super) fn touches<'a>(actions: &[&'a Action]) -> Vec<ActionAccess<'a>> {
-    let of_one =
+pub(super) fn accesses_of<'a>(actions: &[&'a Action]) -> Vec<ActionAccess<'a>> {
+    let with_accesses =
         |&action: &&'a Action| action.meaning.accesses.iter().map(move |access| ActionAccess { action, access });
-    actions.iter().filter(|action| !action.is_of_database).flat_map(of_one).collect()
+    actions.iter().filter(|action| !action.is_of_database).flat_map(with_accesses).collect()
 }
 
-/// Whether two actions are parts of one piece of work.
+/// Whether two actions belong to the same unit of work: one host, request and cause, and without a request also one thread.
 pub(super) fn is_same_work(one: &Action, other: &Action) -> bool {
     let is_same_thread = (one.process, one.thread) == (other.process, other.thread);
     (&one.host, one.request, one.cause) == (&other.host, other.request, other.cause)
         && (one.request.is_some() || is_same_thread)
 }
 
-/// Whether it is the request of HTTP that a client sends itself.
-pub(super) fn is_own_request(action: &Action) -> bool {
+/// Whether the action is an HTTP request that a client sent itself, rather than one caused by another call.
+pub(super) fn is_client_request(action: &Action) -> bool {
     action.is_http() && action.cause.is_none()
 }
 
-/// Whether it has done this to a file.
-pub(super) fn does_to_file(action: &Action, operation: Operation) -> bool {
+/// Whether the action successfully performed this operation on a file.
+pub(super) fn did_file_op(action: &Action, operation: Operation) -> bool {
     action.kind == Kind::File && !action.is_error && action.meaning.operation == operation
 }
 
@@ -62,7 +64,7 @@ impl ActionAccess<'_> {
         std::ptr::eq(self.access, other.access)
     }
 
-    /// Whether its statement names the column, or its reply has it.
+    /// Whether the statement mentions the column, or its result row contains it.
     pub(super) fn reads_column(self, column: &str) -> bool {
         let meaning = &self.action.meaning;
         meaning.row.iter().any(|cell| cell.0 == column) || meaning.content.contains(column)
@@ -72,7 +74,7 @@ impl ActionAccess<'_> {
         self.action.id < other.action.id
     }
 
-    pub(super) fn is_of_sqlite(self) -> bool {
+    pub(super) fn is_sqlite(self) -> bool {
         self.access.store == Store::Table && self.action.kind == Kind::File
     }
 
@@ -84,12 +86,12 @@ impl ActionAccess<'_> {
         self.access.operation == Operation::Read
     }
 
-    /// Whether it has changed something, at least within its transaction.
+    /// Whether the access changed something, at least within its transaction.
     pub(super) fn changes(self) -> bool {
         !(self.is_read() || self.action.meaning.is_empty || self.action.is_error)
     }
 
-    /// Whether both use one server, one file of SQLite, or the files of one machine.
+    /// Whether both accesses use the same server, the same SQLite file, or the files of the same machine.
     pub(super) fn shares_store(self, other: Self) -> bool {
         let (one, two) = (self.action, other.action);
         let is_sqlite = self.access.store == Store::Table && one.peer.is_empty();
@@ -97,38 +99,39 @@ impl ActionAccess<'_> {
             && (!is_sqlite || one.object == two.object)
     }
 
-    /// Whether both may use the same row, key or file.
-    pub(super) fn may_meet(self, other: Self) -> bool {
+    /// Whether both accesses may use the same row, key or file. An empty object name matches any object.
+    pub(super) fn overlaps(self, other: Self) -> bool {
         let names = [&self.access.object, &other.access.object];
         let (own, others) = (self.rows(), other.rows());
         let is_common = |column: &String| own.iter().any(|cell| cell.0 == *column && others.contains(cell));
+        // A column rules out an overlap if both accesses have values for it, and share none of them.
         let distinguishes = |(column, _): &Cell| others.iter().any(|cell| cell.0 == *column) && !is_common(column);
         self.shares_store(other)
             && (names[0] == names[1] || names.iter().any(|name| name.is_empty()))
             && !own.iter().any(distinguishes)
     }
 
-    /// The cells by which its rows are known.
+    /// The columns and values that identify the accessed rows.
     pub(super) fn rows(&self) -> &[Cell] {
         if self.access.operation == Operation::Insert { &self.access.written } else { &self.access.conditions }
     }
 }
 
 impl<'a> Trail<'a> {
-    /// `named` are steps of the requests that the violation rests on.
+    /// `named` are steps of the requests on which the violation is based.
     pub(super) fn follow(facts: &Facts<'a, '_>, shown: &[&Request<'a>], named: &[u64]) -> Self {
         let mut trail = Self::default();
         if facts.is_trial {
-            trail.find_differing(facts, shown);
+            trail.mark_differences(facts, shown);
             trail.others = trail.others_in_trial(facts, shown);
         } else {
-            let named: Vec<&Request<'a>> = facts.requests.values().filter(|it| it.is_at(named)).collect();
-            for used in named.iter().map(|request| touches(&request.actions)) {
-                if used.iter().all(|touch| touch.is_read()) {
-                    trail.blame(&used);
+            let involved: Vec<&Request<'a>> = facts.requests.values().filter(|it| it.is_at(named)).collect();
+            for used in involved.iter().map(|request| accesses_of(&request.actions)) {
+                if used.iter().all(|access| access.is_read()) {
+                    trail.mark_wrong(&used);
                 }
             }
-            trail.others = trail.suspects(facts, shown, &named);
+            trail.others = trail.suspects(facts, shown, &involved);
         }
         trail
     }
@@ -139,51 +142,53 @@ impl<'a> Trail<'a> {
         self.wrong.iter().any(|(store, object)| *store == access.store && fits(object))
     }
 
-    fn blame(&mut self, touches: &[ActionAccess<'a>]) {
-        self.wrong.extend(touches.iter().map(|it| (it.access.store, it.access.object.as_str())));
+    fn mark_wrong(&mut self, accesses: &[ActionAccess<'a>]) {
+        self.wrong.extend(accesses.iter().map(|it| (it.access.store, it.access.object.as_str())));
     }
 
-    fn find_differing(&mut self, facts: &Facts<'a, '_>, shown: &[&Request<'a>]) {
+    fn mark_differences(&mut self, facts: &Facts<'a, '_>, shown: &[&Request<'a>]) {
         let all = &facts.past.detail.differing;
         self.wrong.extend(all.iter().filter_map(|it| it.object.as_ref()).map(|(store, name)| (*store, name.as_str())));
         if self.wrong.iter().any(|(store, _)| *store == Store::Table) {
             return;
         }
-        let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| touches(&request.actions)).collect();
+        // No table differs, so mark what the differing responses have read. Prefer reads that returned the differing value.
+        let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| accesses_of(&request.actions)).collect();
         for differing in all {
             let Some(request) = differing.request.and_then(|step| facts.requests.get(&step)) else { continue };
-            let mut reads = touches(&request.actions);
+            let mut reads = accesses_of(&request.actions);
             reads.retain(|touch| touch.is_read());
             let has_value = |touch: &ActionAccess<'_>| {
                 values(&facts.reply(touch.action).unwrap_or(touch.action).meaning.content)
                     .any(|it| it == differing.value)
-                    && own.iter().any(|it| !it.is_read() && it.may_meet(*touch))
+                    && own.iter().any(|it| !it.is_read() && it.overlaps(*touch))
             };
             if reads.iter().any(has_value) {
                 reads.retain(has_value);
             }
-            self.blame(&reads);
+            self.mark_wrong(&reads);
         }
     }
 
+    /// The actions outside the shown requests that are relevant to the story of a trial.
     fn others_in_trial(&self, facts: &Facts<'a, '_>, shown: &[&Request<'a>]) -> Vec<&'a Action> {
         let (Some(first), Some(last)) = (shown.first(), shown.last()) else { return Vec::new() };
-        let next = facts.requests.range(last.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
+        let next_step = facts.requests.range(last.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
         let is_late = facts.past.detail.differing.iter().any(|it| it.is_late);
-        let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| touches(&request.actions)).collect();
+        let own: Vec<ActionAccess<'_>> = shown.iter().flat_map(|request| accesses_of(&request.actions)).collect();
         let (mut others, mut seen) = (Vec::new(), BTreeSet::new());
-        for action in facts.past.detail.actions.iter().filter(|it| it.step >= first.step && !is_of(shown, it)) {
-            let used = touches(&[action]);
-            let is_relevant = if action.step < next {
+        for action in facts.past.detail.actions.iter().filter(|it| it.step >= first.step && !belongs_to(shown, it)) {
+            let used = accesses_of(&[action]);
+            let is_relevant = if action.step < next_step {
                 let is_error = action.kind == Kind::Log && action.is_error && !action.is_routine();
                 is_error || used.iter().any(|it| self.is_wrong(*it) || it.is_call() || conflicts(*it, &own))
             } else {
                 is_late && self.is_late_work(facts.request_of(action), first, &used)
             };
-            // A poll that finds the same again says nothing new.
+            // A poll that gets the same result again is left out.
             let outcome = (&action.host, action.signature(), facts.reply(action).map(Action::signature));
-            let is_news = used.iter().any(|it| it.changes() || it.is_call());
-            if is_relevant && (seen.insert(outcome) || is_news) && others.len() < OTHERS_MAX {
+            let has_effect = used.iter().any(|it| it.changes() || it.is_call());
+            if is_relevant && (seen.insert(outcome) || has_effect) && others.len() < OTHERS_MAX {
                 others.push(action);
             }
         }
@@ -191,7 +196,7 @@ impl<'a> Trail<'a> {
         others
     }
 
-    /// Whether a retry of the tried request uses what is wrong, or background work changes it.
+    /// Whether these accesses are by a retry of `tried` that uses wrong data, or by background work that changes such data.
     fn is_late_work(&self, request: Option<&Request<'_>>, tried: &Request<'_>, used: &[ActionAccess<'_>]) -> bool {
         let mut wrong = used.iter().copied().filter(|it| self.is_wrong(*it));
         match request {
@@ -200,14 +205,15 @@ impl<'a> Trail<'a> {
         }
     }
 
-    fn suspects(&self, facts: &Facts<'a, '_>, shown: &[&Request<'a>], named: &[&Request<'a>]) -> Vec<&'a Action> {
-        let (Some(first), Some(last)) = (named.first(), named.last()) else { return Vec::new() };
+    /// Outside of trials: the writes that most likely made the data wrong, from the first to the last `involved` request.
+    fn suspects(&self, facts: &Facts<'a, '_>, shown: &[&Request<'a>], involved: &[&Request<'a>]) -> Vec<&'a Action> {
+        let (Some(first), Some(last)) = (involved.first(), involved.last()) else { return Vec::new() };
         let steps = first.step..=last.end.map_or(u64::MAX, |(step, _)| step);
-        let between = facts.past.detail.actions.iter().filter(|it| steps.contains(&it.step) && !is_of(shown, it));
-        let mut writes = touches(&between.collect::<Vec<_>>());
+        let between = facts.past.detail.actions.iter().filter(|it| steps.contains(&it.step) && !belongs_to(shown, it));
+        let mut writes = accesses_of(&between.collect::<Vec<_>>());
         writes.retain(|it| it.changes() && self.is_wrong(*it));
         // The first word of a request is its method.
-        let asked = named.iter().flat_map(|request| values(&request.asked).skip(1));
+        let asked = involved.iter().flat_map(|request| values(&request.asked).skip(1));
         let wanted: BTreeSet<&str> = asked.filter(|value| facts.past.names(value)).collect();
         let names_value = |it: &ActionAccess<'_>| {
             let is_value = |word: &str| wanted.contains(word) && !it.access.object.contains(word);
@@ -217,7 +223,7 @@ impl<'a> Trail<'a> {
         let removes = |it: &ActionAccess<'_>| it.access.operation == Operation::Delete;
         writes.retain(|it| is_background(it) || (removes(it) && names_value(it)));
         if writes.iter().any(names_value) {
-            // A sweeper need not name what it deletes.
+            // A cleanup job may delete rows without mentioning them.
             writes.retain(|it| names_value(it) || (removes(it) && it.access.conditions.is_empty()));
         }
         writes.sort_by_key(|it| (!names_value(it), !removes(it)));
@@ -226,7 +232,7 @@ impl<'a> Trail<'a> {
 }
 
 impl<'a> Facts<'a, '_> {
-    /// The action with which a write has come to count, if it has.
+    /// The action that committed a write, or `None` if the write was never committed.
     pub(super) fn commit_of(&self, write: &'a Action) -> Option<&'a Action> {
         let later = &self.past.detail.actions[self.past.detail.actions.partition_point(|it| it.id < write.id)..];
         let mut own = later.iter().filter(|it| it.kind == write.kind && it.connection == write.connection);
@@ -235,7 +241,7 @@ impl<'a> Facts<'a, '_> {
         (has_happened && end.meaning.transaction == Transaction::Committed).then_some(end)
     }
 
-    /// The place in the run at which an action was carried out. It may have waited for a lock.
+    /// The action id at which an action completed: that of its reply, if any, since it may have waited for a lock.
     pub(super) fn done_at(&self, action: &Action) -> u64 {
         self.reply(action).map_or(action.id, |reply| reply.id)
     }
@@ -253,17 +259,17 @@ impl<'a> Facts<'a, '_> {
     }
 }
 
-fn conflicts(touch: ActionAccess<'_>, others: &[ActionAccess<'_>]) -> bool {
-    others.iter().any(|other| other.may_meet(touch) && (other.changes() || touch.changes()))
+fn conflicts(access: ActionAccess<'_>, others: &[ActionAccess<'_>]) -> bool {
+    others.iter().any(|other| other.overlaps(access) && (other.changes() || access.changes()))
 }
 
-/// A worker may have asked for its job long before the step at which the told requests begin.
+/// The calls before `step` that got data only later, and overlap with `own`. A worker may ask for its job long in advance.
 fn woken_workers<'a>(facts: &Facts<'a, '_>, step: u64, own: &[ActionAccess<'_>]) -> Vec<&'a Action> {
     let mut calls = Vec::new();
     for call in facts.past.detail.actions.iter().take_while(|it| it.step < step) {
         let is_woken = !call.meaning.is_empty && matches!(facts.reply(call), Some(reply) if reply.step >= step);
-        for touch in touches(&[call]) {
-            if is_woken && own.iter().any(|own| own.may_meet(touch)) {
+        for touch in accesses_of(&[call]) {
+            if is_woken && own.iter().any(|own| own.overlaps(touch)) {
                 calls.push(call);
             }
         }
@@ -271,6 +277,6 @@ fn woken_workers<'a>(facts: &Facts<'a, '_>, step: u64, own: &[ActionAccess<'_>])
     calls
 }
 
-fn is_of(requests: &[&Request<'_>], action: &Action) -> bool {
+fn belongs_to(requests: &[&Request<'_>], action: &Action) -> bool {
     requests.iter().any(|request| Some(request.step) == action.request)
 }

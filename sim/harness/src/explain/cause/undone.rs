@@ -1,4 +1,4 @@
-//! Finds what a request that a crash has cut off would have gone on to do, in a run of the same plan without faults.
+//! Finds the changes that a crashed request left undone, by comparing it with a run of the same plan without faults.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use dacapo_picture::detail::{Action, Detail, Effect, Kind, Request};
 
 use super::{
     shape,
-    trail::{is_own_request, touches},
+    trail::{accesses_of, is_client_request},
 };
 
-/// Adds that to the detail, for the request of the story. `calm` makes the other run, and is called only if there is one.
+/// Appends those changes to `detail`. `baseline` performs the other run, and is called only if the story has such a request.
 pub(crate) fn add_undone(
     detail: &mut Detail,
     records: &[Record],
     baseline: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
 ) {
-    let undone = undone(detail, records, baseline).unwrap_or_default();
+    let undone = undone_actions(detail, records, baseline).unwrap_or_default();
     let (last, step) = detail.actions.last().map_or((0, 0), |it| (it.id, it.step));
     for (id, mut action) in (last + 1..).zip(undone) {
         (action.id, action.step) = (id, step);
@@ -24,7 +24,7 @@ pub(crate) fn add_undone(
     }
 }
 
-fn undone(
+fn undone_actions(
     detail: &Detail,
     records: &[Record],
     baseline: impl FnOnce() -> Option<(Vec<Record>, Detail)>,
@@ -38,21 +38,21 @@ fn undone(
     let baseline_requests = baseline.requests(&baseline_records);
     let is_trial = !detail.differing.is_empty();
     let whole = work_of(baseline_requests.values().filter(is_alike).nth(nth)?, &baseline, &baseline_requests, is_trial);
-    let mut rest = whole.iter().filter(|it| is_change(it));
-    // A later attempt begins anew.
-    let from = request.actions.iter().rfind(|it| it.id < stop.id && is_own_request(it)).map_or(0, |it| it.id);
-    let to = request.actions.iter().find(|it| it.id > stop.id && is_own_request(it)).map_or(u64::MAX, |it| it.id);
+    let mut remaining = whole.iter().filter(|it| is_change(it));
+    // A retry starts from the beginning, so only the attempt that was interrupted counts.
+    let from = request.actions.iter().rfind(|it| it.id < stop.id && is_client_request(it)).map_or(0, |it| it.id);
+    let to = request.actions.iter().find(|it| it.id > stop.id && is_client_request(it)).map_or(u64::MAX, |it| it.id);
     for done in
         work_of(request, detail, &requests, is_trial).iter().filter(|it| (from..to).contains(&it.id) && is_change(it))
     {
-        match rest.clone().position(|it| shape(it) == shape(done)) {
-            Some(place) => drop(rest.nth(place)),
+        match remaining.clone().position(|it| shape(it) == shape(done)) {
+            Some(index) => drop(remaining.nth(index)),
             // Temporary files have other names in each run.
-            None if rest.clone().next().is_some_and(|it| shape(it).0 == shape(done).0) => drop(rest.next()),
+            None if remaining.clone().next().is_some_and(|it| shape(it).0 == shape(done).0) => drop(remaining.next()),
             None => {}
         }
     }
-    let undone = rest.map(|it| {
+    let undone = remaining.map(|it| {
         let mut action = Action::new(Kind::Undone, it.text.clone());
         (action.host, action.peer, action.object) = (it.host.clone(), it.peer.clone(), it.object.clone());
         (action.machine, action.meaning) = (it.machine.clone(), it.meaning.clone());
@@ -63,7 +63,7 @@ fn undone(
     Some(undone.collect())
 }
 
-/// The actions of a request. A trial waits for background work, so there all changes before the next request count too.
+/// The actions of a request. A trial waits for background work, so in a trial its changes before the next request count too.
 fn work_of<'a>(
     request: &Request<'_>,
     detail: &'a Detail,
@@ -73,7 +73,7 @@ fn work_of<'a>(
     let steps = request.step..all.range(request.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
     let is_own = |action: &&Action| match action.request {
         Some(step) => step == request.step,
-        None => is_trial && steps.contains(&action.step) && touches(&[action]).iter().any(|it| it.changes()),
+        None => is_trial && steps.contains(&action.step) && accesses_of(&[action]).iter().any(|it| it.changes()),
     };
     detail.actions.iter().filter(is_own).collect()
 }
@@ -81,5 +81,5 @@ fn work_of<'a>(
 fn is_change(action: &Action) -> bool {
     matches!(action.kind, Kind::Call | Kind::File | Kind::Sync)
         && action.effect != Effect::Read
-        && !(action.is_routine() || action.is_error || is_own_request(action))
+        && !(action.is_routine() || action.is_error || is_client_request(action))
 }

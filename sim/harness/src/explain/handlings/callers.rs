@@ -1,11 +1,11 @@
-//! Chooses the line that decided among the lines of a stack. It looks only at their places, never at their text.
+//! Chooses the frame of a stack that a report points to. Only files and line numbers are used, never the source text.
 //!
-//! * That line is in the **handler's own function**. The lines inside of it are those of helpers, however many there are.
-//! * A handler's own line is the **outermost of its registration**, since the others are in wrappers such as `on(type, function)`.
-//!   But a line that has led to several registrations only calls a function that sets the service up.
-//! * A handler that is written where it is registered has its lines there, or below.
-//! * One that is defined elsewhere is the outermost function, apart from those that the wrappers have put around it.
-//! * If the language has forgotten the handler's call, the line of its registration stands for it.
+//! * The chosen frame is in the **handler's own function**. All frames inside it belong to helpers.
+//! * A handler is located at the **outermost frame of its registration**; the others are in wrappers such as `on(type, function)`.
+//!   But a frame that several registrations share is skipped: it only calls a function that sets the service up.
+//! * An inline handler has its frames at or below the line of its registration.
+//! * A handler that is defined elsewhere is the outermost function, apart from those that wrappers have put around it.
+//! * If the language has dropped the handler's frame, the line of its registration is used instead.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +17,12 @@ use dacapo_core::{
 /// The files and lines of a stack, the outermost first.
 type Path = Vec<(String, u32)>;
 
-/// Leaves each stack one source. Its outermost caller is the line that decided.
+/// Reduces each stack to one `Source`, whose outermost `caller` is the chosen frame.
 pub(crate) fn choose(invocations: &mut [Invocation]) {
     let registrations: BTreeSet<Path> = invocations.iter().map(|run| path_of(&run.stack)).collect();
     for run in invocations {
-        run.stack.retain(|source| !is_forgotten(source));
-        run.stack.truncate(run.stack.len() - set_up_lines(&path_of(&run.stack), &registrations));
+        run.stack.retain(|source| !is_dropped(source));
+        run.stack.truncate(run.stack.len() - setup_frames(&path_of(&run.stack), &registrations));
         let reads = run.reads.iter_mut().map(|read| &mut read.stack);
         for stack in reads.chain(run.emits.iter_mut().map(|emit| &mut emit.stack)) {
             cut_at_handler(stack, &run.stack);
@@ -36,11 +36,11 @@ pub(crate) fn choose(invocations: &mut [Invocation]) {
 }
 
 fn path_of(stack: &[Source]) -> Path {
-    stack.iter().rev().filter(|source| !is_forgotten(source)).map(|source| (source.path.clone(), source.line)).collect()
+    stack.iter().rev().filter(|source| !is_dropped(source)).map(|source| (source.path.clone(), source.line)).collect()
 }
 
-/// How many outer lines of a registration have also led to another one.
-fn set_up_lines(own: &Path, all: &BTreeSet<Path>) -> usize {
+/// The number of outer frames that a registration shares with another registration.
+fn setup_frames(own: &Path, all: &BTreeSet<Path>) -> usize {
     let in_common = |other: &Path| own.iter().zip(other).take_while(|(one, other)| one == other).count();
     all.iter().map(in_common).filter(|lines| *lines < own.len()).max().unwrap_or(0)
 }
@@ -55,28 +55,28 @@ fn cut_at_handler(stack: &mut Stack, registration: &[Source]) {
             stack.pop();
         }
     }
-    if stack.last().is_some_and(is_forgotten) {
+    if stack.last().is_some_and(is_dropped) {
         stack.push(registered.clone());
     }
 }
 
-/// Whether a line may be of a function that begins at another line. A function with another name does not.
+/// Whether `line` may be in the function that starts at `beginning`. It is not if the function names differ.
 fn is_written_at(line: &Source, beginning: &Source) -> bool {
     let is_other_function = !line.function.is_empty() && line.function != beginning.function;
     line.path == beginning.path && line.line >= beginning.line && !is_other_function
 }
 
-/// Whether the outermost line of a stack is that at which a wrapper calls the function that it was given.
+/// Whether the outermost frame of a stack is the one in which a wrapper calls the function that it was given.
 fn is_called_by_wrapper(stack: &[Source], wrapper: &Source, registered: &Source) -> bool {
     let [.., called, outermost] = stack else { return false };
-    // A function of the same file that sets up only one handler looks like a wrapper. But its handler calls no line below it.
-    let may_be_set_up = wrapper.path == registered.path && !is_forgotten(called) && !is_written_at(called, outermost);
+    // A function in the same file that sets up only one handler looks like a wrapper, but its handler calls no line below it.
+    let may_be_set_up = wrapper.path == registered.path && !is_dropped(called) && !is_written_at(called, outermost);
     is_written_at(outermost, wrapper) && !may_be_set_up
 }
 
-/// Makes each line the caller of the one before it.
+/// Turns the stack into a single `Source`, in which each frame points to its caller.
 fn link(stack: &mut Stack) {
-    let known = stack.drain(..).rev().filter(|source| !is_forgotten(source));
+    let known = stack.drain(..).rev().filter(|source| !is_dropped(source));
     let innermost = known.reduce(|caller, mut called| {
         called.caller = Some(Box::new(caller));
         called
@@ -84,7 +84,7 @@ fn link(stack: &mut Stack) {
     stack.extend(innermost);
 }
 
-const fn is_forgotten(source: &Source) -> bool {
+const fn is_dropped(source: &Source) -> bool {
     source.line == 0
 }
 

@@ -1,4 +1,4 @@
-//! Makes handlings of the records and the invocations of a run.
+//! Builds the handlings of a run from its records and invocations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,37 +15,37 @@ use crate::explain::{Past, calls::is_call};
 
 impl<'a> Handlings<'a> {
     pub(super) fn of(past: &'a Past<'a>) -> Self {
-        let (noted, last_step) = (&past.detail.invocations, past.violation.step);
-        let invocations = &noted[..noted.partition_point(|run| last_step == 0 || run.step < last_step)];
-        let reporting = noted.iter().filter(|run| run.kind != Kind::Fold).map(|run| run.service.as_str()).collect();
-        let mut gathering = HandlingsBuilder { reporting, ..HandlingsBuilder::default() };
+        let (recorded, last_step) = (&past.detail.invocations, past.violation.step);
+        let invocations = &recorded[..recorded.partition_point(|run| last_step == 0 || run.step < last_step)];
+        let reporting = recorded.iter().filter(|run| run.kind != Kind::Fold).map(|run| run.service.as_str()).collect();
+        let mut builder = HandlingsBuilder { reporting, ..HandlingsBuilder::default() };
         let mut pending = invocations.iter().peekable();
         for record in past.records {
-            gathering.take_record(record);
+            builder.add_record(record);
             while let Some(run) = pending.next_if(|run| run.step <= record.step) {
                 if !matches!(run.kind, Kind::Fold | Kind::Decision | Kind::Registration) {
-                    gathering.take_attempt(run.clone());
+                    builder.add_attempt(run.clone());
                 }
             }
         }
-        let HandlingsBuilder { log, handlings, .. } = gathering;
+        let HandlingsBuilder { log, handlings, .. } = builder;
         let by_id = log.values().map(|(event, _)| (&event.id, *event)).collect();
         let mut gathered = Self { past, invocations, all: Vec::new(), log, by_id };
-        gathered.all = gathered.of_handlers(handlings.into_values().collect());
+        gathered.all = gathered.keep_handled(handlings.into_values().collect());
         gathered.all.sort_by_key(|handling| (handling.deciding().step, handling.event.position));
         gathered
     }
 
-    /// Leaves out the types that a service only folds, and the events that a restore has lost.
-    fn of_handlers(&self, mut handlings: Vec<Handling<'a>>) -> Vec<Handling<'a>> {
+    /// Keeps the handlings by real handlers: leaves out types that a service only folds, and events that a restore has lost.
+    fn keep_handled(&self, mut handlings: Vec<Handling<'a>>) -> Vec<Handling<'a>> {
         let mut handled = BTreeSet::new();
         for handling in &handlings {
-            // A delivery has a line only if its service in Rust has a method `handle`.
+            // A delivery has a source line only if its Rust service has a `handle` method.
             let has_method = |run: &Invocation| !run.rust_type.is_empty() && !run.stack.is_empty();
-            let is_at_work =
+            let ran_handler =
                 |it: &Attempt| it.run.kind == Kind::Handler || has_method(&it.run) || !it.run.reads.is_empty();
             let is_outcome = self.cause_of(handling.event).is_some_and(is_call);
-            if is_outcome || !handling.emitted.is_empty() || handling.attempts.iter().any(is_at_work) {
+            if is_outcome || !handling.emitted.is_empty() || handling.attempts.iter().any(ran_handler) {
                 handled.insert((handling.service().to_owned(), &handling.event.event_type));
             }
         }
@@ -60,57 +60,57 @@ impl<'a> Handlings<'a> {
 
 #[derive(Default)]
 struct HandlingsBuilder<'a> {
-    /// The services that have invocations.
+    /// The services that report invocations.
     reporting: BTreeSet<&'a str>,
-    /// The service of each connection of a host.
+    /// The service on each connection, by host and connection number.
     services: BTreeMap<(&'a NodeName, u64), &'a str>,
     log: BTreeMap<Position, (&'a Event, &'a Record)>,
-    /// By event, service, and whether a read model does it. After a restore, a position means another event.
+    /// Keyed by event id, service, and whether a read model handles it. Not by position, which a restore can reuse.
     handlings: BTreeMap<(&'a EventId, String, bool), Handling<'a>>,
 }
 
 impl<'a> HandlingsBuilder<'a> {
-    fn take_record(&mut self, record: &'a Record) {
+    fn add_record(&mut self, record: &'a Record) {
         match &record.what {
-            What::CommitDurable { commit } | What::Found { commit } => self.take_commit(record, commit),
+            What::CommitDurable { commit } | What::Found { commit } => self.add_commit(record, commit),
             What::LogReplaced { as_of, position } => {
                 self.log.retain(|kept, _| kept <= position);
                 for handling in self.handlings.values_mut() {
-                    if let Some((place, _)) = handling.completed.take_if(|(_, step)| *step > *as_of) {
-                        handling.attempts[place].loss = Some(Loss::Restore);
+                    if let Some((index, _)) = handling.completed.take_if(|(_, step)| *step > *as_of) {
+                        handling.attempts[index].loss = Some(Loss::Restore);
                         handling.emitted.clear();
                     }
                 }
             }
-            What::Stopped { .. } => self.lose(record, None, Loss::HostStopped),
+            What::Stopped { .. } => self.mark_lost(record, None, Loss::HostStopped),
             What::FrameReceived { frame: Frame::FromBus(frame), .. } => {
                 if let FromBus::Conflict(conflict) = &**frame {
-                    self.lose(record, Some(conflict.position), Loss::Conflict);
+                    self.mark_lost(record, Some(conflict.position), Loss::Conflict);
                 }
             }
-            What::FrameSent { connection, frame: Frame::ToBus(frame) } => self.take_frame(record, *connection, frame),
+            What::FrameSent { connection, frame: Frame::ToBus(frame) } => self.add_frame(record, *connection, frame),
             _ => {}
         }
     }
 
-    fn take_commit(&mut self, record: &'a Record, commit: &'a Commit) {
+    fn add_commit(&mut self, record: &'a Record, commit: &'a Commit) {
         for event in &commit.events {
             self.log.entry(event.position).or_insert((&**event, record));
         }
         for completion in commit.completions.iter().filter(|completion| completion.ended != Ended::Skipped) {
             let Some(&(event, _)) = self.log.get(&completion.position) else { continue };
-            let name = (&event.id, completion.service.to_string(), false);
-            let Some(handling) = self.handlings.get_mut(&name).filter(|it| it.completed.is_none()) else { continue };
+            let key = (&event.id, completion.service.to_string(), false);
+            let Some(handling) = self.handlings.get_mut(&key).filter(|it| it.completed.is_none()) else { continue };
             // An instance that was replaced may have run later. By default, the name of an instance begins with its host.
-            let instance = completion.instance.as_ref().map_or("", |name| name.as_str());
-            let place = handling.attempts.iter().rposition(|attempt| instance.starts_with(&attempt.run.host));
-            handling.completed = Some((place.unwrap_or(handling.attempts.len() - 1), record.step));
+            let instance = completion.instance.as_ref().map_or("", |key| key.as_str());
+            let index = handling.attempts.iter().rposition(|attempt| instance.starts_with(&attempt.run.host));
+            handling.completed = Some((index.unwrap_or(handling.attempts.len() - 1), record.step));
             handling.emitted = completion.produced.iter().filter_map(|it| Some(self.log.get(it)?.0)).collect();
         }
     }
 
-    /// The answer to a delivery stands for an attempt, unless its service reports those.
-    fn take_frame(&mut self, record: &'a Record, connection: u64, frame: &'a ToBus) {
+    /// Counts the response to a delivery as an attempt, unless the service reports its own invocations.
+    fn add_frame(&mut self, record: &'a Record, connection: u64, frame: &'a ToBus) {
         if let ToBus::Hello(hello) = frame {
             self.services.insert((&record.node, connection), hello.service.as_str());
         }
@@ -139,21 +139,21 @@ impl<'a> HandlingsBuilder<'a> {
             _ => return,
         };
         (run.step, run.at, run.host, run.service) = (record.step, record.at, record.node.to_string(), service.into());
-        // A completion that is only sent again has the same token.
+        // A resent completion has the same token.
         (run.kind, run.has_ended, run.id) = (Kind::Delivery, true, dacapo_core::digest::digest_of(0, &token));
-        self.take_attempt(run);
+        self.add_attempt(run);
     }
 
-    fn take_attempt(&mut self, run: Invocation) {
+    fn add_attempt(&mut self, run: Invocation) {
         let Some(&(event, _)) = self.log.get(&run.position).filter(|(event, _)| !is_call(event)) else { return };
-        let name = (&event.id, run.service.clone(), run.kind == Kind::ReadModel);
+        let key = (&event.id, run.service.clone(), run.kind == Kind::ReadModel);
         let new = || Handling { event, attempts: Vec::new(), completed: None, emitted: Vec::new() };
-        let handling = self.handlings.entry(name).or_insert_with(new);
+        let handling = self.handlings.entry(key).or_insert_with(new);
         handling.event = event;
         let until = run.has_ended.then_some(run.at);
         let is_open = |it: &&mut Attempt| it.run.host == run.host && it.loss.is_none() && it.run.failure.is_none();
         match handling.attempts.iter_mut().rfind(is_open) {
-            // A program reports the beginning, the end and the failure of one attempt apart.
+            // A program reports the beginning, the end and the failure of one attempt separately.
             Some(begun) if run.id != 0 && run.id == begun.run.id => {
                 let began = begun.run.at;
                 (begun.run, begun.until) = (run, until);
@@ -164,8 +164,8 @@ impl<'a> HandlingsBuilder<'a> {
         }
     }
 
-    /// Marks the open attempts of a record's host, at one event or at all.
-    fn lose(&mut self, record: &Record, position: Option<Position>, loss: Loss) {
+    /// Marks the open attempts on the record's host as lost: those for the event at `position`, or all if it is `None`.
+    fn mark_lost(&mut self, record: &Record, position: Option<Position>, loss: Loss) {
         for handling in self.handlings.values_mut() {
             let is_open = handling.completed.is_none() && position.is_none_or(|it| it == handling.event.position);
             if is_open && let Some(last) = handling.attempts.iter_mut().rfind(|it| it.run.host == record.node.as_str())

@@ -1,20 +1,20 @@
 //! How the events of a run were handled: by whom, how often, on which states, and with what result.
 //!
 //! The trace says what was committed. [Invocations](dacapo_core::invocation) add lines and states, and attempts that a crash has ended.
-//! Of a service that reports none, only the answers to its deliveries are known.
+//! For a service that reports no invocations, only its responses to deliveries are known.
 //!
 //! | module | content |
 //! |---|---|
-//! | `gather` | makes the handlings of records and invocations |
+//! | `gather` | builds the handlings from records and invocations |
 //! | `order` | which event came late, and which too early |
-//! | `signs` | which handlings decide a violation, and when a mistake is named |
-//! | `suspicion` | which lines to look at first, where no mistake is named |
-//! | `premises` | late handlers, timers and services, and restores; who takes an event |
-//! | `story`, `scenes`, `words` | what is told, and in which sentences |
-//! | `unpublished` | an event that a program has never got into the log |
+//! | `signs` | which handlings caused a violation, and when a mistake can be named |
+//! | `suspicion` | which source lines to check first if no mistake is named |
+//! | `premises` | late handlers, timers and services, and restores; which services subscribe to an event |
+//! | `story`, `scenes`, `words` | what the story shows, and its wording |
+//! | `unpublished` | an event that a program never published to the log |
 //! | `sources` | the text of lines in Rust and Lua |
-//! | `callers` | which line of a stack has decided |
-//! | `requests` | the requests that have decided something without an event |
+//! | `callers` | which frame of a stack made the decision |
+//! | `requests` | the requests that made a decision without emitting an event |
 
 pub(crate) mod callers;
 mod gather;
@@ -45,19 +45,19 @@ use super::Past;
 struct Handlings<'a> {
     past: &'a Past<'a>,
     invocations: &'a [Invocation],
-    /// In the order of their deciding attempts.
+    /// The handlings, in the order of their deciding attempts.
     all: Vec<Handling<'a>>,
-    /// The events of the present log, each with the record of its commit.
+    /// The events of the current log, each with the record of its commit.
     log: BTreeMap<Position, (&'a Event, &'a Record)>,
     by_id: BTreeMap<&'a EventId, &'a Event>,
 }
 
-/// All that one service did about one event.
+/// Everything that one service did to handle one event.
 struct Handling<'a> {
     event: &'a Event,
     /// Never empty.
     attempts: Vec<Attempt>,
-    /// The place of the attempt that was committed, and the step of that commit.
+    /// The index of the attempt that was committed, and the step of that commit.
     completed: Option<(usize, u64)>,
     emitted: Vec<&'a Event>,
 }
@@ -65,7 +65,7 @@ struct Handling<'a> {
 /// One run of a handler.
 struct Attempt {
     run: Invocation,
-    /// When it ended, or else was lost.
+    /// When the attempt ended or was lost.
     until: Option<Timestamp>,
     loss: Option<Loss>,
 }
@@ -82,32 +82,32 @@ impl Handling<'_> {
     /// The attempt that was committed, or else the last that failed, or else the last.
     fn deciding(&self) -> &Invocation {
         let failed = || self.attempts.iter().rposition(|attempt| attempt.run.failure.is_some());
-        let place = self.completed.map(|(place, _)| place).or_else(failed);
-        &self.attempts[place.unwrap_or(self.attempts.len() - 1)].run
+        let index = self.completed.map(|(index, _)| index).or_else(failed);
+        &self.attempts[index.unwrap_or(self.attempts.len() - 1)].run
     }
 
     fn service(&self) -> &str {
         &self.attempts[0].run.service
     }
 
-    /// Its last failure, even if a later attempt has succeeded.
+    /// The last failed attempt and its failure, even if a later attempt succeeded.
     fn failure(&self) -> Option<(&Invocation, &Failure)> {
         self.attempts.iter().rev().find_map(|attempt| Some((&attempt.run, attempt.run.failure.as_ref()?)))
     }
 
-    /// Whether it was completed, and nothing can follow from it.
+    /// Whether the handling completed without emitting anything that can have consequences.
     fn is_silent(&self) -> bool {
         self.completed.is_some() && self.emitted.iter().all(|event| event.event_type.as_str() == timer::CANCELLED)
     }
 
-    /// Whether a handler in Rust has neither read nor emitted. It gets whole enums, so that is usual.
+    /// Whether a Rust handler neither read nor emitted anything. That is normal: it receives every variant of its enum.
     fn falls_through(&self) -> bool {
         let run = self.deciding();
         let is_in_rust = !run.rust_type.is_empty() && !run.is_script;
         is_in_rust && self.emitted.is_empty() && run.reads.is_empty() && self.failure().is_none()
     }
 
-    fn is_of_read_model(&self) -> bool {
+    fn is_read_model(&self) -> bool {
         self.attempts[0].run.kind == Kind::ReadModel
     }
 
@@ -155,7 +155,7 @@ impl<'a> Handlings<'a> {
         *emit_lines(self.emitter_of(event)?, event).get(alike_before)?
     }
 
-    /// The folds that have made a state which a run has read, the latest first.
+    /// The folds that computed the state which `run` got in `read`, the latest first.
     fn folds_behind(&self, run: &Invocation, read: &Read) -> Vec<&'a Invocation> {
         let is_behind = |fold: &&Invocation| {
             let is_own = fold.kind == Kind::Fold && fold.host == run.host && fold.service == run.service;
@@ -168,7 +168,7 @@ impl<'a> Handlings<'a> {
     }
 }
 
-/// The line that has emitted each of these events, where that is known.
+/// The source line that emitted each of these events, where it is known.
 pub(super) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Option<Source>> {
     let handlings = Handlings::of(past);
     events.iter().map(|event| handlings.line_of(event).cloned()).collect()
@@ -181,6 +181,6 @@ fn emit_lines<'r>(run: &'r Invocation, event: &Event) -> Vec<Option<&'r Source>>
     alike.map(|emit| emit.stack.first()).collect()
 }
 
-fn is_of_timer(event: &Event) -> bool {
+fn is_timer_event(event: &Event) -> bool {
     event.id.as_str().starts_with(timer::ID_PREFIX)
 }

@@ -1,9 +1,9 @@
-//! Which event came late, which came too early, and which was written by another release.
+//! Finds events that were handled too late or too early, or that another release has written.
 //!
-//! * An event is **on its way** since its service last wrote one of its causes, or else since its request or its timer.
-//! * It is **late** if an event of another type has overtaken it meanwhile: on a key that its handler reads, or on its own.
-//! * It is **early** if its handler emits nothing, and reads a key without an event that was already on its way. That is harmless if
-//!   the service looks at the key again when that event comes.
+//! * An event is **in flight** from when its service last wrote one of its causes, or else from its request or timer.
+//! * It is **late** if an event of another type overtook it in flight, on its own key or on a key that its handler reads.
+//! * It is **early** if its handler emits nothing, and reads a key that still lacks an event which is already in flight. That is
+//!   harmless if the service reads the key again when that event arrives.
 
 use std::collections::BTreeSet;
 
@@ -13,24 +13,24 @@ use dacapo_core::{
 };
 use serde_json::{Map, Value};
 
-use super::{Handling, Handlings, is_of_timer};
+use super::{Handling, Handlings, is_timer_event};
 use crate::explain::{calls::is_call, subject::is_fact};
 
 impl<'a> Handlings<'a> {
-    /// The event that has overtaken the handled one. It is the last that the service folds, or else the last.
+    /// The event that overtook the handled one. Of several, the last that the service folds, or else simply the last.
     pub(super) fn overtaker(&self, handling: &Handling<'a>) -> Option<&'a Event> {
-        let (handled, way) = (handling.event, self.way_of(handling.event, handling.service()));
-        let since = way.last()?.position;
+        let (handled, chain) = (handling.event, self.chain_of(handling.event, handling.service()));
+        let since = chain.last()?.position;
         let mut overtakers = Vec::new();
         for &(event, commit) in self.log.range(since..).map(|(_, entry)| entry) {
             if commit.step > handling.deciding().step {
                 break;
             }
             let is_read = handling.read_of(event.key.as_str()).is_some_and(|it| it.version >= Some(event.version));
-            let is_in_same_write = way.iter().any(|own| {
+            let is_in_same_write = chain.iter().any(|own| {
                 (&own.causation, &own.correlation, &own.source) == (&event.causation, &event.correlation, &event.source)
             });
-            // What comes of earlier events of the same type only waits in the same line.
+            // An event of the same type, or one caused by such an event, was merely ahead in the same queue.
             let is_in_line =
                 [Some(event), self.cause_of(event)].iter().flatten().any(|it| it.event_type == handled.event_type);
             if (is_read || event.key == handled.key) && is_fact(event) && !is_in_same_write && !is_in_line {
@@ -40,7 +40,7 @@ impl<'a> Handlings<'a> {
         overtakers.iter().rfind(|event| self.is_folded(event, handling.service())).or(overtakers.last()).copied()
     }
 
-    /// The event that a silent handler would have seen a little later.
+    /// The event that a handler which emitted nothing would have seen if it had run a little later.
     pub(super) fn missed(&self, handling: &Handling<'a>) -> Option<&'a Event> {
         if !handling.is_silent() {
             return None;
@@ -51,17 +51,17 @@ impl<'a> Handlings<'a> {
             if version_read.is_none_or(|read| read >= event.version) || !is_fact(event) {
                 return false;
             }
-            let set_out = self.way_of(event, "").last().and_then(|first| self.commit_of(first));
-            let looks_again = |it: &Handling<'_>| {
+            let origin = self.chain_of(event, "").last().and_then(|first| self.commit_of(first));
+            let reads_again = |it: &Handling<'_>| {
                 it.event.id == event.id && it.service() == service && it.read_of(event.key.as_str()).is_some()
             };
-            set_out.is_some_and(|commit| commit.step <= run.step)
+            origin.is_some_and(|commit| commit.step <= run.step)
                 && self.is_folded(event, service)
-                && !self.all.iter().any(looks_again)
+                && !self.all.iter().any(reads_again)
         })
     }
 
-    /// An event in another release's form that a handler was given, or whose fold has made a state that it read.
+    /// Finds an event in another release's format: one behind a state that the handler read (with its fold), or the handled one.
     pub(super) fn of_other_release(&self, handling: &Handling<'a>) -> Option<(&'a Event, Option<&'a Invocation>)> {
         let run = handling.deciding();
         let mut given = Vec::new();
@@ -89,22 +89,22 @@ impl<'a> Handlings<'a> {
             && !alike.any(|other| self.emitter_of(other).is_some_and(|it| it.release == reader.release))
     }
 
-    /// An event and its causes, back to where it set out for a service.
-    fn way_of(&self, event: &'a Event, service: &str) -> Vec<&'a Event> {
-        let (mut way, mut last) = (vec![event], event);
+    /// An event and its causes, newest first, back to the point from which it is in flight for `service`.
+    fn chain_of(&self, event: &'a Event, service: &str) -> Vec<&'a Event> {
+        let (mut chain, mut last) = (vec![event], event);
         while let Some(cause) = self.cause_of(last) {
-            // An outcome is on its way since the first of the calls that have followed each other.
+            // The outcome of a series of consecutive calls is in flight from the first of them.
             let is_within_calls = is_call(cause) || (is_call(last) && self.cause_of(cause).is_some_and(is_call));
-            if is_of_timer(last) || (last.source.as_str() == service && !is_within_calls) {
+            if is_timer_event(last) || (last.source.as_str() == service && !is_within_calls) {
                 break;
             }
-            way.push(cause);
+            chain.push(cause);
             last = cause;
         }
-        way
+        chain
     }
 
-    /// Whether a service has a fold for an event. Of one that reports no folds, that is assumed.
+    /// Whether the service folds the event. This is assumed of a service that reports no folds.
     pub(super) fn is_folded(&self, event: &Event, service: &str) -> bool {
         let mut folds = self.invocations.iter().filter(|it| it.kind == Kind::Fold && it.service == service).peekable();
         folds.peek().is_none() || folds.any(|fold| fold.position == event.position)

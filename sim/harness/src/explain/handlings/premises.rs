@@ -1,4 +1,4 @@
-//! What a verdict may rest on, although no event of the failing id shows it. A story tells each in one line.
+//! Finds circumstances that a violation may depend on, but that no event of the failing id shows. Each gets a line in the story:
 //!
 //! * A handler that came after a change by another workflow, and has read that change.
 //! * A timer that fired long after it was due.
@@ -20,7 +20,7 @@ use dacapo_core::{
 use dacapo_properties::Known;
 
 use super::{
-    Handling, Handlings, is_of_timer,
+    Handling, Handlings, is_timer_event,
     suspicion::Rank,
     words::{deciding, placed},
 };
@@ -33,14 +33,14 @@ use crate::{
     text::within,
 };
 
-/// A timer that fires so much later is told as late.
+/// A timer that fires at least this long after it was due is reported as late.
 const LATE_US: u64 = 60_000_000;
 
-/// The events in one line are named within this length.
+/// The maximum length of a list of events in one line.
 const NAMES_CHARS_MAX: usize = 60;
 
 impl<'a> Handlings<'a> {
-    /// The last change by another workflow that came after the handled event, and that the handler has read.
+    /// A line about the last change by another workflow that came after the handled event, and that the handler has read.
     pub(super) fn change_read_late(&self, handling: &Handling<'a>) -> Option<Line> {
         let later = self.log.range(handling.event.position.next()..).map(|(_, entry)| entry);
         let meanwhile = later.take_while(|(_, commit)| commit.step <= handling.deciding().step);
@@ -55,9 +55,9 @@ impl<'a> Handlings<'a> {
         Some(LineKind::Detail.line(text))
     }
 
-    /// How late the event of a timer is, and why.
+    /// A line that says how late a timer's event is, and why.
     pub(super) fn late_timer(&self, event: &Event) -> Option<Line> {
-        let set = self.cause_of(event).filter(|_| is_of_timer(event))?;
+        let set = self.cause_of(event).filter(|_| is_timer_event(event))?;
         let due = Change::of(set)?.due?.max(set.time);
         let late_us = event.time.0.checked_sub(due.0).filter(|late_us| *late_us >= LATE_US)?;
         let waited_us = self.commit_of(event)?.at.0.saturating_sub(self.commit_of(set)?.at.0);
@@ -65,7 +65,7 @@ impl<'a> Handlings<'a> {
         Some(LineKind::Detail.line(format!("It was due {} earlier, but {why}.", time_jump::length(late_us))))
     }
 
-    /// A restore in words, with the events on these keys that it loses.
+    /// Describes a restore to the position `kept`, and the events on `keys` that it loses.
     pub(super) fn restore(&self, record: &Record, kept: Position, keys: &BTreeSet<&str>) -> String {
         let mut lost: Vec<&Event> = Vec::new();
         for earlier in self.past.records.iter().take_while(|earlier| earlier.step < record.step) {
@@ -82,7 +82,7 @@ impl<'a> Handlings<'a> {
         format!("a backup with {kept} events replaces the log{loss}")
     }
 
-    /// The services that have begun to take types of the id only after its events. Each has the step of its first greeting.
+    /// A line for each service that subscribed to a type only after the id's events of that type, with the step of its `Hello`.
     pub(super) fn late_services(&self, known: &Known, subject: &Subject<'a>) -> Vec<(u64, Line)> {
         let mut lines = Vec::new();
         for (service, log) in known.log().services() {
@@ -117,7 +117,7 @@ impl<'a> Handlings<'a> {
         })
     }
 
-    /// What each service has done with an event, or that none takes it. A brief story leaves out what is `shown` already.
+    /// Lines on what each subscriber did with an event, or that there is none. A brief story omits the handlings in `shown`.
     pub(super) fn takers(&self, known: &Known, event: &Event, shown: &[&Handling<'a>]) -> Vec<Line> {
         let (mut lines, mut folding) = (Vec::new(), Vec::new());
         for (service, log) in known.log().services().filter(|(_, log)| log.since(&event.event_type).is_some()) {

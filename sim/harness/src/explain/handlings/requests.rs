@@ -1,10 +1,10 @@
-//! The requests that have decided something without an event. No event leads to their routes, so a story names them itself.
+//! Finds requests whose route made a decision without emitting an event. No event leads to them, so the story names them directly.
 //!
 //! * The violation may **name the path** of a request, as a check of its response does. Then no handler is suspected.
-//! * Otherwise, if no event violates: a request that should change something was **granted in vain**. It has read a key of the
-//!   failing id, and emitted nothing.
+//! * Otherwise, if no event violates, the suspect is a request that should change something, and **succeeded without effect**:
+//!   it read a key of the failing id, and emitted nothing.
 //!
-//! Only the last such request is told. Programs do not report which request a decision is for.
+//! Only the last such request is shown. Programs do not report which request a decision is for.
 
 use std::collections::BTreeMap;
 
@@ -27,23 +27,23 @@ pub(super) struct SilentRequest<'a> {
     pub(super) run: &'a Invocation,
     method: &'a str,
     status: u16,
-    /// The violation has its path.
+    /// Whether the violation's message mentions the request's path.
     pub(super) is_named: bool,
 }
 
 impl<'a> Handlings<'a> {
     pub(super) fn suspect_request(&self, subject: &Subject<'a>) -> Option<SilentRequest<'a>> {
         let (mut requests, keys) = (self.silent_requests(), subject.keys());
-        let is_in_vain = |it: &SilentRequest<'_>| {
+        let is_no_op = |it: &SilentRequest<'_>| {
             let is_granted = (200..300).contains(&it.status) && !is_safe(it.method);
             is_granted && it.run.reads.iter().any(|read| keys.contains(read.key.as_str()))
         };
-        let in_vain = || requests.iter().rposition(is_in_vain).filter(|_| subject.ending != Ending::Violates);
-        let place = requests.iter().rposition(|it| it.is_named).or_else(in_vain)?;
-        Some(requests.swap_remove(place))
+        let no_op = || requests.iter().rposition(is_no_op).filter(|_| subject.ending != Ending::Violates);
+        let index = requests.iter().rposition(|it| it.is_named).or_else(no_op)?;
+        Some(requests.swap_remove(index))
     }
 
-    /// The story of a rule that has read no id with an event.
+    /// The story for a violated rule that has read no id with an event.
     pub(super) fn story_of_named_request(&self) -> Option<Vec<Line>> {
         self.past.scenario.declarations().rules().next()?;
         Some(self.request_lines(self.silent_requests().iter().rfind(|it| it.is_named)?))
@@ -58,7 +58,7 @@ impl<'a> Handlings<'a> {
         lines
     }
 
-    /// In the order of their responses. A route may run several times for one, and its last run decides.
+    /// The requests that emitted nothing, in the order of their responses. If a route ran several times, its last run counts.
     fn silent_requests(&self) -> Vec<SilentRequest<'a>> {
         let (mut sent, mut requests) = (BTreeMap::new(), Vec::new());
         for Record { step, what, .. } in self.past.records {

@@ -1,10 +1,10 @@
-//! What has happened to a failing id, in the order of the run. A *scene* is a handling, another event, a call or a fault.
+//! Lists what happened to a failing id, in the order of the run. A *scene* is a handling, another event, a call or a fault.
 //!
-//! * Each event of the id is told with its cause, its line, and the invariant's state after it.
-//! * Its *context* is what shares a key or a correlation with those, or what their handlers have read. A shrunk plan needs all its
-//!   requests, so in a small plan everything is context.
-//! * A long story keeps the id's first and last scenes. Of the context it keeps what is rare, and then what is near the last event.
-//! * A [brief] story keeps fewer of both, as far as its rows last, and no context from before the id's first scene that it keeps.
+//! * Each event of the id is shown with its cause, its source line, and the invariant's state after it.
+//! * *Context* is what shares a key or a correlation with those events, or what their handlers have read. A shrunk plan needs all
+//!   its requests, so in a small plan everything is context.
+//! * A long story keeps the id's first and last scenes. Of the context, it prefers what is rare, then what is near the last event.
+//! * A [brief] story keeps fewer of both, within its limit of rows, and no context before the first scene of the id that it keeps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use dacapo_picture::words::{clipped, count, day_and_clock};
 use dacapo_properties::{Known, Operation};
 
 use super::{
-    Handling, Handlings, is_of_timer,
+    Handling, Handlings, is_timer_event,
     requests::SilentRequest,
     signs::{Sign, Suspect},
     suspicion::Rank,
@@ -36,22 +36,22 @@ use crate::{
     plan::{Plan, time_jump},
 };
 
-/// So many of the first scenes with events of the id are told, and so many of the last.
+/// How many of the (first, last) scenes with events of the id are shown.
 const OWN_MAX: (usize, usize) = (4, 12);
-/// So many scenes of context are told: of a small plan, and of any other.
+/// How many scenes of context are shown for (a small plan, any other plan).
 const CONTEXT_MAX: (usize, usize) = (18, 6);
-/// A brief story has so many last scenes of the id, and so many of context.
+/// How many (last scenes of the id, scenes of context) a brief story shows.
 const BRIEF_MAX: (usize, usize) = (5, 3);
-/// Its scenes take so many rows of a screen, unless the needed ones and so many of the id take more.
+/// The most screen rows that a brief story's scenes take, unless the needed ones and `BRIEF_OWN_MIN` of the id take more.
 const BRIEF_ROWS_MAX: usize = 24;
 const BRIEF_OWN_MIN: usize = 2;
-/// So many of the latest scenes are kept for a [premise](super::premises).
+/// At most this many of the latest scenes are kept because they show a [premise](super::premises).
 const PREMISES_MAX: usize = 2;
-/// Context of one kind is told so often.
+/// At most this many scenes of context of one kind are shown.
 const ALIKE_MAX: usize = 4;
-/// So many last events of the id are told with their code, and with what was read for them.
+/// This many of the id's last events are shown with their code, and with what was read for them.
 const DETAILED_MAX: usize = 4;
-/// A scene has its date if the bus's clock is this much ahead of the run's time since the scene before.
+/// A scene shows its date if the bus's clock has gained this much on the run's time since the previous scene.
 const JUMP_MIN_US: u64 = 60_000_000;
 
 pub(super) struct Scenes<'h, 'a> {
@@ -59,7 +59,7 @@ pub(super) struct Scenes<'h, 'a> {
     plan: &'a Plan,
     subject: &'h Subject<'a>,
     suspects: &'h [Suspect<'h, 'a>],
-    /// The earlier step from which the last event follows.
+    /// The earlier workflow step that led to the last event.
     step_before: Option<&'a Event>,
     request: Option<SilentRequest<'a>>,
     origins: Origins<'a>,
@@ -73,7 +73,7 @@ struct Scene<'a> {
     /// The first event that it writes.
     event: Option<&'a Event>,
     lines: Vec<Line>,
-    /// It tells that a handler or a timer of the id has come late.
+    /// Whether the scene shows that a handler or a timer of the id came late.
     has_premise: bool,
 }
 
@@ -83,6 +83,7 @@ impl<'a> Scene<'a> {
     }
 }
 
+/// How important a scene is: always shown, with an event of the failing id, or mere context.
 #[derive(PartialEq, Eq)]
 enum Weight {
     Needed,
@@ -109,15 +110,15 @@ impl<'h, 'a> Scenes<'h, 'a> {
         Self { handlings, plan, subject, suspects, step_before, request, origins, keys, correlations }
     }
 
-    /// The handlings that every story tells.
+    /// The handlings of the suspects, which every story shows.
     pub(super) fn suspected(&self) -> Vec<&'h Handling<'a>> {
         self.suspects.iter().map(|suspect| suspect.handling).collect()
     }
 
-    pub(super) fn shown(&self, known: &Known, shown: &mut ShownEvents<'a>) -> Vec<Line> {
-        let mut scenes = self.of_records();
+    pub(super) fn to_lines(&self, known: &Known, shown: &mut ShownEvents<'a>) -> Vec<Line> {
+        let mut scenes = self.for_records();
         for handling in &self.handlings.all {
-            scenes.extend(self.of_handling(handling));
+            scenes.extend(self.for_handling(handling));
         }
         if let Some(request) = &self.request {
             let mut lines = self.handlings.request_lines(request);
@@ -133,12 +134,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
         }
         let (all, left_out) = (scenes.len(), self.left_out(&scenes));
         let mut scenes: Vec<Scene<'a>> =
-            scenes.into_iter().enumerate().filter(|(place, _)| !left_out.contains(place)).map(|it| it.1).collect();
+            scenes.into_iter().enumerate().filter(|(index, _)| !left_out.contains(index)).map(|it| it.1).collect();
         self.add_dates(&mut scenes);
         scenes.iter_mut().flat_map(|scene| &mut scene.lines).for_each(brief::shorten_value);
         let (mut story, in_brief) = (Vec::new(), in_brief(&scenes));
-        for (place, Scene { event, lines, .. }) in scenes.into_iter().enumerate() {
-            if in_brief.contains(&place) {
+        for (index, Scene { event, lines, .. }) in scenes.into_iter().enumerate() {
+            if in_brief.contains(&index) {
                 shown.all.extend(event);
                 shown.with_request.extend(event.filter(|it| self.request_of(it).is_some()));
                 story.extend(lines);
@@ -156,13 +157,13 @@ impl<'h, 'a> Scenes<'h, 'a> {
 
     /// Ends the first sentence of a scene with its date, if the clocks have jumped.
     fn add_dates(&self, scenes: &mut [Scene<'a>]) {
-        let mut former_lead = None;
+        let mut last_lead = None;
         for Scene { step, event, lines, .. } in scenes {
-            let Some((event, record)) = event.zip(self.handlings.past.at(*step)).filter(|(_, it)| !is_found(it)) else {
+            let Some((event, record)) = event.zip(self.handlings.past.at(*step)).filter(|(_, it)| !is_prior(it)) else {
                 continue;
             };
             let lead = event.time.0.saturating_sub(record.at.0);
-            let jumped_us = lead.saturating_sub(former_lead.replace(lead).unwrap_or(lead));
+            let jumped_us = lead.saturating_sub(last_lead.replace(lead).unwrap_or(lead));
             if jumped_us >= JUMP_MIN_US {
                 let (head, (day, clock)) = (&mut lines[0], day_and_clock(event.time));
                 let minute = clock.rsplit_once(':').map_or("", |(minute, _)| minute);
@@ -173,30 +174,30 @@ impl<'h, 'a> Scenes<'h, 'a> {
         }
     }
 
-    /// The places of the scenes that a long story lacks.
+    /// The indices of the scenes that even a long story leaves out.
     fn left_out(&self, scenes: &[Scene<'a>]) -> BTreeSet<usize> {
-        let own: Vec<usize> = (0..scenes.len()).filter(|place| scenes[*place].weight == Weight::Own).collect();
+        let own: Vec<usize> = (0..scenes.len()).filter(|i| scenes[*i].weight == Weight::Own).collect();
         let mut left_out: BTreeSet<usize> = own.into_iter().skip(OWN_MAX.0).rev().skip(OWN_MAX.1).collect();
         let last_step = self.handlings.commit_of(self.subject.last).map_or(u64::MAX, |commit| commit.step);
         let middle = scenes.partition_point(|scene| scene.step < last_step);
         let mut nearest_first: Vec<usize> = (0..scenes.len()).collect();
-        nearest_first.sort_by_key(|place| place.abs_diff(middle));
+        nearest_first.sort_by_key(|i| i.abs_diff(middle));
         let (mut context, mut counts) = (Vec::new(), BTreeMap::new());
-        for place in nearest_first {
-            if let Weight::Context(kind) = &scenes[place].weight {
+        for i in nearest_first {
+            if let Weight::Context(kind) = &scenes[i].weight {
                 let alike: &mut usize = counts.entry(kind).or_default();
                 *alike += 1;
-                context.push((*alike, place));
+                context.push((*alike, i));
             }
         }
         context.sort_by_key(|(alike, _)| *alike);
         let room = if self.is_small() { CONTEXT_MAX.0 } else { CONTEXT_MAX.1 };
         let kept = context.partition_point(|(alike, _)| *alike <= ALIKE_MAX).min(room);
-        left_out.extend(context[kept..].iter().map(|(_, place)| place));
+        left_out.extend(context[kept..].iter().map(|(_, i)| i));
         left_out
     }
 
-    /// The fold behind a run's decision. A sign has a cause of its own.
+    /// A line about the fold behind a run's decision. There is none if a suspect has a `Sign`, which explains the cause itself.
     fn fold_line(&self, run: &Invocation) -> Option<Line> {
         let has_sign = self.suspects.iter().any(|suspect| suspect.sign != Sign::None);
         self.handlings.fold_line(run, &self.subject.keys()).filter(|_| !has_sign)
@@ -207,16 +208,16 @@ impl<'h, 'a> Scenes<'h, 'a> {
     }
 
     fn is_context(&self, event: &Event) -> bool {
-        let is_of_plan = self.is_small() && !self.handlings.commit_of(event).is_some_and(is_found);
-        is_of_plan || self.keys.contains(event.key.as_str()) || self.correlations.contains(&event.correlation)
+        let is_by_plan = self.is_small() && !self.handlings.commit_of(event).is_some_and(is_prior);
+        is_by_plan || self.keys.contains(event.key.as_str()) || self.correlations.contains(&event.correlation)
     }
 
     fn is_detailed(&self, event: &Event) -> bool {
         self.subject.events.iter().rev().take(DETAILED_MAX).any(|own| own.id == event.id)
     }
 
-    /// A handling that decides has a scene for each of its first attempts.
-    fn of_handling(&self, handling: &'h Handling<'a>) -> Vec<Scene<'a>> {
+    /// The scenes of one handling. A suspect's handling also gets a scene for each of its first attempts.
+    fn for_handling(&self, handling: &'h Handling<'a>) -> Vec<Scene<'a>> {
         let Handling { event, emitted, .. } = handling;
         let suspect = self.suspects.iter().find(|it| std::ptr::eq(it.handling, handling)).copied();
         let weight = if suspect.is_some() || self.step_before.is_some_and(|step| handling.has_emitted(step)) {
@@ -255,7 +256,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
         name_each_line_once(&mut lines);
 
         let mut scenes = Vec::new();
-        for (step, lines) in self.handlings.beside(handling, run, suspect.map(|it| it.sign)) {
+        for (step, lines) in self.handlings.extra_lines(handling, run, suspect.map(|it| it.sign)) {
             let weight = if suspect.is_some() { Weight::Needed } else { Weight::Context("attempt".to_owned()) };
             scenes.push(Scene::new(step, weight, None, lines));
         }
@@ -266,9 +267,9 @@ impl<'h, 'a> Scenes<'h, 'a> {
         scenes
     }
 
-    /// What a suspect was given, and the fold that has made it.
+    /// Lines on what a suspect was given, and on the fold that computed it.
     fn grounds(&self, suspect: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
-        let mut lines = self.handlings.ground(suspect, run);
+        let mut lines = self.handlings.input_lines(suspect, run);
         match suspect.idle {
             Some(Rank::OtherIdle) => lines = lines.into_iter().map(brief::left_out).collect(),
             Some(_) => lines = lines.into_iter().map(|line| Rank::ReadOfIdle.given_to(line)).collect(),
@@ -283,14 +284,14 @@ impl<'h, 'a> Scenes<'h, 'a> {
 
     fn results(&self, handling: &Handling<'a>, suspect: Option<Suspect<'_, 'a>>) -> Vec<Line> {
         let (mut lines, mut others) = (Vec::new(), 0);
-        for (place, event) in handling.emitted.iter().filter(|event| is_shown(event)).enumerate() {
+        for (index, event) in handling.emitted.iter().filter(|event| is_shown(event)).enumerate() {
             let role = match suspect {
                 Some(Suspect { sign: Sign::CallRepeated, .. }) if calls::is_call(event) => Some(Role::RepeatedCall),
                 Some(Suspect { wrong: Some(wrong), .. }) if wrong.id == event.id => Some(Role::Emit),
                 _ => self.role_as_step_before(event),
             };
             let room = if self.subject.has(event) { OWN_MAX.1 } else { RESULTS_MAX };
-            if role.is_some() || place < room {
+            if role.is_some() || index < room {
                 let line = LineKind::Detail.line(format!("It {}.", self.handlings.emission(event, None)));
                 lines.push(self.with_source(line, event, role));
                 lines.extend(self.state_after(event));
@@ -329,11 +330,11 @@ impl<'h, 'a> Scenes<'h, 'a> {
 
     /// The request whose route has emitted an event.
     fn request_of(&self, event: &'a Event) -> Option<&Operation> {
-        let is_of_route = self.handlings.producer_of(event).is_none() && self.handlings.asked_for(event).id == event.id;
-        Some(self.origins.of_event(event).filter(|_| is_of_route && !is_of_timer(event))?.operation)
+        let is_by_route = self.handlings.producer_of(event).is_none() && self.handlings.asked_for(event).id == event.id;
+        Some(self.origins.of_event(event).filter(|_| is_by_route && !is_timer_event(event))?.operation)
     }
 
-    /// The plan's path may have references to earlier responses.
+    /// The path as it was sent. The path in the plan may contain references to earlier responses.
     fn sent_path<'s>(&'s self, request: &'s Operation) -> &'s str {
         let sent = self.handlings.past.records.iter().find_map(|record| match &record.what {
             What::OperationSent { operation, path, .. } if *operation == request.id => Some(path.as_str()),
@@ -342,8 +343,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         sent.unwrap_or_else(|| request.target())
     }
 
-    /// An event of a request, a timer or a courier.
-    fn of_event(&self, commit: &Record, event: &'a Event) -> Option<Scene<'a>> {
+    /// The scene of an event that was written by a request, a timer or a courier.
+    fn for_event(&self, commit: &Record, event: &'a Event) -> Option<Scene<'a>> {
         let (handlings, is_own) = (self.handlings, self.subject.has(event));
         let has_suspect = !self.suspects.is_empty() || self.request.as_ref().is_some_and(|it| it.is_named);
         let is_wrong = !has_suspect && handlings.asked_for(self.subject.last).id == event.id;
@@ -361,7 +362,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let request = self.request_of(event).map(|it| format!(", for {} {}", it.method_name(), self.sent_path(it)));
         let written = format!("At {} {}", commit.at, handlings.written(event));
         let mut head = LineKind::Sentence.line(format!("{written}{}.", request.unwrap_or_default()));
-        // The event before it in the same write has named the request.
+        // If an earlier event of the same write already names the request, the brief story does not repeat it.
         let is_before = |other: &&Event| other.correlation == event.correlation && other.position < event.position;
         if !is_own
             && self
@@ -394,12 +395,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
         Some(Scene { has_premise, ..Scene::new(commit.step, weight, Some(event), lines) })
     }
 
-    /// The faults, jumps and calls, and the events that no handler has emitted.
-    fn of_records(&self) -> Vec<Scene<'a>> {
+    /// The scenes of faults, time jumps and calls, and of the events that no handler emitted.
+    fn for_records(&self) -> Vec<Scene<'a>> {
         let (past, mut scenes) = (self.handlings.past, Vec::new());
         let of_handlers: BTreeSet<_> = self.handlings.all.iter().flat_map(|it| &it.emitted).map(|it| &it.id).collect();
         for (event, commit) in self.handlings.log.values().filter(|(event, _)| !of_handlers.contains(&event.id)) {
-            scenes.extend(self.of_event(commit, event));
+            scenes.extend(self.for_event(commit, event));
         }
         let faults = past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
         let (mut last_call, mut last_words, mut last_fault) = (None, String::new(), None);
@@ -419,12 +420,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
                         let is_repeat = last_call == Some(&**called);
                         weight = Weight::Context(format!("{} {:?} {is_repeat}", called.request.path, called.mishap));
                     }
-                    Some(calls::reached(called, last_call.replace(&**called)))
+                    Some(calls::describe_call(called, last_call.replace(&**called)))
                 }
                 _ => None,
             };
             if let Some(words) = words.filter(|words| *words != last_words) {
-                // The jump that a fault makes at once says all that its beginning says.
+                // If a fault causes a jump at once, the jump says it all, so the brief story omits the beginning of the fault.
                 if let (What::Said { .. }, Some((began, place))) = (what, last_fault.take())
                     && began == at
                 {
@@ -442,12 +443,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
     }
 }
 
-/// The beginning of a handler may share its line with what it reads or emits. Only an idle handler keeps its own role then.
+/// Removes duplicate roles where a handler begins on the source line of a read or emit. Only an idle handler keeps its role then.
 fn name_each_line_once(lines: &mut [Line]) {
-    let place = |line: &Line| line.source.as_deref().map(outermost).map(|it| (it.path.clone(), it.line));
+    let location = |line: &Line| line.source.as_deref().map(outermost).map(|it| (it.path.clone(), it.line));
     let Some((head, details)) = lines.split_first_mut() else { return };
     for detail in details.iter_mut().filter(|it| it.role.is_some()) {
-        if place(detail) != place(head) {
+        if location(detail) != location(head) {
             continue;
         }
         let repeating = if head.role == Some(Role::IdleHandler) { &mut *detail } else { &mut *head };
@@ -455,36 +456,36 @@ fn name_each_line_once(lines: &mut [Line]) {
     }
 }
 
-/// Whether the store held a commit before the run.
-fn is_found(commit: &Record) -> bool {
+/// Whether the commit was already in the store before the run.
+fn is_prior(commit: &Record) -> bool {
     matches!(commit.what, What::Found { .. })
 }
 
-/// The places of the scenes that a brief story has.
+/// The indices of the scenes that a brief story shows.
 fn in_brief(scenes: &[Scene<'_>]) -> BTreeSet<usize> {
     let latest_first = || (0..scenes.len()).rev();
     let mut kept: BTreeSet<usize> = latest_first().filter(|it| scenes[*it].weight == Weight::Needed).collect();
     let has_room = |kept: &BTreeSet<usize>, further: usize| {
-        let lines = kept.iter().chain([&further]).flat_map(|place| &scenes[*place].lines);
+        let lines = kept.iter().chain([&further]).flat_map(|i| &scenes[*i].lines);
         lines.map(brief::rows).sum::<usize>() <= BRIEF_ROWS_MAX
     };
-    for (later, place) in latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_MAX.0).enumerate() {
-        if later >= BRIEF_OWN_MIN && !has_room(&kept, place) {
+    for (later, i) in latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_MAX.0).enumerate() {
+        if later >= BRIEF_OWN_MIN && !has_room(&kept, i) {
             break;
         }
-        kept.insert(place);
+        kept.insert(i);
     }
     let first = kept.iter().copied().find(|it| scenes[*it].event.is_some()).unwrap_or(0);
-    let is_context = |place: &usize| matches!(scenes[*place].weight, Weight::Context(_)) && *place > first;
-    for place in latest_first().filter(is_context).take(BRIEF_MAX.1) {
-        if has_room(&kept, place) {
-            kept.insert(place);
+    let is_context = |i: &usize| matches!(scenes[*i].weight, Weight::Context(_)) && *i > first;
+    for i in latest_first().filter(is_context).take(BRIEF_MAX.1) {
+        if has_room(&kept, i) {
+            kept.insert(i);
         }
     }
     kept
 }
 
-/// It is empty for no steps.
+/// The sentence that counts the omitted steps, or an empty string if there are none.
 fn not_listed(steps: usize) -> String {
     if steps == 0 {
         String::new()

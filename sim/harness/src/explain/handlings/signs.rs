@@ -1,10 +1,10 @@
-//! Which handlings decide a violation, and when a mistake is named. That changes no verdict.
+//! Finds the handlings that caused a violation (the *suspects*), and decides whether a mistake is named. No verdict depends on it.
 //!
-//! * If the violation quotes a failed handler, that one decides.
-//! * If an event violates, its producer decides. Otherwise the *dead ends* do: the handlings since the id's last event of which
-//!   nothing has followed.
-//! * A [`Sign`] stands only if the plan needs it: the run without its few faults passes, and lacks that sign.
-//! * A timer that finds nothing to do is the usual case, so its silence is no sign.
+//! * If the violation's message quotes a handler's error, that handling is the suspect.
+//! * If an event violates, its producer is. Otherwise the *dead ends* are: the handlings since the id's last event that had no
+//!   consequences.
+//! * A [`Sign`] counts only if it depends on the plan's few faults: the run without them passes, and lacks that sign.
+//! * It is normal for a timer to find nothing to do, so that is no sign.
 //! * Without a sign, [suspicion](super::suspicion) chooses among the handlers that have done nothing.
 
 use dacapo_core::{
@@ -17,7 +17,7 @@ use dacapo_properties::Violation;
 use dacapo_service::outside::Outcome;
 
 use super::{
-    Attempt, Handling, Handlings, Loss, is_of_timer,
+    Attempt, Handling, Handlings, Loss, is_timer_event,
     suspicion::{Rank, is_dead_end},
 };
 use crate::explain::{
@@ -26,14 +26,14 @@ use crate::explain::{
     subject::{Ending, Subject},
 };
 
-/// So many dead ends are told in full.
+/// At most this many dead ends are shown in full.
 const DEAD_ENDS_MAX: usize = 2;
-/// A host that stops later than this after a handling has hardly interrupted its work.
+/// A host that stops later than this after a handling is unlikely to have interrupted its work.
 const STOPS_WITHIN_US: u64 = 10_000_000;
-/// A message that has this much of an error is about it.
+/// A violation's message quotes an error if it contains this many of the error's first characters.
 const QUOTED_CHARS: usize = 40;
 
-/// What is remarkable about a handling.
+/// A symptom of a known mistake in a handling. `Handlings::pattern` has the title and the remedy of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sign {
     Failed,
@@ -49,14 +49,14 @@ pub(super) enum Sign {
     None,
 }
 
-/// The handling that decides a violation.
+/// A handling that is suspected of causing the violation.
 #[derive(Clone, Copy)]
 pub(super) struct Suspect<'h, 'a> {
     pub(super) handling: &'h Handling<'a>,
     pub(super) sign: Sign,
-    /// The event of it that has led to the violation.
+    /// The event that it emitted and that led to the violation.
     pub(super) wrong: Option<&'a Event>,
-    /// Its place among the lines to look at, if it is suspected for having done nothing.
+    /// Its rank among the source lines to check, if it is suspected for having done nothing.
     pub(super) idle: Option<Rank>,
 }
 
@@ -84,19 +84,19 @@ impl<'a> Handlings<'a> {
         suspects.iter().find(|it| self.past.names(it.handling.event.key.as_str())).or(suspects.first()).copied()
     }
 
-    /// The failure of a read model whose task has died, and was not started again. It concerns all keys.
+    /// The failure of a read model whose task died and was not restarted. Such a failure affects all keys.
     pub(super) fn dead_read_model(&self) -> Option<Suspect<'_, 'a>> {
         let is_dead = |handling: &&Handling<'_>| {
             let run = handling.deciding();
             let is_restart = |it: &Record| {
                 it.step > run.step && it.node.as_str() == run.host && matches!(it.what, What::Started { .. })
             };
-            handling.is_of_read_model() && run.has_ended && !self.past.records.iter().any(is_restart)
+            handling.is_read_model() && run.has_ended && !self.past.records.iter().any(is_restart)
         };
         self.all.iter().rfind(is_dead).map(|handling| Suspect::new(handling, Sign::Failed))
     }
 
-    /// The handlings that decide, the nearest to the violation first. Only that one can have a sign.
+    /// The suspects, the nearest to the violation first. Only the first can have a sign.
     pub(super) fn suspects(&self, subject: &Subject<'a>, needs: &Needs) -> Vec<Suspect<'_, 'a>> {
         let plain = |handling| Suspect::new(handling, Sign::None);
         let mut suspects: Vec<_> = self.all.iter().filter(|it| self.is_pointed_at(it)).take(1).map(plain).collect();
@@ -121,8 +121,8 @@ impl<'a> Handlings<'a> {
         suspects
     }
 
-    /// The earlier step that may be the wrong one: that of a workflow, or else the cause of the last event. A named mistake tells
-    /// which of the two is wrong, so then there is none.
+    /// The earlier event that may be the wrong one: the previous step of a workflow, or else the cause of the last event.
+    /// Returns `None` if a suspect has a sign, since that already says which of the two is wrong.
     pub(super) fn step_before(&self, subject: &Subject<'a>, suspects: &[Suspect<'_, 'a>]) -> Option<&'a Event> {
         if suspects.iter().any(|suspect| suspect.sign != Sign::None) {
             return None;
@@ -132,7 +132,7 @@ impl<'a> Handlings<'a> {
         self.line_of(step).map(|_| step)
     }
 
-    /// The call that an event answers, or else the event itself.
+    /// For the outcome of a call, the event that requested the call. For any other event, the event itself.
     pub(super) fn asked_for(&self, event: &'a Event) -> &'a Event {
         self.cause_of(event).filter(|cause| is_call(cause)).unwrap_or(event)
     }
@@ -144,7 +144,7 @@ impl<'a> Handlings<'a> {
             && handling.completed.is_some_and(|(_, step)| violation.steps.last() == Some(&step))
     }
 
-    /// The latest is first, but those of timers come last.
+    /// The dead ends of an id, the latest first, except that those of timers come last.
     fn dead_ends(&self, subject: &Subject<'a>) -> Vec<&Handling<'a>> {
         let mut ends = Vec::new();
         for handling in self.all.iter().rev().filter(|it| is_dead_end(it, subject)) {
@@ -154,11 +154,12 @@ impl<'a> Handlings<'a> {
                 ends.push(handling);
             }
         }
-        ends.sort_by_key(|handling| is_of_timer(handling.event));
+        ends.sort_by_key(|handling| is_timer_event(handling.event));
         ends.truncate(DEAD_ENDS_MAX);
         ends
     }
 
+    /// The sign of a handling, if it is relevant to the violation and the baseline does not show it too.
     fn needed_sign(&self, handling: &Handling<'a>, subject: &Subject<'a>, needs: &Needs) -> Option<Sign> {
         let ((records, detail), sign) = (needs.baseline.as_ref()?, self.sign_of(handling));
         let concerns_violation = match sign {
@@ -170,7 +171,7 @@ impl<'a> Handlings<'a> {
         let at_the_end = Violation { step: 0, ..self.past.violation.clone() };
         let past = Past { detail, ..Past::of(self.past.scenario, records, &at_the_end) };
         let baseline = Handlings::of(&past);
-        // No baseline has two releases. But it shows whether today's release writes that form too.
+        // A baseline has only one release, but it shows whether the current release writes that format too.
         if sign == Sign::OtherRelease && baseline.has_form_of(self.of_other_release(handling)?.0) {
             return None;
         }
@@ -196,7 +197,7 @@ impl<'a> Handlings<'a> {
         if handling.completed.is_none() {
             return Sign::None;
         }
-        let is_silent = handling.is_silent() && !is_of_timer(handling.event);
+        let is_silent = handling.is_silent() && !is_timer_event(handling.event);
         let is_seen =
             |it: &Event| handling.read_of(it.key.as_str()).is_some() && self.is_folded(it, handling.service());
         if handling.emitted.iter().any(|event| self.repeats_call(event)) {
@@ -220,13 +221,13 @@ impl<'a> Handlings<'a> {
         }
     }
 
-    /// The stop of a program soon after a handling of which nothing has followed. Only programs can work in the background.
+    /// The stop of a program soon after a handling that had no consequences. Only programs can work in the background.
     pub(super) fn stop_after(&self, handling: &Handling<'a>) -> Option<&'a Record> {
         let (run, last) = (handling.deciding(), handling.emitted.last().copied().unwrap_or(handling.event));
         let follows =
             |it: &Event| it.position > last.position && (it.key == last.key || it.correlation == last.correlation);
         let is_taken_up = self.all.iter().any(|other| handling.has_emitted(other.event));
-        if !is_of_program(handling) || handling.is_silent() || is_taken_up || self.events().any(follows) {
+        if !is_by_program(handling) || handling.is_silent() || is_taken_up || self.events().any(follows) {
             return None;
         }
         let mut soon =
@@ -234,7 +235,8 @@ impl<'a> Handlings<'a> {
         soon.find(|it| it.node.as_str() == run.host && matches!(it.what, What::Stopped { .. }))
     }
 
-    /// A listener of a script has no effects but its events. Conflicts are common, so they count only with an effect that was seen.
+    /// Whether a handler's side effects may have run twice. A Lua listener has none. Conflicts are common, so an attempt that
+    /// ended in one counts only if a side effect was seen.
     pub(super) fn may_repeat_effects(&self, handling: &Handling<'_>) -> bool {
         let counts = |it: &&Attempt| it.loss != Some(Loss::Conflict) || self.side_effect(it).is_some();
         !handling.deciding().is_script && handling.attempts.iter().filter(counts).count() > 1
@@ -245,7 +247,7 @@ impl<'a> Handlings<'a> {
         self.cause_of(event).is_some_and(is_call) && event.data.to().is_ok_and(has_failed)
     }
 
-    /// Whether an event asks for a call that the external service takes for a new one, although it has had it before.
+    /// Whether an event requests a repeated call that the external service treats as new, as its idempotency key differs.
     fn repeats_call(&self, event: &Event) -> bool {
         let Some(request) = request_of(event).filter(|request| request.method != "GET") else { return false };
         let is_same =
@@ -254,14 +256,14 @@ impl<'a> Handlings<'a> {
             served.retain(|other| is_same(other));
             return served.iter().any(|other| other.idempotency_key != served[0].idempotency_key);
         }
-        // A call without a key of its own gets a new one.
+        // A call without an explicit idempotency key gets a new one.
         let has_other_key =
             |it: &CallRequest| it.idempotency_key.is_empty() || it.idempotency_key != request.idempotency_key;
         let earlier = self.events().filter(|other| other.position < event.position && other.key == event.key);
         earlier.filter_map(request_of).any(|other| is_same(&other) && has_other_key(&other))
     }
 
-    /// The calls of a key that mocks have carried out or objected to. Returns none if no mock has seen any.
+    /// The calls for `key` that mocks carried out or objected to. Returns `None` if no mock has seen any call for it.
     fn served_for(&self, key: &Key) -> Option<Vec<&'a CallRequest>> {
         let mut served: Option<Vec<&CallRequest>> = None;
         for record in self.past.records {
@@ -285,7 +287,7 @@ impl<'a> Handlings<'a> {
         let (handled, service) = (&handling.event.event_type, handling.service());
         let type_of = |event: Option<&Event>| event.map(|event| event.event_type.to_string()).unwrap_or_default();
         let (title, remedy) = match sign {
-            Sign::Failed if handling.is_of_read_model() => (format!("Read model fails at {handled}"), None),
+            Sign::Failed if handling.is_read_model() => (format!("Read model fails at {handled}"), None),
             Sign::Failed => (format!("{handled} cannot be handled"), None),
             Sign::Flawed => (format!("Handling of {handled} cannot be repeated or rebuilt"), None),
             Sign::CallRepeated => (format!("Call repeated under a new key after {handled}"), Some(NEW_KEY)),
@@ -329,6 +331,6 @@ pub(super) fn conclude(story: &mut Vec<Line>, (title, remedy): (String, Option<&
     }
 }
 
-fn is_of_program(handling: &Handling<'_>) -> bool {
+fn is_by_program(handling: &Handling<'_>) -> bool {
     handling.deciding().id != 0
 }

@@ -1,9 +1,9 @@
-//! Completes the lines that services in Rust and Lua have noted.
+//! Adds the source text and other missing details to the stack frames that services in Rust and Lua have recorded.
 //!
-//! * A script brings its text. A file in Rust is looked for from the working directory upwards, since the compiler names it from the
-//!   workspace's root. If it is not found, its lines are only named.
-//! * A function in Rust does not know its own line. So `handle`, `apply` and `start` are looked for in the implementation of `Service`
-//!   or `Entity`: in the files in which that service has read or emitted, and in the file of the type's module beside them.
+//! * A script supplies its own text. A Rust file is searched for from the working directory upwards, since the compiler's paths are
+//!   relative to the workspace's root. If the file is not found, its lines are shown without text.
+//! * A Rust function does not know its own line. So `handle`, `apply` and `start` are searched for in the `impl` of `Service` or
+//!   `Entity`: in the files in which the service has read or emitted, and in the file of the type's module next to them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ use dacapo_core::{
 
 use crate::secrets;
 
-/// Gives each line its text, without secrets, and a path from the working directory.
+/// Gives each frame its source text, with secrets masked, and a path relative to the working directory.
 pub(crate) fn complete(invocations: &mut [Invocation]) {
     let mut files = Files { directory: std::env::current_dir().unwrap_or_default(), ..Files::default() };
     let mut paths: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -31,12 +31,12 @@ pub(crate) fn complete(invocations: &mut [Invocation]) {
     for run in invocations {
         if let Some(method) = method_of(run.kind).filter(|_| run.stack.is_empty()) {
             let candidates = || files_of_type(run.rust_type, &paths[&run.service]);
-            let find = || candidates().iter().find_map(|path| files.method(path, run.rust_type, method));
+            let find = || candidates().iter().find_map(|path| files.find_method(path, run.rust_type, method));
             let found = methods.entry((run.service.clone(), run.rust_type, method)).or_insert_with(find).clone();
             run.stack.extend(found);
         }
         for source in run.stacks_mut().into_iter().flatten() {
-            *source = files.shown(source);
+            *source = files.resolve(source);
         }
     }
 }
@@ -50,7 +50,7 @@ const fn method_of(kind: Kind) -> Option<&'static str> {
     }
 }
 
-/// The files that may implement a type, the likeliest first. `known` are those of its service.
+/// The files that may implement a type, the most likely first. `known` are the files seen in the stacks of its service.
 fn files_of_type(rust_type: &str, known: &BTreeSet<String>) -> Vec<String> {
     let module = rust_type.split('<').next().and_then(|path| path.rsplit("::").nth(1)).unwrap_or_default();
     let folders: BTreeSet<&Path> = known.iter().flat_map(|path| Path::new(path).ancestors().skip(1).take(2)).collect();
@@ -68,17 +68,17 @@ fn files_of_type(rust_type: &str, known: &BTreeSet<String>) -> Vec<String> {
 struct Files {
     directory: PathBuf,
     texts: BTreeMap<String, String>,
-    shown: BTreeMap<(String, u32, String), Source>,
+    resolved: BTreeMap<(String, u32, String), Source>,
 }
 
 impl Files {
-    /// Is empty if the file is not found.
+    /// The text of a file, or an empty string if it is not found.
     fn text(&mut self, path: &str) -> &str {
         let read = || self.directory.ancestors().find_map(|folder| fs::read_to_string(folder.join(path)).ok());
         self.texts.entry(path.to_owned()).or_insert_with(|| read().unwrap_or_default())
     }
 
-    fn method(&mut self, path: &str, rust_type: &str, method: &str) -> Option<Source> {
+    fn find_method(&mut self, path: &str, rust_type: &str, method: &str) -> Option<Source> {
         let name = rust_type.split('<').next()?.rsplit("::").next()?;
         let implements = |line: &str| {
             let split = line.split_once("Service for ").or_else(|| line.split_once("Entity for "));
@@ -92,20 +92,20 @@ impl Files {
         Some(Source::new(path, number, method, ""))
     }
 
-    fn shown(&mut self, noted: &Source) -> Source {
-        let name = (noted.path.clone(), noted.line, noted.text.clone());
-        if let Some(known) = self.shown.get(&name) {
+    fn resolve(&mut self, recorded: &Source) -> Source {
+        let key = (recorded.path.clone(), recorded.line, recorded.text.clone());
+        if let Some(known) = self.resolved.get(&key) {
             return known.clone();
         }
-        let mut source = noted.clone();
+        let mut source = recorded.clone();
         if source.text.is_empty() && source.line > 0 {
-            source.quote(self.text(&noted.path));
+            source.quote(self.text(&recorded.path));
         }
-        let path = Path::new(&noted.path);
+        let path = Path::new(&recorded.path);
         let path = path.strip_prefix(&self.directory).or_else(|_| path.strip_prefix(".")).unwrap_or(path);
         source.path = readable(&path.display().to_string()).into_owned();
         source.mask(&|line| secrets::code::shown(line, &BTreeSet::new()));
-        self.shown.insert(name, source.clone());
+        self.resolved.insert(key, source.clone());
         source
     }
 }

@@ -1,7 +1,7 @@
-//! Chooses the story of a violation, and ends it.
+//! Chooses the form of a violation's story, and writes its ending.
 //!
-//! It is made of the [scenes](super::scenes) of the failing id. Only two have another form: a race of two decisions on one key,
-//! and an event that has never reached the log.
+//! A story normally consists of the [scenes](super::scenes) of the failing id. There are two other forms: a race between two
+//! decisions on one key, and an event that never reached the log.
 
 use dacapo_core::{
     Event,
@@ -30,7 +30,7 @@ use crate::{
     plan::Plan,
 };
 
-/// Returns none if the violation is about no handler, and about no id of the log.
+/// Builds the story. Returns `None` if the violation is about neither a handler nor an id in the log.
 pub(in crate::explain) fn of<'a>(
     past: &'a Past<'a>,
     plan: &'a Plan,
@@ -45,7 +45,7 @@ pub(in crate::explain) fn of<'a>(
     if !is_declared && let Some(failed) = handlings.quoted().or_else(dead_read_model) {
         return Some(handlings.story(plan, &Subject::of_key(past, &failed.handling.event.key)?, &[failed], shown));
     }
-    // No handler is the cause of a read model that hangs.
+    // A read model that hangs is not caused by a handler.
     if !past.is_of_service() || past.violation.property == "read_models_keep_up" {
         return None;
     }
@@ -63,7 +63,7 @@ pub(in crate::explain) fn of<'a>(
             lost
         });
     }
-    // A handler that has read nothing has lost no race.
+    // A handler that read nothing cannot have lost a race.
     let has_read = handlings.producer_of(subject.last).is_none_or(|it| !it.deciding().reads.is_empty());
     let is_explained = !has_read && suspects.iter().any(|it| handlings.overtaker(it.handling).is_some());
     Some(match History::of(past) {
@@ -75,7 +75,7 @@ pub(in crate::explain) fn of<'a>(
     })
 }
 
-/// The fold of a program at which a violation was seen.
+/// A line about the fold in a program at which the violation was detected.
 pub(in crate::explain) fn of_fold(past: &Past<'_>) -> Option<Line> {
     let record = past.at(past.violation.step).filter(|_| past.scenario.has_programs_on_bus())?;
     let What::Applied { position, service, .. } = &record.what else { return None };
@@ -87,14 +87,14 @@ pub(in crate::explain) fn of_fold(past: &Past<'_>) -> Option<Line> {
     Some(line)
 }
 
-/// The line that has emitted each of these events.
+/// The source line that emitted each of these events.
 pub(in crate::explain) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Option<Source>> {
     let handlings = Handlings::of(past);
     events.iter().map(|event| handlings.line_of(event).cloned()).collect()
 }
 
 impl<'a> Handlings<'a> {
-    /// The versions of a key with who demanded which, and the lines of the last decision.
+    /// The story of a race: the versions of a key, which writer expected which, and the source lines of the last decision.
     fn race(&self, plan: &Plan, history: &History<'a>, last: &Event) -> Vec<Line> {
         let sentences = [history.sentences(), messages::mishaps(self.past, plan, &history.shown())].concat();
         let mut story: Vec<Line> = sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect();
@@ -129,7 +129,7 @@ impl<'a> Handlings<'a> {
         let mut known = Known::default();
         self.past.records.iter().for_each(|record| known.observe(record));
         let scenes = Scenes::new(self, plan, subject, suspects);
-        let mut story = scenes.shown(&known, shown);
+        let mut story = scenes.to_lines(&known, shown);
         let Subject { id, last, .. } = subject;
         let mut sentences = Vec::new();
         if let Some(race) = History::until(self.past, last).filter(History::is_race).and_then(|it| it.race())

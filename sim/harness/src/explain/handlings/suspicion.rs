@@ -1,21 +1,21 @@
-//! Which lines a reader should look at first, where no [sign](super::signs) names the mistake. That changes no verdict.
+//! Ranks the source lines that a reader should check first, if no [sign](super::signs) names the mistake. No verdict depends on it.
 //!
 //! * A handler is **idle** if it has run for an event of the failing id, and has emitted nothing. A service that only folds the
 //!   event has no handler.
-//! * For an id that is stuck or wrong at rest, the idle handler comes first that most likely owed something. Most handlers are
-//!   rightly idle for most events, so it needs a reason: see [`Reasons`].
-//! * Where an event violates, its line comes first. An idle handler follows only if it has emitted for the same type before.
-//! * Then come the fold that has made the deciding state, and the step before. The beginning of a handler only fills the list.
+//! * If an id is stuck or wrong at rest, the first line is the idle handler that most likely should have emitted something. Most
+//!   handlers are rightly idle for most events, so suspicion needs a reason: see [`Reasons`].
+//! * If an event violates, its line comes first. An idle handler follows only if it has emitted for the same type before.
+//! * Then come the fold that computed the deciding state, and the previous step. The first line of a handler only fills the list.
 
 use dacapo_core::finding::{Line, Role};
 
-use super::{Handling, Handlings, is_of_timer};
+use super::{Handling, Handlings, is_timer_event};
 use crate::explain::subject::{Ending, Subject};
 
-/// So many idle handlers are suspected.
+/// At most this many idle handlers are suspected.
 const IDLE_MAX: usize = 2;
 
-/// The places in `look at`, the first first.
+/// The order of source lines in the `look at` list of a report, the most suspicious first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rank {
     Registration,
@@ -57,13 +57,13 @@ pub(super) fn rank_by_roles(story: &mut [Line], subject: &Subject<'_>) {
     }
 }
 
-/// Why an idle handler may have owed something. The fields are compared in their order.
+/// Reasons to think that an idle handler should have emitted something. Earlier fields weigh more in comparisons.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a reason of its own")]
 struct Reasons {
-    /// A timer that finds nothing to do is the usual case.
-    is_not_of_timer: bool,
-    /// It has got the id's last event, and its service has worked for the id.
+    /// Its event is not from a timer. It is normal for a timer to find nothing to do.
+    is_not_timer: bool,
+    /// It handled the id's last event, and `has_worked_for_id` holds.
     ends_own_work: bool,
     /// It has emitted something for another event of this type.
     acts_elsewhere: bool,
@@ -77,26 +77,26 @@ struct Reasons {
 }
 
 impl<'a> Handlings<'a> {
-    /// The idle handlers to suspect, the likeliest first. Each has its rank.
+    /// The idle handlers to suspect, the most likely first, each with its rank.
     pub(super) fn idle_handlers(&self, subject: &Subject<'a>) -> Vec<(&Handling<'a>, Rank)> {
         let mut candidates = Vec::new();
-        for handling in self.all.iter().filter(|it| it.is_silent() && !it.is_of_read_model()) {
+        for handling in self.all.iter().filter(|it| it.is_silent() && !it.is_read_model()) {
             let reasons = self.reasons(handling, subject);
-            let is_of_id = subject.has(handling.event) && reasons.is_not_of_timer;
+            let is_of_id = subject.has(handling.event) && reasons.is_not_timer;
             let is_candidate = match subject.ending {
                 _ if subject.is_last_named => reasons.has_last_event,
                 Ending::Violates => is_of_id && reasons.acts_elsewhere,
                 Ending::Stuck(_) => is_dead_end(handling, subject),
                 Ending::Precedes => {
                     let has_reason = reasons.acts_elsewhere || reasons.has_worked_for_id;
-                    (is_of_id && has_reason) || (is_dead_end(handling, subject) && reasons.is_not_of_timer)
+                    (is_of_id && has_reason) || (is_dead_end(handling, subject) && reasons.is_not_timer)
                 }
             };
             if is_candidate {
                 candidates.push((reasons, handling));
             }
         }
-        // Of equal ones, the latest is first.
+        // The list is read backwards, so of equal candidates the latest comes first.
         candidates.sort_by_key(|(reasons, _)| *reasons);
         let (first_rank, room) = match subject.ending {
             Ending::Violates => (Rank::IdleBefore, 1),
@@ -117,7 +117,7 @@ impl<'a> Handlings<'a> {
         let has_last_event = handling.event.id == subject.last.id;
         let has_same_type = |other: &Handling<'_>| other.event.event_type == handling.event.event_type;
         Reasons {
-            is_not_of_timer: !is_of_timer(handling.event),
+            is_not_timer: !is_timer_event(handling.event),
             ends_own_work: has_last_event && has_worked_for_id,
             acts_elsewhere: of_service
                 .clone()
@@ -130,7 +130,7 @@ impl<'a> Handlings<'a> {
     }
 }
 
-/// Whether a handling is of the id's last event, or of a later one that belongs to it.
+/// Whether a handling is for the id's last event, or for a later event with the same key or correlation.
 pub(super) fn is_dead_end(handling: &Handling<'_>, subject: &Subject<'_>) -> bool {
     let (event, last) = (handling.event, subject.last);
     event.position >= last.position && (event.key == last.key || event.correlation == last.correlation)

@@ -1,6 +1,6 @@
-//! The story of an event that a program has never got into the log, so that nothing handles it.
+//! The story of an event that a program never got into the log, so that nothing handles it.
 //!
-//! Either it has published the event in vain, or the named key has no events, and a request for it was interrupted after a write.
+//! Either the publish was lost, or the key in the violation has no events, and a request for it was interrupted after a write.
 
 use dacapo_core::{
     finding::{Line, LineKind, Role},
@@ -38,7 +38,7 @@ pub(super) fn story(past: &Past<'_>, has_events: bool) -> Option<Vec<Line>> {
     Some(story)
 }
 
-/// The last publish of a program on a named key that has no event of that type. A decision that reads may rightly be dropped.
+/// A program's last publish on a key in the violation that has no event of that type. A decision that reads may be dropped.
 fn lost_publish<'a>(past: &Past<'a>) -> Option<(&'a Invocation, &'a Emit)> {
     let is_in_log = |emit: &Emit| {
         past.writes.log.values().any(|it| it.key.as_str() == emit.key && it.event_type.as_str() == emit.event_type)
@@ -52,17 +52,17 @@ fn lost_publish<'a>(past: &Past<'a>) -> Option<(&'a Invocation, &'a Emit)> {
     None
 }
 
-/// The records of the request that the violation names, if it was sent again: its first attempt with its end, and its last.
+/// If the violation names a request that was sent again: the records of the start and end of its first and last attempts.
 fn repeated_request<'a>(past: &Past<'a>) -> Vec<&'a Record> {
     const RECORDS_OF_ATTEMPT: usize = 2;
     let named = timeline::named_operations(past).first().copied();
-    let is_of_it = |record: &&Record| match record.what {
+    let is_for_request = |record: &&Record| match record.what {
         What::OperationSent { operation, .. }
         | What::OperationUnknown { operation, .. }
         | What::OperationAnswered { operation, .. } => Some(operation) == named,
         _ => false,
     };
-    let records: Vec<&Record> = past.records.iter().filter(is_of_it).collect();
+    let records: Vec<&Record> = past.records.iter().filter(is_for_request).collect();
     if records.len() < 2 * RECORDS_OF_ATTEMPT {
         return Vec::new();
     }

@@ -1,4 +1,4 @@
-//! Handlings in sentences, with their lines.
+//! Describes handlings in sentences for a story, and attaches their source lines.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use dacapo_picture::{
 };
 
 use super::{
-    Attempt, Handling, Handlings, Loss, is_of_timer,
+    Attempt, Handling, Handlings, Loss, is_timer_event,
     signs::{Sign, Suspect},
 };
 use crate::{
@@ -26,15 +26,15 @@ use crate::{
     plan::time_jump,
 };
 
-/// So many reads of one handling are told, and so many of its events.
+/// At most this many reads of one handling are shown, and this many of its events.
 pub(super) const RESULTS_MAX: usize = 4;
-/// So many attempts are told beside the deciding one.
+/// At most this many attempts are shown besides the deciding one.
 const ATTEMPTS_MAX: usize = 2;
 /// A state, a statement or the data of an event is cut at this length.
 pub(super) const VALUE_CHARS_MAX: usize = 280;
 
 impl<'a> Handlings<'a> {
-    /// What came of a handling, in a few words.
+    /// Summarises the outcome of a handling in a few words.
     pub(super) fn results(&self, handling: &Handling<'a>) -> String {
         let run = handling.deciding();
         let mut results: Vec<String> = Vec::new();
@@ -59,8 +59,8 @@ impl<'a> Handlings<'a> {
         results.join(", ")
     }
 
-    /// The lost attempts of a handling that may have had effects, and the stop that has ended its work; each with its step.
-    pub(super) fn beside(
+    /// Lines on a handling's lost attempts that may have had effects, and on the stop that ended its work, each with its step.
+    pub(super) fn extra_lines(
         &self,
         handling: &Handling<'a>,
         run: &Invocation,
@@ -81,12 +81,12 @@ impl<'a> Handlings<'a> {
         shown
     }
 
-    /// An event that no handler has emitted.
+    /// Describes how an event that no handler emitted was written.
     pub(super) fn written(&self, event: &Event) -> String {
         if let Some(outcome) = calls::outcome(self.past, event) {
             return format!("{outcome}, as {}", self.named(event));
         }
-        if is_of_timer(event) {
+        if is_timer_event(event) {
             return format!("a timer appends {}", self.with_data(event));
         }
         let writer = self.past.writes.sending(event).map_or(event.source.as_str(), |sending| sending.node.as_str());
@@ -117,7 +117,7 @@ impl<'a> Handlings<'a> {
         deciding(line, read.stack.first(), role)
     }
 
-    /// The fold that has made a state which a run has read: that of the first of these keys, or else of its first read.
+    /// A line about the fold that computed a state which `run` read: its first read of one of `keys`, or else its first read.
     pub(super) fn fold_line(&self, run: &Invocation, keys: &BTreeSet<&str>) -> Option<Line> {
         let read = run.reads.iter().find(|read| keys.contains(read.key.as_str())).or(run.reads.first())?;
         let fold = self.folds_behind(run, read).into_iter().find(|fold| !fold.stack.is_empty())?;
@@ -126,8 +126,8 @@ impl<'a> Handlings<'a> {
         Some(deciding(line, fold.stack.first(), Some(Role::Fold)))
     }
 
-    /// What the deciding attempt was given.
-    pub(super) fn ground(&self, Suspect { handling, sign, .. }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
+    /// Lines on what the deciding attempt was given: the states that it read, and events that came late or were missing.
+    pub(super) fn input_lines(&self, Suspect { handling, sign, .. }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
         let (overtaker, missed) = (self.overtaker(handling), self.missed(handling));
         let mut lines = Vec::new();
         if let Some(event) = overtaker
@@ -166,7 +166,7 @@ impl<'a> Handlings<'a> {
         Some(deciding(line, run.flaw.as_ref().filter(|_| decides)?.stack.first(), Some(Role::WrongWrite)))
     }
 
-    /// An attempt that has no effect in the log.
+    /// Lines on an attempt that has no effect in the log.
     fn lost(&self, handling: &Handling<'_>, attempt: &Attempt) -> Vec<Line> {
         let head = LineKind::Sentence.line(format!("{}.", head(handling, &attempt.run)));
         let mut lines = vec![placed(head, attempt.run.stack.first())];
@@ -192,7 +192,7 @@ impl<'a> Handlings<'a> {
         })
     }
 
-    /// `emits Paid {} on order-3`. Beside the event that has caused it, it has no data, and only a key that differs.
+    /// Describes an event, as in `emits Paid {} on order-3`. Given its `cause`, this omits the data, and the key if it is the same.
     pub(super) fn emission(&self, event: &Event, cause: Option<&Event>) -> String {
         if let Some(request) = request_of(event) {
             let key = if request.idempotency_key.is_empty() { "" } else { " under the key " };
@@ -219,13 +219,13 @@ impl<'a> Handlings<'a> {
     }
 }
 
-/// A line of the story that names its source.
+/// Attaches a source location to a line of the story.
 pub(super) fn placed(mut line: Line, source: Option<&Source>) -> Line {
     line.source = source.cloned().map(Box::new);
     line
 }
 
-/// A line of the story that shows its code if it has a role.
+/// Attaches a source location and a role to a line of the story. With a role, the line shows its code.
 pub(super) fn deciding(mut line: Line, source: Option<&Source>, role: Option<Role>) -> Line {
     line.is_deciding = role.is_some() && source.is_some_and(|source| !source.text.is_empty());
     line.role = role;
@@ -241,9 +241,9 @@ pub(super) fn side_effect_line(action: &Action, role: Role) -> Line {
     deciding(LineKind::Detail.line(text), action.source.as_deref(), Some(role))
 }
 
-/// `At 3.200s shop-1 handles Paid on order-3 again (attempt 2)`
+/// The first sentence about an attempt, such as `At 3.200s shop-1 handles Paid on order-3 again (attempt 2)`.
 pub(super) fn head(handling: &Handling<'_>, run: &Invocation) -> String {
-    let who = if handling.is_of_read_model() { "a read model of " } else { "" };
+    let who = if handling.is_read_model() { "a read model of " } else { "" };
     let again = match handling.attempts.iter().position(|attempt| std::ptr::eq(&raw const attempt.run, run)) {
         // A conflict only makes a handler start over.
         Some(earlier) if handling.attempts[..earlier].iter().any(|it| it.loss != Some(Loss::Conflict)) => {

@@ -1,4 +1,5 @@
-//! Feeds the log of one run to the evaluator, and makes violations of what that finds.
+//! Feeds the log of one run to the evaluator, and turns its objections into violations.
+//! A *mistake* is an error in a declared function itself, as opposed to a violation.
 
 mod rules;
 
@@ -27,30 +28,30 @@ use crate::{
     plan::details::PassedOver,
 };
 
-/// The types and sources of the events that an older store, the operator and a hostile client bring.
-const OF_SIMULATOR: [(&str, &str); 3] = [("Inherited", "attic"), ("Noted", "operator"), ("Rumour", "stranger")];
+/// The (type, source) of the events that the simulator itself writes: as an older store, an operator or a hostile client.
+const SIMULATOR_EVENTS: [(&str, &str); 3] = [("Inherited", "attic"), ("Noted", "operator"), ("Rumour", "stranger")];
 
 const MESSAGE_CHARS_MAX: usize = 400;
 
-/// A violation names the commits of so many of its id's last events.
+/// A violation names the commits of at most this many of its id's last events.
 const STEPS_MAX: usize = 12;
 
 /// An id that has violated a declaration, or is stuck.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Breach {
     pub(crate) violation: Violation,
-    /// The place of the declaration in its list.
+    /// The index of the declaration in its list.
     pub(crate) declaration: usize,
     pub(crate) id: String,
     /// The line that has objected, or else that of the declaration.
     pub(crate) line: String,
-    /// The id's events so far, in the log of that moment. Unless the id is stuck, the last one is the violation.
+    /// The id's events so far, as positions in the log at that time. Unless the id is stuck, the last one is the violation.
     pub(crate) events: Vec<Position>,
     /// If a rule has objected, `events` also has those of the other ids that it has read.
     pub(crate) rule: Option<RuleBreach>,
 }
 
-/// What the invariants say of a run.
+/// The result of judging the invariants on a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Judgement {
     pub(crate) coverage: Coverage,
@@ -67,25 +68,25 @@ pub(crate) struct RunJudge {
     evaluator: Evaluator,
     memory: InMemory,
     passed_over: Vec<PassedOver>,
-    /// The events of each declaration and id.
+    /// The events of each id, by declaration index and id.
     trails: BTreeMap<(usize, String), Vec<Position>>,
     paths: RunPaths,
     timers: RunTimers,
     folded: usize,
     is_finished: bool,
-    /// The store held the log up to here when the run began.
-    past: Position,
+    /// The end of the log that the store held when the run began.
+    initial_end: Position,
     rows: Vec<Row>,
     types: BTreeSet<String>,
     calls: Vec<Called>,
     breaches: Vec<Breach>,
-    /// The ids that have had a violation, also one that is passed over.
+    /// The ids that have had a violation, including one that is passed over.
     violated: BTreeSet<(usize, String)>,
     requests: Requests,
-    /// Only a run with rules, or with lies, follows its requests.
+    /// Requests are tracked only in a run with rules or with lies.
     follows_requests: bool,
     has_forgetting: bool,
-    /// The requests of the present log, if lies will be told about them.
+    /// The requests of the current log, if lies will be tried on them.
     kept_requests: Option<Vec<OperationResponse>>,
 }
 
@@ -118,7 +119,7 @@ impl RunJudge {
             timers: RunTimers::default(),
             folded: 0,
             is_finished: false,
-            past: Position::ZERO,
+            initial_end: Position::ZERO,
             types: BTreeSet::new(),
             calls: Vec::new(),
             breaches: Vec::new(),
@@ -126,7 +127,7 @@ impl RunJudge {
         }
     }
 
-    /// Takes a record that `known` has taken. Only a mistake is an error.
+    /// Processes a record that `known` has already processed. Only a mistake is an error.
     pub(crate) fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         let log = known.log();
         match &record.what {
@@ -147,7 +148,7 @@ impl RunJudge {
                 underway::repeating(|| self.fold(log, Arrival::Past))
             }
             What::Found { .. } if known.replacements() == 0 => {
-                self.past = log.end();
+                self.initial_end = log.end();
                 self.fold(log, Arrival::Past)
             }
             What::Found { .. } => self.fold(log, Arrival::BroughtBack(record.step)),
@@ -171,22 +172,22 @@ impl RunJudge {
             return self.mistake(*declaration, mistake, &format!("the state {state} of {id}"));
         }
         let (log, mut pending, mut stuck) = (known.log(), None, Vec::new());
-        for (whose, entry) in &self.memory.entries {
-            let is_reported = self.breaches.iter().any(|it| it.declaration == whose.0 && it.id == whose.1);
+        for (subject, entry) in &self.memory.entries {
+            let is_reported = self.breaches.iter().any(|it| it.declaration == subject.0 && it.id == subject.1);
             let Some(unsatisfied) = entry.unsatisfied.as_ref().filter(|_| !is_reported) else {
                 continue;
             };
             let pending = pending.get_or_insert_with(|| PendingWork::of(log));
-            let mut events = self.trails[whose].iter().filter_map(|position| log.at(*position));
-            if entry.position <= self.past || events.any(|it| pending.concerns(&it.event)) {
-                self.rows[whose.0].undecided += 1;
+            let mut events = self.trails[subject].iter().filter_map(|position| log.at(*position));
+            if entry.position <= self.initial_end || events.any(|it| pending.concerns(&it.event)) {
+                self.rows[subject.0].undecided += 1;
             } else {
-                stuck.push((entry.position, whose.clone(), unsatisfied.clone()));
+                stuck.push((entry.position, subject.clone(), unsatisfied.clone()));
             }
         }
         stuck.sort_by_key(|(position, ..)| *position);
-        for (_, whose, unsatisfied) in stuck {
-            self.accuse(log, whose, &unsatisfied.message, unsatisfied.line, 0);
+        for (_, subject, unsatisfied) in stuck {
+            self.accuse(log, subject, &unsatisfied.message, unsatisfied.line, 0);
         }
         Ok(())
     }
@@ -200,7 +201,7 @@ impl RunJudge {
             let name = event.event_type.as_str();
             let notices = panics::unwatched(|| self.evaluator.observe(&mut self.memory, event));
             self.paths.observe(self.evaluator.declarations().list(), &self.memory, event, &notices, step);
-            if !self.types.contains(name) && !OF_SIMULATOR.contains(&(name, event.source.as_str())) {
+            if !self.types.contains(name) && !SIMULATOR_EVENTS.contains(&(name, event.source.as_str())) {
                 self.types.insert(name.to_owned());
             }
             self.has_forgetting |= name == "$Forgotten";
@@ -210,7 +211,7 @@ impl RunJudge {
             }
             for Notice { declaration, id, objection, .. } in notices {
                 let counts_as = self.evaluator.declarations().list()[declaration].type_of(event);
-                self.rows[declaration].note_type(counts_as.unwrap_or(&event.event_type).as_str());
+                self.rows[declaration].count_type(counts_as.unwrap_or(&event.event_type).as_str());
                 self.trails.entry((declaration, id.clone())).or_default().push(event.position);
                 match (objection, step) {
                     (Some(it), _) if it.is_mistake && self.was_violated(declaration, &id) => {}
@@ -225,11 +226,12 @@ impl RunJudge {
         Ok(())
     }
 
-    /// A violation may leave a state half changed, so a later error of that id is no mistake of the invariant.
+    /// Whether the id had a violation. That may leave its state half changed, so a later error for it is no mistake.
     fn was_violated(&self, declaration: usize, id: &str) -> bool {
         self.violated.contains(&(declaration, id.to_owned()))
     }
 
+    /// Records a breach of the (declaration index, id) in `whose`, unless the plan passes over it.
     fn accuse(&mut self, log: &Log, whose: (usize, String), why: &str, line: Option<String>, step: u64) {
         self.accuse_with(log, (self.trails[&whose].clone(), None), whose, (why, line), step);
     }
@@ -242,11 +244,11 @@ impl RunJudge {
         (why, line): (&str, Option<String>),
         step: u64,
     ) {
-        let (place, id) = whose.clone();
-        self.rows[place].violated += u64::from(self.violated.insert(whose));
+        let (index, id) = whose.clone();
+        self.rows[index].violated += u64::from(self.violated.insert(whose));
         let message = if why.starts_with(&format!("{id} ")) { why.to_owned() } else { format!("{id}: {why}") };
         let message = readable(&clipped(&message, MESSAGE_CHARS_MAX)).into_owned();
-        let declaration = self.declaration(place);
+        let declaration = self.declaration(index);
         let covers = |it: &PassedOver| it.property == declaration.name && pattern::matches(&it.message, &message);
         if self.passed_over.iter().any(covers) {
             return;
@@ -258,16 +260,16 @@ impl RunJudge {
         let (property, sentence) = words(declaration);
         let line = line.unwrap_or_else(|| declaration.line.clone());
         let violation = Violation { property, sentence, step, message, steps };
-        self.paths.accuse(&id, property);
-        self.breaches.push(Breach { violation, declaration: place, id, line, events, rule });
+        self.paths.blame(&id, property);
+        self.breaches.push(Breach { violation, declaration: index, id, line, events, rule });
     }
 
-    fn declaration(&self, place: usize) -> &Declaration {
-        &self.evaluator.declarations().list()[place]
+    fn declaration(&self, index: usize) -> &Declaration {
+        &self.evaluator.declarations().list()[index]
     }
 
-    fn mistake(&self, place: usize, mistake: &Objection, argument: &str) -> Verdict {
-        let Declaration { name, line, .. } = self.declaration(place);
+    fn mistake(&self, index: usize, mistake: &Objection, argument: &str) -> Verdict {
+        let Declaration { name, line, .. } = self.declaration(index);
         let (line, argument) = (mistake.line.as_ref().unwrap_or(line), clipped(argument, MESSAGE_CHARS_MAX));
         let message = format!(
             "the invariant `{name}` has a mistake: {line}: {}; correct it\n  It was called with: {}",
@@ -277,12 +279,12 @@ impl RunJudge {
         Err(Box::new(Violation { property: MISTAKE, sentence: "", step: 0, message, steps: Vec::new() }))
     }
 
-    /// The first breach at a step; 0 is the end.
+    /// The first breach at a step. Step 0 means the end of the run.
     pub(super) fn into_breach_at(self, step: u64) -> Option<Breach> {
         self.breaches.into_iter().find(|breach| breach.violation.step == step)
     }
 
-    /// Ends the run. Its violation becomes the earliest of all, and each declaration joins the judged properties.
+    /// Ends the run. Sets `violation` to the earliest of all violations, and adds each declaration to `judged`.
     pub(crate) fn conclude(
         mut self,
         mut reading: Reading,
@@ -293,8 +295,8 @@ impl RunJudge {
             // The run was cut short, so what is still open is undecided.
             panics::unwatched(|| self.evaluator.settle(&mut self.memory));
         }
-        for ((place, _), entry) in &self.memory.entries {
-            let row = &mut self.rows[*place];
+        for ((index, _), entry) in &self.memory.entries {
+            let row = &mut self.rows[*index];
             row.undecided += u64::from(!self.is_finished && entry.unsatisfied.is_some());
             if entry.is_forgotten() { row.forgotten += 1 } else { row.ids += 1 }
         }
@@ -310,7 +312,7 @@ impl RunJudge {
             });
         }
         reading.add(&declarations.reading(&self.calls));
-        // This calls functions again, and what they read then must not be in the reading.
+        // This calls declared functions again, so it must come after `reading` is complete.
         for (declaration, row) in declarations.list().iter().zip(&mut self.rows) {
             row.long_timer = self.timers.longest_for(declaration);
         }
@@ -329,7 +331,8 @@ impl RunJudge {
     }
 }
 
-/// At the same step, a built-in property comes first. A service that hangs explains a stuck id, for example.
+/// Whether `declared` is reported rather than `other`. At the same step a built-in property wins: a service that hangs
+/// explains a stuck id, for example.
 fn comes_first(declared: &Violation, other: &Violation) -> bool {
     if other.property == MISTAKE {
         false

@@ -1,4 +1,4 @@
-//! Gives the rules of a run its requests, and makes violations of what they say.
+//! Passes the requests of a run to the rules, and turns their verdicts into violations.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,10 +15,10 @@ use serde_json::Value;
 use super::{Arrival, RunJudge, describe};
 use crate::{engine::panics, invariants::lies::OperationResponse};
 
-/// A story has so much of a request's body, and of its response.
+/// A story shows at most this much of a request's body, and of its response.
 const BODY_CHARS_MAX: usize = 300;
 
-/// What a story tells of a violated rule.
+/// What a story shows of a violated rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RuleBreach {
     pub(crate) name: String,
@@ -27,7 +27,7 @@ pub(crate) struct RuleBreach {
     pub(crate) request: Option<String>,
     /// The request has written no event, as far as is known.
     pub(crate) is_silent: bool,
-    /// The keys that the rule has read, and the route at an older version: that version, and the one at the commit.
+    /// The keys that the rule read and that the route read at an older version: (key, version read, version at the commit).
     pub(crate) stale_reads: Vec<(Key, Version, Version)>,
 }
 
@@ -41,7 +41,7 @@ impl RunJudge {
         self.kept_requests.take().unwrap_or_default()
     }
 
-    /// Whether a rule fails on a request of the run, as a lie has changed it.
+    /// Whether a rule fails on a request of the run that a lie has altered.
     pub(in crate::invariants) fn objects_to(&mut self, request: AnsweredRequest) -> bool {
         let rulings = self.evaluator.judge_request(&mut self.memory, &[Arc::new(request)]);
         rulings
@@ -49,7 +49,7 @@ impl RunJudge {
             .any(|it| matches!(it.verdict, RuleVerdict::Broken(_) | RuleVerdict::Skipped(Skip::TooManyStates)))
     }
 
-    /// Is called before the new events of the log are folded.
+    /// Tells the evaluator about the recorded requests among the new events. Must be called before those are folded.
     pub(super) fn announce_records(&mut self, log: &Log, arrival: Arrival) {
         if !self.follows_requests {
             return;
@@ -64,19 +64,19 @@ impl RunJudge {
 
     /// Judges a request when its response comes.
     pub(super) fn follow_request(&mut self, known: &Known, record: &Record) -> Verdict {
-        let ways = if self.follows_requests { self.requests.observe(known, record) } else { Vec::new() };
-        let (What::OperationAnswered { operation, .. }, Some(first)) = (&record.what, ways.first()) else {
+        let options = if self.follows_requests { self.requests.observe(known, record) } else { Vec::new() };
+        let (What::OperationAnswered { operation, .. }, Some(first)) = (&record.what, options.first()) else {
             return Ok(());
         };
         if let Some(kept) = &mut self.kept_requests {
             kept.push(OperationResponse { operation: *operation, request: Arc::clone(first) });
             return Ok(());
         }
-        let rulings = panics::unwatched(|| self.evaluator.judge_request(&mut self.memory, &ways));
+        let rulings = panics::unwatched(|| self.evaluator.judge_request(&mut self.memory, &options));
         self.take_rulings(known.log(), rulings, None, record.step)
     }
 
-    /// `event` is the one that is being folded, if any is. Only a mistake is an error.
+    /// Counts rulings and records their breaches. `event` is the one that is being folded, if any. Only a mistake is an error.
     pub(super) fn take_rulings(
         &mut self,
         log: &Log,
@@ -109,7 +109,7 @@ impl RunJudge {
         Ok(())
     }
 
-    /// The events that have made the states which a rule has read, and then those that it has judged.
+    /// The events behind the states that a rule has read, and the events that it has judged.
     fn events_behind(&self, outcome: &Ruling, event: Option<&Event>) -> Vec<Position> {
         let ids = outcome.lookups.iter().map(|lookup| &lookup.id).chain([&outcome.id]);
         let trails = ids.filter_map(|id| self.trails.get(&(outcome.declaration, id.clone())));
@@ -153,7 +153,7 @@ fn own_events(request: &AnsweredRequest) -> &[Arc<Event>] {
     if request.has_foreign_events { &[] } else { &request.events }
 }
 
-/// `POST /orders/7 {"count":3} gets 409 {"error":"it is closed"}`
+/// Describes a request, as in `POST /orders/7 {"count":3} gets 409 {"error":"it is closed"}`.
 fn in_words(AnsweredRequest { method, target, body, status, response, .. }: &AnsweredRequest) -> String {
     let shown = |value: &Value| {
         if value.is_null() { String::new() } else { format!(" {}", clipped(&value.to_string(), BODY_CHARS_MAX)) }

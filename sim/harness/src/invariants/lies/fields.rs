@@ -1,7 +1,7 @@
 //! The fields of a response, and wrong values for them.
 //!
 //! A field is a path such as `lines.*.price`. A star stands for any item of a list, and for any name with a digit, which is
-//! most likely an id. The whole of a response that is no object or list is the empty path.
+//! most likely an id. A response that is neither an object nor a list has one field, the empty path.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ pub(super) fn falsify(response: &mut Value, field: &str) {
     });
 }
 
-/// Calls `see` with each text, number and boolean.
+/// Calls `see` with the path and the value of each string, number and boolean.
 fn visit(value: &mut Value, path: &str, see: &mut dyn FnMut(&str, &mut Value)) {
     let below = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
     match value {

@@ -1,7 +1,7 @@
-//! Tells lies to the functions of a script that see responses.
+//! Tries lies on the functions of a script that see responses.
 //!
-//! One try is a new interpreter that reads the whole run, so a function gets all lies at once. Only if it objects are they split.
-//! A lie about which the tries have run out is neither noticed nor unnoticed.
+//! Each try needs a new interpreter that reads the whole run. So a function gets all lies at once, and they are split into groups
+//! only if it objects. A lie that is still undecided when the tries run out counts as neither noticed nor unnoticed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,18 +12,18 @@ use dacapo_service::invariants::body_value;
 use super::{Lie, LieKind, fields};
 use crate::plan::requests::INSPECTIONS_FROM;
 
-/// So many tries of a run split the lies that a function has objected to.
+/// At most this many tries per run are spent on splitting the lies that a function has objected to.
 const SPLITS_MAX: usize = 48;
 
-/// A false request has the number of its true one plus this. So one at the end is at the end, too.
-const FALSE_FROM: u64 = INSPECTIONS_FROM / 2;
+/// A false request has the operation number of its true one plus this offset, so a false final read is still a final read.
+const FALSE_OFFSET: u64 = INSPECTIONS_FROM / 2;
 
-/// Returns the lies that a function notices. Those that surely none notices stay in `open`.
+/// Returns the lies that a function notices. Those that certainly no function notices stay in `open`.
 pub(super) fn try_out<'a>(scenario: &dyn Scenario, records: &[Record], open: &mut Vec<Lie<'a>>) -> Vec<Lie<'a>> {
     let (records, mut noticed, mut tries_left) = (of_present_log(records), Vec::new(), SPLITS_MAX);
     for make in scenario.judges_of_responses() {
         let mut groups = vec![std::mem::take(open)];
-        // Each function has its first try.
+        // The first try of each function is free.
         tries_left += 1;
         while let Some(mut group) = groups.pop().filter(|group| tries_left > 0 && !group.is_empty()) {
             tries_left -= 1;
@@ -39,12 +39,12 @@ pub(super) fn try_out<'a>(scenario: &dyn Scenario, records: &[Record], open: &mu
     noticed
 }
 
-/// A function mostly notices one kind of lie, or the lies of one route. So those stay together as long as possible.
+/// Splits a group in two. A function mostly notices one kind of lie, or the lies of one route, so those stay together.
 fn split(mut group: Vec<Lie<'_>>) -> [Vec<Lie<'_>>; 2] {
     group.sort_by(|one, other| (one.kind, &one.route).cmp(&(other.kind, &other.route)));
-    let (middle, places) = (group.len() / 2, 1..group.len());
+    let (middle, cuts) = (group.len() / 2, 1..group.len());
     let nearest = |differ: fn(&Lie<'_>, &Lie<'_>) -> bool| {
-        places.clone().filter(|it| differ(&group[it - 1], &group[*it])).min_by_key(|it| it.abs_diff(middle))
+        cuts.clone().filter(|it| differ(&group[it - 1], &group[*it])).min_by_key(|it| it.abs_diff(middle))
     };
     let border = nearest(|one, next| one.kind != next.kind).or(nearest(|one, next| one.route != next.route));
     let rest = group.split_off(border.unwrap_or(middle));
@@ -55,7 +55,7 @@ fn objects(mut function: Box<dyn Property>, records: &[Record]) -> bool {
     records.iter().try_for_each(|record| function.observe(record)).and_then(|()| function.finish()).is_err()
 }
 
-/// A function does not see what a restore has undone.
+/// The records without those that a restore has undone, which a function does not see.
 fn of_present_log(records: &[Record]) -> Vec<&Record> {
     let mut present: Vec<&Record> = Vec::new();
     for record in records {
@@ -67,7 +67,7 @@ fn of_present_log(records: &[Record]) -> Vec<&Record> {
     present
 }
 
-/// A wrong field replaces the true one. Any other lie is a further request, just before the true one.
+/// Applies lies to the records. A wrong field replaces the true one. Any other lie is an extra request before the true one.
 fn with_lies(records: &[&Record], lies: &[Lie<'_>]) -> Vec<Record> {
     let mut by_operation = BTreeMap::<u64, Vec<_>>::new();
     for lie in lies {
@@ -82,7 +82,7 @@ fn with_lies(records: &[&Record], lies: &[Lie<'_>]) -> Vec<Record> {
             What::OperationSent { operation, .. } if begun.insert(*operation) => {
                 let own = by_operation.get(operation).into_iter().flatten();
                 for (lie, truth) in own.filter(|(lie, _)| lie.kind != LieKind::WrongField) {
-                    let request = lie.about(truth);
+                    let request = lie.apply(truth);
                     altered.extend(false_request(&record, request.status, request.response.to_string()));
                 }
             }
@@ -101,11 +101,11 @@ fn with_lies(records: &[&Record], lies: &[Lie<'_>]) -> Vec<Record> {
     altered
 }
 
-/// A copy of a sending, and its response.
+/// The records of a false request: a copy of `sending`, and the false response.
 fn false_request(sending: &Record, status: u16, body: String) -> [Record; 2] {
     let mut sending = sending.clone();
     let What::OperationSent { operation, .. } = &mut sending.what else { unreachable!("the caller has matched it") };
-    *operation += FALSE_FROM;
+    *operation += FALSE_OFFSET;
     let what = What::OperationAnswered { operation: *operation, attempt: 1, status, body };
     let response = Record { what, ..sending.clone() };
     [sending, response]

@@ -1,21 +1,22 @@
-//! Finds out what nothing judges, by telling the invariants lies about a run that has passed. No service runs again.
+//! Finds wrong responses that no invariant would notice. It alters the records of a run that has passed, and shows each
+//! alteration (a *lie*) to the invariants. No service runs again.
 //!
-//! | lie | it is told of |
+//! | lie | it is tried on |
 //! |---|---|
 //! | a request is refused just before it succeeds | each route |
 //! | a request gets its 2xx without any event | each route that has written one |
 //! | a field of a response is wrong | each field of each GET |
 //!
 //! * Rules get the lies first, then folds that name `RequestAnswered`, and then the functions of a script that see responses.
-//! * A promise in Rust gets none, since it may keep a state outside itself, or panic.
-//! * A lie may be harmless for one request, so each is told of several. It counts as noticed if it is noticed once.
-//! * No verdict depends on this. Only a few seeds have it, so that it takes a small share of a campaign.
+//! * A property written in Rust gets no lies, since it may keep state outside itself, or panic.
+//! * A lie may be harmless for one request, so each is tried on several. It counts as noticed if it is noticed once.
+//! * No verdict depends on this. Lies are tried for only a few seeds, so that they take a small share of a campaign's time.
 //!
 //! | module | content |
 //! |---|---|
 //! | `fields` | the fields of a response, and wrong values for them |
-//! | `functions` | tells the functions of a script |
-//! | `tally` | what was told and noticed, and the words for the rest |
+//! | `functions` | tries lies on the functions of a script |
+//! | `tally` | counts the lies that were tried and noticed, and describes the unnoticed ones |
 
 mod fields;
 mod functions;
@@ -41,30 +42,30 @@ pub use self::tally::{LieCount, LieKind, LieTally};
 use super::judge::RunJudge;
 use crate::{Plan, RunOptions, engine::panics, plan::requests::INSPECTIONS_FROM, run::tapped};
 
-/// One of so many seeds has lies. A function of a script reads the whole log for each try, so with those they are rarer.
+/// Lies are tried for one in this many seeds. They are rarer with script functions, which read the whole log for each try.
 const EVERY_SEEDS: u64 = 10;
 const EVERY_SEEDS_WITH_FUNCTIONS: u64 = 50;
 
-/// The rules get a lie about so many requests of a run.
+/// The rules are shown each lie for at most this many requests of a run.
 const REQUESTS_MAX: usize = 12;
 
-/// A response with ids as the names of its fields has no end of them.
+/// Limits the fields of a route. A response that uses ids as field names could have any number of them.
 const FIELDS_OF_ROUTE_MAX: usize = 64;
 
-/// Keeps the records of a run that the invariants look at.
+/// Collects the records of a run that the invariants can see.
 pub(crate) struct LieTap(Arc<Mutex<Vec<Record>>>);
 
-/// A request that has succeeded, or was refused.
+/// A request that succeeded or was refused, with its response.
 pub(super) struct OperationResponse {
     pub(super) operation: u64,
     pub(super) request: Arc<AnsweredRequest>,
 }
 
-/// One lie, with the requests that it can be told of.
+/// One lie, with the requests that it can be applied to.
 struct Lie<'a> {
     route: String,
     kind: LieKind,
-    /// Only a wrong field has one.
+    /// The altered field. It is empty unless the kind is `WrongField`.
     field: String,
     /// The status and the body of a refusal.
     refusal: (u16, Value),
@@ -72,7 +73,7 @@ struct Lie<'a> {
 }
 
 impl LieTap {
-    /// None unless the plan's seed has lies, and its scenario has something that could notice them.
+    /// Returns `None` unless lies are tried for the plan's seed, and the scenario has something that could notice them.
     pub(crate) fn of(scenario: &dyn Scenario, plan: &Plan) -> Option<Self> {
         if plan.seed % EVERY_SEEDS != 1 || !plan.has_workflows(scenario) {
             return None;
@@ -86,9 +87,9 @@ impl LieTap {
     }
 
     pub(crate) fn added_to(&self, options: &RunOptions) -> RunOptions {
-        let of_tap = Arc::clone(&self.0);
+        let shared = Arc::clone(&self.0);
         tapped(options, move |record| {
-            let mut records = of_tap.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut records = shared.lock().unwrap_or_else(PoisonError::into_inner);
             // A runner may repeat a run, and the last one counts.
             if record.step == 1 {
                 records.clear();
@@ -97,7 +98,7 @@ impl LieTap {
         })
     }
 
-    /// Tells the lies about the run, which has passed.
+    /// Tries the lies on the run, which must have passed.
     pub(crate) fn try_out(self, scenario: &dyn Scenario, plan: &Plan) -> LieTally {
         let records = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
         let _quiet = panics::Watch::begin();
@@ -125,11 +126,11 @@ fn try_out(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<L
 
     let (mut noticed, mut open): (Vec<Lie<'_>>, Vec<Lie<'_>>) = lies_about(&requests, scenario)
         .into_iter()
-        .partition(|lie| lie.requests.iter().take(REQUESTS_MAX).any(|it| judge.objects_to(lie.about(&it.request))));
+        .partition(|lie| lie.requests.iter().take(REQUESTS_MAX).any(|it| judge.objects_to(lie.apply(&it.request))));
     for declaration in declarations.list().iter().filter(|it| it.types.iter().any(|it| it.as_str() == REQUEST_ANSWERED))
     {
-        let places = noticed_in_records(declaration.clone().into(), &known, &open);
-        noticed.extend(places.into_iter().rev().map(|place| open.remove(place)));
+        let indices = noticed_in_records(declaration.clone().into(), &known, &open);
+        noticed.extend(indices.into_iter().rev().map(|i| open.remove(i)));
     }
     noticed.extend(functions::try_out(scenario, records, &mut open));
 
@@ -143,7 +144,7 @@ fn try_out(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<L
 
 fn lies_about<'a>(requests: &'a [OperationResponse], scenario: &dyn Scenario) -> Vec<Lie<'a>> {
     let (paths, mut by_route) = (scenario.action_paths(), BTreeMap::<String, Vec<&OperationResponse>>::new());
-    // The final reads come first. Their windows are narrow, and many checks look only at them.
+    // The final reads come first. Their windows are narrow, and many checks examine only them.
     let (last, earlier): (Vec<_>, Vec<_>) = requests.iter().partition(|it| it.operation >= INSPECTIONS_FROM);
     for response in last.into_iter().chain(earlier).filter(|it| it.request.service != "bus") {
         if let Some(route) = route_of(&response.request, &paths) {
@@ -175,7 +176,7 @@ fn lies_about<'a>(requests: &'a [OperationResponse], scenario: &dyn Scenario) ->
     lies
 }
 
-/// A program does not tell its routes, so the path of an action stands for one.
+/// The route of a request. A program does not report its routes, so the best matching path of an action is used instead.
 fn route_of(request: &AnsweredRequest, action_paths: &[String]) -> Option<String> {
     let method = &request.method;
     if let Some(route) = &request.route {
@@ -186,7 +187,7 @@ fn route_of(request: &AnsweredRequest, action_paths: &[String]) -> Option<String
     matching.min_by_key(|(placeholders, _)| *placeholders).map(|(_, pattern)| pattern.to_string())
 }
 
-/// A real refusal of the route, if the run has one. One for the state is better than one for the input.
+/// The status and body for a false refusal: a real one of the route if possible, preferably a refusal because of the state.
 fn usual_refusal(refused: &[&OperationResponse], is_read: bool) -> (u16, Value) {
     let usual = if is_read { 404 } else { 409 };
     let real =
@@ -195,8 +196,8 @@ fn usual_refusal(refused: &[&OperationResponse], is_read: bool) -> (u16, Value) 
 }
 
 impl Lie<'_> {
-    /// The request as the lie has it.
-    fn about(&self, truth: &AnsweredRequest) -> AnsweredRequest {
+    /// The request as altered by the lie.
+    fn apply(&self, truth: &AnsweredRequest) -> AnsweredRequest {
         let mut request = truth.clone();
         match self.kind {
             LieKind::NeedlessRefusal => {
@@ -209,9 +210,9 @@ impl Lie<'_> {
         request
     }
 
-    /// The record of that request, if it has one.
+    /// The record of the altered request, if the true request has a record.
     fn record_of(&self, truth: &AnsweredRequest) -> Option<Event> {
-        let (record, request) = (truth.record.as_deref()?, self.about(truth));
+        let (record, request) = (truth.record.as_deref()?, self.apply(truth));
         let mut data: Value = record.data.to().ok()?;
         (data["status"], data["body"]) = (request.status.into(), request.response.to_string().into());
         data["request"]["emitted"] = 0.into();
@@ -219,21 +220,21 @@ impl Lie<'_> {
     }
 }
 
-/// Folds the log with a false record in front of each true request. Returns the places of the lies that the fold objects to.
+/// Folds the log with a false record before each true request. Returns the indices of the lies that the fold objects to.
 fn noticed_in_records(declaration: Declarations, known: &Known, lies: &[Lie<'_>]) -> BTreeSet<usize> {
     let mut false_records = BTreeMap::<_, Vec<_>>::new();
-    for (place, lie) in lies.iter().enumerate() {
+    for (index, lie) in lies.iter().enumerate() {
         for OperationResponse { request, .. } in &lie.requests {
-            let record = lie.record_of(request).map(|record| (place, record));
+            let record = lie.record_of(request).map(|record| (index, record));
             false_records.entry(request.window.last.next()).or_default().extend(record);
         }
     }
     let (mut evaluator, mut memory, mut noticed) =
         (Evaluator::of_run(declaration), InMemory::default(), BTreeSet::new());
     for event in known.log().entries().iter().map(|entry| &*entry.event) {
-        for (place, record) in false_records.remove(&event.position).unwrap_or_default() {
+        for (index, record) in false_records.remove(&event.position).unwrap_or_default() {
             let notices = evaluator.observe(&mut memory, &record);
-            noticed.extend(notices.iter().any(|notice| notice.objection.is_some()).then_some(place));
+            noticed.extend(notices.iter().any(|notice| notice.objection.is_some()).then_some(index));
         }
         evaluator.observe(&mut memory, event);
     }

@@ -1,4 +1,4 @@
-//! Which lies were told and noticed, and the words for those that nothing has noticed.
+//! Counts the lies that were tried and noticed, and describes those that nothing noticed.
 
 use std::collections::BTreeMap;
 
@@ -16,21 +16,21 @@ pub enum LieKind {
     WrongField,
 }
 
-/// One lie, and the number of runs about which it was told.
+/// One lie, with the numbers of runs in which it was tried (`told`) and noticed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LieCount {
     pub kind: LieKind,
     /// Such as `GET /orders/{id}`.
     pub route: String,
-    /// Only a wrong field has one.
+    /// The altered field. It is empty unless the kind is `WrongField`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub field: String,
     pub told: u64,
     pub noticed: u64,
 }
 
-/// The sums over one run or many, in the order of kinds, routes and fields.
+/// The totals over one or more runs, sorted by kind, route and field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LieTally(Vec<LieCount>);
@@ -52,11 +52,11 @@ impl LieTally {
 
     pub(super) fn count(&mut self, more: LieCount) {
         match self.0.binary_search_by(|known| known.name().cmp(&more.name())) {
-            Ok(place) => {
-                self.0[place].told += more.told;
-                self.0[place].noticed += more.noticed;
+            Ok(index) => {
+                self.0[index].told += more.told;
+                self.0[index].noticed += more.noticed;
             }
-            Err(place) => self.0.insert(place, more),
+            Err(index) => self.0.insert(index, more),
         }
     }
 
@@ -64,7 +64,7 @@ impl LieTally {
         other.0.iter().cloned().for_each(|more| self.count(more));
     }
 
-    /// One line that has at most so many characters, unless its counts alone take more. It is empty if all lies were noticed.
+    /// Lists the unnoticed lies in one line of at most `chars_max` characters, unless the counts alone take more. May be empty.
     pub(crate) fn line(&self, chars_max: usize) -> String {
         let [refusals, writes, reads] = [LieKind::NeedlessRefusal, LieKind::NoEvents, LieKind::WrongField]
             .map(|kind| self.unnoticed(kind).into_keys().collect::<Vec<_>>());
@@ -78,18 +78,18 @@ impl LieTally {
             format!("{words} {}", count(routes.len() as u64, noun, &format!("{noun}s")))
         };
         let mut parts: Vec<String> = kinds.iter().map(counted).collect();
-        // Names replace a count as far as there is room, in the shortest lists first.
-        let mut places: Vec<usize> = (0..kinds.len()).collect();
-        places.sort_by_key(|place| kinds[*place].1.len());
-        for (done, &place) in places.iter().enumerate() {
-            let (words, routes, _) = &kinds[place];
+        // Replace counts with the names of routes as far as there is room, starting with the shortest list.
+        let mut order: Vec<usize> = (0..kinds.len()).collect();
+        order.sort_by_key(|index| kinds[*index].1.len());
+        for (done, &index) in order.iter().enumerate() {
+            let (words, routes, _) = &kinds[index];
             let spare = chars_max.saturating_sub(parts.join("; ").chars().count());
-            let own = parts[place].chars().count() - words.len() - 1;
-            // A list that is cut leaves the others their share.
+            let own = parts[index].chars().count() - words.len() - 1;
+            // A list that has to be cut takes only its share of the spare room.
             let fits_whole = routes.join(", ").chars().count() <= own + spare;
-            let named = within(own + if fits_whole { spare } else { spare / (places.len() - done) }, routes);
+            let named = within(own + if fits_whole { spare } else { spare / (order.len() - done) }, routes);
             if named.starts_with(routes[0]) {
-                parts[place] = format!("{words} {named}");
+                parts[index] = format!("{words} {named}");
             }
         }
         parts.join("; ")
@@ -110,7 +110,7 @@ impl LieTally {
         lines
     }
 
-    /// The fields of each route.
+    /// The unnoticed lies of a kind: the fields, by route.
     fn unnoticed(&self, kind: LieKind) -> BTreeMap<&str, Vec<&str>> {
         let mut routes = BTreeMap::<&str, Vec<&str>>::new();
         for lie in self.0.iter().filter(|lie| lie.kind == kind && lie.noticed == 0) {

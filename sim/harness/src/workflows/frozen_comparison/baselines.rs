@@ -1,7 +1,7 @@
-//! The plans of baselines. None has a fault, and all have a quick network and store, so that requests hardly overlap.
+//! Builds the plans of baselines. They have no faults, and a fast network and store, so that requests hardly overlap.
 //!
-//! Faults delay requests, and get some refused. That alone changes how workflows end, and is no mistake. So the baselines of a
-//! run send only the requests that took effect in it, one at a time, in the order that they had there.
+//! Faults delay requests and cause some to be refused. That alone changes how workflows end, and is not a bug. So a run's
+//! baselines send only the requests that took effect in the run, one at a time, in the order that they had there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,69 +16,69 @@ use crate::{
 /// How long a message, a commit or a read takes.
 const QUICK_US: (u64, u64) = (100, 100);
 
-/// The least time between two requests. It is enough for a chain of some dozen handlings.
+/// The least time between two requests. It is enough for a chain of a few dozen handler runs.
 pub(super) const GAP_US: u64 = 25_000;
 
 /// The longest that a request waits for the decision on the one before it.
 const WAIT_MAX_US: u64 = 3_000_000;
 
-/// Jumps of a second, then four times as long each, up to two years.
+/// The number of time jumps that make timers fire. The first is a second, and each is four times longer, up to two years.
 const JUMPS: u32 = 14;
 const JUMP_GAP_US: u64 = 10 * GAP_US;
 
-/// Which baseline of a run.
+/// The kinds of baseline that a run can get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Baseline {
     /// All requests, at their planned times.
     AsPlanned,
-    /// Each request when its first event was written.
+    /// Each request is sent at the time when the run wrote its first event.
     AsArrived,
-    /// Each request when the run decided on it. Requests that compete for a key have the same winners then.
+    /// Each request is sent at the time when the run decided on it, so competing requests for a key have the same winners.
     AsDecided,
-    /// As decided, a little later and with other random numbers. What differs between the two is noise.
+    /// Like `AsDecided`, but a little later and with other random numbers. What differs between the two is noise.
     DecidedControl,
-    /// As arrived, a little later and with other random numbers.
+    /// Like `AsArrived`, but a little later and with other random numbers.
     ArrivedControl,
-    /// As arrived, with the rolling update and no other fault.
+    /// Like `AsArrived`, with the rolling update and no other fault.
     OnlyUpdate,
-    /// As arrived, with the release from before a rolling update.
-    FormerRelease,
+    /// Like `AsArrived`, with the release from before a rolling update.
+    OldRelease,
 }
 
 impl Baseline {
-    /// Its plan; none if the run has no such baseline.
+    /// Returns the plan of this baseline, or `None` if the run has no such baseline.
     pub(super) fn plan(self, plan: &Plan, run: &Run) -> Option<Plan> {
         match self {
             Self::AsPlanned => Some(without_faults(plan)),
-            Self::AsArrived => Some(retimed(plan, run, &BTreeMap::new())),
-            Self::AsDecided => Some(retimed(plan, run, &decisions(run))),
-            Self::DecidedControl => Self::AsDecided.plan(plan, run).map(control_of),
-            Self::ArrivedControl => Self::AsArrived.plan(plan, run).map(control_of),
+            Self::AsArrived => Some(retimed_plan(plan, run, &BTreeMap::new())),
+            Self::AsDecided => Some(retimed_plan(plan, run, &decisions(run))),
+            Self::DecidedControl => Self::AsDecided.plan(plan, run).map(into_control),
+            Self::ArrivedControl => Self::AsArrived.plan(plan, run).map(into_control),
             Self::OnlyUpdate => {
-                let faults = vec![update_of(plan)?.clone()];
+                let faults = vec![rolling_update(plan)?.clone()];
                 Some(Plan { faults, ..Self::AsArrived.plan(plan, run)? })
             }
-            Self::FormerRelease => {
-                let update = update_of(plan)?;
-                let mut former = Self::AsArrived.plan(plan, run)?;
+            Self::OldRelease => {
+                let update = rolling_update(plan)?;
+                let mut baseline = Self::AsArrived.plan(plan, run)?;
                 if run.steps.iter().any(|step| step.kind == StepKind::Timer) {
-                    let_timers_fall_due(&mut former);
+                    add_time_jumps(&mut baseline);
                 }
-                let us = former.settings.duration_us + WAIT_MAX_US;
-                former.faults.push(Fault { trigger: Trigger::At { us }, ..update.clone() });
-                former.settings.duration_us = us + update.duration_us;
-                Some(former)
+                let us = baseline.settings.duration_us + WAIT_MAX_US;
+                baseline.faults.push(Fault { trigger: Trigger::At { us }, ..update.clone() });
+                baseline.settings.duration_us = us + update.duration_us;
+                Some(baseline)
             }
         }
     }
 }
 
-pub(super) fn update_of(plan: &Plan) -> Option<&Fault> {
+pub(super) fn rolling_update(plan: &Plan) -> Option<&Fault> {
     plan.faults.iter().find(|it| matches!(it.what, Harm::RollingUpdate { .. }))
 }
 
-/// A run rests only after its faults. The former release must handle its timers before it is replaced.
-fn let_timers_fall_due(plan: &mut Plan) {
+/// Adds time jumps, so that the old release handles its timers before it is replaced. A run rests only after its faults.
+fn add_time_jumps(plan: &mut Plan) {
     let mut details = plan.details();
     if details.time_jumps.iter().any(|jump| jump.at_us.is_some()) {
         return;
@@ -91,7 +91,7 @@ fn let_timers_fall_due(plan: &mut Plan) {
     plan.set_details(&details);
 }
 
-fn control_of(mut baseline: Plan) -> Plan {
+fn into_control(mut baseline: Plan) -> Plan {
     baseline.seed = !baseline.seed;
     baseline.settings.commit_us = (2 * QUICK_US.0, 3 * QUICK_US.1);
     baseline.settings.duration_us += WAIT_MAX_US;
@@ -116,11 +116,11 @@ pub(super) fn without_faults(plan: &Plan) -> Plan {
     Plan { settings, faults: Vec::new(), mask: BTreeMap::new(), ..plan.clone() }.seeking(None).until_rest()
 }
 
-/// Whether an earlier or later request writes the type of this step on its key, too.
+/// Whether this step is a decision, and another request writes an event of the same type on the same key.
 pub(super) fn is_contested(run: &Run, step: &TracedStep) -> bool {
-    let only_asks = step.kind == StepKind::Published && step.effects.iter().any(|it| run.steps[*it].key == step.key);
+    let is_request = step.kind == StepKind::Published && step.effects.iter().any(|it| run.steps[*it].key == step.key);
     step.is_decision()
-        && !only_asks
+        && !is_request
         && run.on_key(&step.key).any(|it| it.event_type == step.event_type && it.request != step.request)
 }
 
@@ -128,8 +128,8 @@ pub(super) fn is_contested(run: &Run, step: &TracedStep) -> bool {
 struct Decision {
     at_us: u64,
     step: u64,
-    /// How long that takes without faults.
-    takes_us: u64,
+    /// How long the decision takes without faults.
+    duration_us: u64,
 }
 
 fn decisions(run: &Run) -> BTreeMap<u64, Decision> {
@@ -140,25 +140,25 @@ fn decisions(run: &Run) -> BTreeMap<u64, Decision> {
     }
     let mut all = BTreeMap::new();
     for request in run.by_request.keys() {
-        let contested = run.of_request(*request).find(|step| is_contested(run, step));
-        let at_once = run.of_request(*request).take_while(|step| step.is_decision()).last();
-        if let Some(step) = contested.or(at_once) {
-            let takes_us = contested.map_or(0, |step| quickest_us[&step.event_type]);
-            all.insert(*request, Decision { at_us: step.at_us, step: step.position.0, takes_us });
+        let contested = run.request_steps(*request).find(|step| is_contested(run, step));
+        let immediate = run.request_steps(*request).take_while(|step| step.is_decision()).last();
+        if let Some(step) = contested.or(immediate) {
+            let duration_us = contested.map_or(0, |step| quickest_us[&step.event_type]);
+            all.insert(*request, Decision { at_us: step.at_us, step: step.position.0, duration_us });
         }
     }
     all
 }
 
-/// A request without a decision is sent as it arrived.
-fn retimed(plan: &Plan, run: &Run, decisions: &BTreeMap<u64, Decision>) -> Plan {
+/// Builds a baseline that sends each request at the time of its decision. One without a decision is sent as it arrived.
+fn retimed_plan(plan: &Plan, run: &Run, decisions: &BTreeMap<u64, Decision>) -> Plan {
     let mut baseline = without_faults(plan);
     let awaited: BTreeSet<u64> = plan.operations.iter().flat_map(|it| &it.after).copied().collect();
     // The time of a plan begins when its programs are ready.
     let mut began_us = u64::MAX;
     let mut order = Vec::new();
     for operation in std::mem::take(&mut baseline.operations) {
-        let (id, first) = (operation.id, run.of_request(operation.id).next());
+        let (id, first) = (operation.id, run.request_steps(operation.id).next());
         let Some(request) = run.requests.get(&id) else { continue };
         began_us = began_us.min(request.sent_us.saturating_sub(operation.at_us));
         let is_needed = request.is_confirmed_write() || (awaited.contains(&id) && request.status < 300);
@@ -171,16 +171,16 @@ fn retimed(plan: &Plan, run: &Run, decisions: &BTreeMap<u64, Decision>) -> Plan 
         order.push((when, operation));
     }
     order.sort_by_key(|(when, _)| *when);
-    let mut free_us = 0;
+    let mut next_free_us = 0;
     for ((at_us, _), mut operation) in order {
-        operation.at_us = at_us.saturating_sub(began_us).max(free_us);
-        free_us = operation.at_us + GAP_US + decisions.get(&operation.id).map_or(0, |it| it.takes_us);
+        operation.at_us = at_us.saturating_sub(began_us).max(next_free_us);
+        next_free_us = operation.at_us + GAP_US + decisions.get(&operation.id).map_or(0, |it| it.duration_us);
         let uses_response = operation.path.contains("${") || operation.body.contains("${");
         if !decisions.is_empty() && !uses_response {
             operation.after.clear();
         }
         baseline.operations.push(operation);
     }
-    baseline.settings.duration_us = baseline.settings.duration_us.max(free_us);
+    baseline.settings.duration_us = baseline.settings.duration_us.max(next_free_us);
     baseline
 }

@@ -1,4 +1,4 @@
-//! The comparison of a seed's run.
+//! Compares the run of one seed with baselines during a campaign, and records the deviations.
 
 use std::collections::BTreeSet;
 
@@ -23,30 +23,30 @@ use crate::{
     },
     workflows::{
         summary::{DeviationCount, Origin, WorkflowSummary},
-        variants::{PassedRun, recording},
+        variants::{PassedRun, run_recording},
     },
 };
 
-/// The seeds whose baselines all others are compared with. Each worker runs them once, as far as it needs them.
+/// The number of seeds whose baselines all runs are compared with. Each worker runs them once, and only when needed.
 const COMMON_SEEDS: usize = 3;
 const COMMON_SEEDS_OF_PROGRAMS: usize = 1;
 
-/// Of the workload's reads, so many are sent again at the end.
+/// At most this many of the workload's reads are sent again at the end.
 const FINAL_READS_MAX: usize = 40;
 
 /// Draws the plan of a seed.
 type Draw<'a> = &'a dyn Fn(u64) -> Option<Plan>;
 
-/// What a worker keeps from one seed to the next. It only saves work.
+/// The baselines of the first seeds, which a worker caches from one seed to the next. It only saves work.
 #[derive(Debug, Default)]
 pub struct CommonBaselines {
-    /// What the first baseline has shown, the first two, and so on.
+    /// Element `n` holds what the first `n + 1` baselines have shown together.
     usual: Vec<UsualBehaviour>,
-    /// The variants of baselines that it has reported. Its seeds ascend, and the first report counts.
+    /// The baseline variants that this worker has reported. Its seeds ascend, and only the first report counts.
     reported: BTreeSet<Variant>,
 }
 
-/// Compares the runs that it is handed.
+/// Compares runs that have passed with their baselines.
 pub(crate) struct WorkflowJudge<'a> {
     pub(crate) runner: &'a dyn Runner,
     pub(crate) draw: Draw<'a>,
@@ -60,7 +60,7 @@ impl WorkflowJudge<'_> {
         self.deviations(run, thorough, result).into_iter().next().map(|(_, plan)| plan)
     }
 
-    /// Notes each deviation as a warning.
+    /// Records each deviation as a warning.
     pub(crate) fn warn(&mut self, run: PassedRun, result: &mut SeedResult) {
         for (Deviation { what, requests, .. }, plan) in self.deviations(run, false, result) {
             let first = || DeviationCount::new(Origin::of(&plan, result.engine), &plan, &requests);
@@ -75,11 +75,11 @@ impl WorkflowJudge<'_> {
         if !had_faults || run.steps.is_empty() {
             return found;
         }
-        let lacks_reads = thorough && !plan.behaviour().costly_runs && run.is_whole() && run.final_reads.is_empty();
-        if lacks_reads && let Some(reading) = with_final_reads(&plan) {
+        let lacks_reads = thorough && !plan.behaviour().costly_runs && run.is_complete() && run.final_reads.is_empty();
+        if lacks_reads && let Some(with_reads) = with_final_reads(&plan) {
             tested.count_runs(Purpose::FinalReads, 1);
-            if let Some(again) = run_passing(self.runner, &reading, result.engine) {
-                (plan, run) = (reading, again);
+            if let Some(again) = run_passing(self.runner, &with_reads, result.engine) {
+                (plan, run) = (with_reads, again);
             }
         }
         let (judgement, usual) = self.common.judge(self.runner, (&plan, &run), thorough, self.draw, tested);
@@ -97,7 +97,7 @@ impl WorkflowJudge<'_> {
 }
 
 impl CommonBaselines {
-    /// Judges a run by as few of them as clear it, or else by all. Also returns what these have shown.
+    /// Judges a run by as few common baselines as suffice to clear it, or else by all. Also returns what those have shown.
     fn judge(
         &mut self,
         runner: &dyn Runner,
@@ -144,7 +144,7 @@ impl CommonBaselines {
     fn report(&mut self, plan: &Plan, baseline: &Run, summary: &mut WorkflowSummary) {
         for variant in baseline.variants.keys() {
             if self.reported.insert(variant.clone()) {
-                summary.add_of_baseline(variant, plan);
+                summary.add_baseline_variant(variant, plan);
             }
         }
     }
@@ -155,13 +155,13 @@ impl WorkflowSummary {
         self.judged += (run.workflows.len() - judgement.unjudged.len()) as u64;
         self.with_reads += u64::from(!run.final_reads.is_empty());
         self.with_compared_reads += u64::from(!run.final_reads.is_empty() && judgement.has_compared_reads);
-        for why in judgement.unjudged.values() {
-            *self.unjudged.entry((*why).to_owned()).or_default() += 1;
+        for reason in judgement.unjudged.values() {
+            *self.unjudged.entry((*reason).to_owned()).or_default() += 1;
         }
     }
 }
 
-/// The plan that sends the workload's reads again at its end; none if it has no read that stands by itself.
+/// Returns the plan with the workload's reads repeated at its end, or `None` if there is no read without a placeholder.
 fn with_final_reads(plan: &Plan) -> Option<Plan> {
     let mut final_reads: Vec<Operation> = Vec::new();
     for read in plan.operations.iter().filter(|it| it.method_name() == "GET" && !it.path.contains("${")) {
@@ -173,13 +173,13 @@ fn with_final_reads(plan: &Plan) -> Option<Plan> {
     if final_reads.is_empty() {
         return None;
     }
-    let mut reading = plan.clone();
-    reading.set_details(&PlanDetails { final_reads, ..reading.details() });
-    Some(reading)
+    let mut with_reads = plan.clone();
+    with_reads.set_details(&PlanDetails { final_reads, ..with_reads.details() });
+    Some(with_reads)
 }
 
 fn run_passing(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Option<Run> {
     let options = RunOptions { engine, ..RunOptions::default() };
-    let (outcome, records) = recording(&options, true, |options| runner.run(plan, options)).ok()?;
+    let (outcome, records) = run_recording(&options, true, |options| runner.run(plan, options)).ok()?;
     outcome.passed().then(|| Run::of(plan, &records))
 }

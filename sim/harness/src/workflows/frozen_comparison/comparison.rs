@@ -1,4 +1,5 @@
-//! Which baselines and rules a run gets. A baseline is run only when a rule needs it.
+//! Chooses which baselines and rules apply to a run. A baseline is run only when a rule needs it.
+//! A workflow is *unusual* if no baseline has its *shape*, the digest of all that the rules check in it (`shape_of`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,7 +7,7 @@ use std::{
 };
 
 use super::{
-    baselines::{Baseline, is_contested, update_of},
+    baselines::{Baseline, is_contested, rolling_update},
     pair::Pair,
     rules::{self, Deviation, contested, direct_calls, final_reads::FinalRead, update},
     run::{NO_BASELINE, Obstacle, Run},
@@ -16,10 +17,10 @@ use crate::{
     engine::Engine,
     plan::{Plan, ending::UsualBehaviour},
     run::{End, RunOptions, Runner},
-    workflows::variants::recording,
+    workflows::variants::run_recording,
 };
 
-/// What the rules say of a run.
+/// The result of applying the rules to a run.
 #[derive(Default)]
 pub(super) struct Judgement {
     pub(super) deviations: Vec<Deviation>,
@@ -33,16 +34,16 @@ pub(super) struct Comparison<'a> {
     runner: &'a dyn Runner,
     plan: &'a Plan,
     run: &'a Run,
-    /// Of the workflows that can be judged, by their indices.
+    /// The shapes of the workflows that can be judged, by workflow index.
     shapes: BTreeMap<usize, String>,
     pub(super) baselines: BTreeMap<Baseline, Option<(Plan, Rc<Run>)>>,
 }
 
-/// Runs the plan of a baseline; none if it does not get to its end.
+/// Runs the plan of a baseline. Returns `None` if the run does not reach its end.
 pub(super) fn run_baseline(runner: &dyn Runner, plan: &Plan) -> Option<Run> {
     let options = RunOptions { engine: Engine::Event, ..RunOptions::default() };
-    let (outcome, records) = recording(&options, true, |options| runner.run(plan, options)).ok()?;
-    // A property of the end may count on a request that the baseline leaves out.
+    let (outcome, records) = run_recording(&options, true, |options| runner.run(plan, options)).ok()?;
+    // A property that is checked at the end may depend on a request that the baseline leaves out.
     let fails_at_end = outcome.end == End::Violated && outcome.violation.as_ref().is_some_and(|it| it.step == 0);
     (outcome.passed() || fails_at_end).then(|| Run::of(plan, &records))
 }
@@ -54,7 +55,7 @@ impl<'a> Comparison<'a> {
         Self { runner, plan, run, shapes, baselines: BTreeMap::new() }
     }
 
-    /// The workflows that are like none of these baselines.
+    /// Returns the indices of the workflows whose shape is not in `usual`.
     pub(super) fn unusual(&self, usual: &UsualBehaviour) -> BTreeSet<usize> {
         self.shapes.iter().filter(|(_, shape)| !usual.has_shape(shape)).map(|(index, _)| *index).collect()
     }
@@ -66,7 +67,7 @@ impl<'a> Comparison<'a> {
         if first.deviations.is_empty() {
             return first;
         }
-        // Before anything is accused, a further baseline may show that it needs no fault.
+        // Before a deviation is reported, one more baseline may show that it also occurs without faults.
         self.learn(Baseline::AsPlanned, &mut usual);
         self.apply_rules(&mut usual, is_thorough)
     }
@@ -76,28 +77,28 @@ impl<'a> Comparison<'a> {
         for (index, workflow) in run.workflows.iter().enumerate() {
             judgement.unjudged.extend(workflow.obstacle.map(|obstacle| (index, obstacle)));
         }
-        let is_whole = run.is_whole();
-        let (mut suspects, mut of_keys) = (BTreeSet::new(), Vec::new());
-        // Rivals within one workflow make it unusual, so they need not wait for a thorough seed.
+        let is_whole = run.is_complete();
+        let (mut suspects, mut key_findings) = (BTreeSet::new(), Vec::new());
+        // Rivals within one workflow make it unusual, so they are judged even if the seed is not thorough.
         let has_rivals = |index: usize| {
             let (workflow, mut seen) = (&run.workflows[index], BTreeSet::new());
             let mut contested = workflow.steps.iter().map(|it| &run.steps[*it]).filter(|it| is_contested(run, it));
             contested.any(|step| !seen.insert((&step.key, &step.event_type)))
         };
         if is_whole && (is_thorough || self.unusual(usual).into_iter().any(has_rivals)) {
-            (suspects, of_keys) = self.judge_shared_keys(usual);
+            (suspects, key_findings) = self.judge_shared_keys(usual);
         }
         if is_whole && is_thorough {
             judgement.deviations.extend(self.judge_direct_calls());
-            of_keys.extend(self.judge_final_reads(&mut judgement));
+            key_findings.extend(self.judge_final_reads(&mut judgement));
         }
         if !suspects.is_empty() || !self.unusual(usual).is_empty() {
             self.judge_workflows(suspects, usual, &mut judgement);
         }
-        // One mistake is told once.
-        let accused: BTreeSet<u64> = judgement.deviations.iter().flat_map(|it| &it.requests).copied().collect();
-        of_keys.retain(|deviation| !deviation.requests.iter().any(|it| accused.contains(it)));
-        judgement.deviations.extend(of_keys);
+        // Each bug is reported once: deviations of keys are dropped if one of their requests is already reported.
+        let reported: BTreeSet<u64> = judgement.deviations.iter().flat_map(|it| &it.requests).copied().collect();
+        key_findings.retain(|deviation| !deviation.requests.iter().any(|it| reported.contains(it)));
+        judgement.deviations.extend(key_findings);
         judgement
     }
 
@@ -107,16 +108,16 @@ impl<'a> Comparison<'a> {
         usual: &mut UsualBehaviour,
         judgement: &mut Judgement,
     ) {
-        self.learn(Baseline::FormerRelease, usual);
+        self.learn(Baseline::OldRelease, usual);
         suspects.extend(self.unusual(usual));
         let Some(baseline) = self.baseline(Baseline::AsArrived) else {
             return judgement.unjudged.extend(suspects.into_iter().map(|index| (index, NO_BASELINE)));
         };
-        // Requests that faults have bunched up may race in this baseline, too. So its shapes excuse no other workflow.
+        // Requests that faults have bunched up may race in this baseline too. So only its types are learnt, not its shapes.
         usual.learn_types(&baseline);
         for pair in Pair::all(self.run, &baseline, &suspects) {
             match rules::judge(&pair, usual) {
-                Ok(Some(deviation)) if !self.is_of_former_release(&pair, &deviation, usual) => {
+                Ok(Some(deviation)) if !self.matches_old_release(&pair, &deviation, usual) => {
                     judgement.deviations.push(deviation);
                 }
                 Ok(_) => judgement.deviations.extend(self.lost_in_update(&pair)),
@@ -125,18 +126,18 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// During a rolling update, a workflow is wrong only if it differs from both releases in the same way.
-    fn is_of_former_release(&mut self, pair: &Pair<'_>, deviation: &Deviation, usual: &UsualBehaviour) -> bool {
-        let Some(former) = self.baseline(Baseline::FormerRelease) else { return false };
-        let pairs = Pair::all(self.run, &former, &pair.workflows.iter().copied().collect());
+    /// Whether the old release of a rolling update explains the deviation. It counts only if it shows against both releases.
+    fn matches_old_release(&mut self, pair: &Pair<'_>, deviation: &Deviation, usual: &UsualBehaviour) -> bool {
+        let Some(old_release) = self.baseline(Baseline::OldRelease) else { return false };
+        let pairs = Pair::all(self.run, &old_release, &pair.workflows.iter().copied().collect());
         !pairs.iter().any(|pair| matches!(rules::judge(pair, usual), Ok(Some(it)) if it.what == deviation.what))
     }
 
-    /// Other faults may have decided how a workflow ends, so the update alone must lose the step too.
+    /// Finds a step lost in a rolling update. Other faults may have changed the outcome, so the update alone must lose it too.
     fn lost_in_update(&mut self, pair: &Pair<'_>) -> Option<Deviation> {
-        update_of(self.plan)?;
+        rolling_update(self.plan)?;
         for step in update::missing_steps(pair).into_iter().rev() {
-            if update::has(&*self.baseline(Baseline::FormerRelease)?, step)
+            if update::has_step(&*self.baseline(Baseline::OldRelease)?, step)
                 && update::is_lost_in(&*self.baseline(Baseline::OnlyUpdate)?, step, pair.baseline)
             {
                 return update::deviation(pair, step);
@@ -145,7 +146,7 @@ impl<'a> Comparison<'a> {
         None
     }
 
-    /// Also returns the workflows that must be compared although they look usual.
+    /// Returns the workflows that must be compared although they look usual, and the deviations on contested keys.
     fn judge_shared_keys(&mut self, usual: &mut UsualBehaviour) -> (BTreeSet<usize>, Vec<Deviation>) {
         let run = self.run;
         if !run.steps.iter().any(|step| is_contested(run, step)) {
@@ -156,7 +157,7 @@ impl<'a> Comparison<'a> {
         let requests = contested::lacking_single_steps(run, &baseline, usual);
         let suspects = self.shapes.keys().filter(|it| !run.workflows[**it].requests.is_disjoint(&requests));
         let deviations =
-            if update_of(self.plan).is_some() { Vec::new() } else { contested::find(run, &baseline, usual) };
+            if rolling_update(self.plan).is_some() { Vec::new() } else { contested::find(run, &baseline, usual) };
         (suspects.copied().collect(), deviations)
     }
 
@@ -165,8 +166,8 @@ impl<'a> Comparison<'a> {
         for read in &run.final_reads {
             let Some(decided) = self.baseline(Baseline::AsDecided) else { break };
             let read = FinalRead::new(run, read);
-            let is_allowed = read.is_in_order(self.plan, &decided);
-            let (kind, control) = if is_allowed {
+            let is_in_order = read.is_in_order(self.plan, &decided);
+            let (kind, control) = if is_in_order {
                 (Baseline::AsDecided, Baseline::DecidedControl)
             } else {
                 (Baseline::AsArrived, Baseline::ArrivedControl)
@@ -178,7 +179,7 @@ impl<'a> Comparison<'a> {
             }
             judgement.has_compared_reads = true;
             if differs && let Some(control) = self.baseline(control) {
-                let more = [Baseline::AsArrived, Baseline::FormerRelease].map(|kind| self.baseline(kind));
+                let more = [Baseline::AsArrived, Baseline::OldRelease].map(|kind| self.baseline(kind));
                 let others: Vec<&Run> = more.iter().flatten().chain([&control]).map(|it| &**it).collect();
                 found.extend(read.deviation(&baseline, &others));
             }
@@ -206,11 +207,11 @@ impl<'a> Comparison<'a> {
     }
 
     fn baseline(&mut self, kind: Baseline) -> Option<Rc<Run>> {
-        let made = self.baselines.entry(kind).or_insert_with(|| {
+        let cached = self.baselines.entry(kind).or_insert_with(|| {
             let plan = kind.plan(self.plan, self.run)?;
             let run = run_baseline(self.runner, &plan)?;
             Some((plan, Rc::new(run)))
         });
-        made.as_ref().map(|(_, run)| Rc::clone(run))
+        cached.as_ref().map(|(_, run)| Rc::clone(run))
     }
 }

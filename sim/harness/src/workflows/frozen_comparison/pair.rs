@@ -1,4 +1,4 @@
-//! A workflow beside the workflow of the same requests in a baseline, with their steps matched.
+//! Pairs a workflow of a run with the workflow of the same requests in a baseline, and matches their steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use dacapo_core::{
 
 use super::run::{NO_BASELINE, Obstacle, Run, TracedStep};
 
-/// The rows of a table above the step that differs, and all its rows.
+/// A table shows at most this many rows above the first difference, and at most `ROWS_MAX` rows in all.
 const ROWS_BEFORE_MAX: usize = 8;
 const ROWS_MAX: usize = 14;
 
@@ -27,7 +27,7 @@ pub(super) struct Pair<'a> {
 }
 
 impl<'a> Pair<'a> {
-    /// The pairs that have one of these workflows of the run.
+    /// Returns the pairs that contain one of the `wanted` workflows of the run. Workflows that share a request are in one pair.
     pub(super) fn all(run: &'a Run, baseline: &'a Run, wanted: &BTreeSet<usize>) -> Vec<Self> {
         let both = || run.workflows.iter().chain(&baseline.workflows).enumerate();
         let (mut sets, mut firsts) = (Partition::new(both().count()), BTreeMap::new());
@@ -57,11 +57,11 @@ impl<'a> Pair<'a> {
                 pair.obstacle = pair.obstacle.or(workflow.obstacle.and(Some(NO_BASELINE)));
             }
         }
-        pairs.into_values().map(Self::matched).collect()
+        pairs.into_values().map(Self::match_steps).collect()
     }
 
-    /// The steps of some requests.
-    pub(super) fn of_requests(run: &'a Run, baseline: &'a Run, requests: &[u64]) -> Self {
+    /// Pairs the steps of the given requests.
+    pub(super) fn for_requests(run: &'a Run, baseline: &'a Run, requests: &[u64]) -> Self {
         let steps = |run: &Run| {
             requests.iter().filter_map(|it| run.by_request.get(it)).flatten().map(|it| (*it, None)).collect()
         };
@@ -74,7 +74,7 @@ impl<'a> Pair<'a> {
             own: steps(run),
             expected: steps(baseline),
         }
-        .matched()
+        .match_steps()
     }
 
     pub(super) fn own_steps(&self) -> impl DoubleEndedIterator<Item = &'a TracedStep> {
@@ -85,7 +85,7 @@ impl<'a> Pair<'a> {
         self.expected.keys().map(|step| &self.baseline.steps[*step])
     }
 
-    /// The steps that both have: that of the run, and that of the baseline.
+    /// Returns each matched step as (step of the run, step of the baseline).
     pub(super) fn common(&self) -> impl DoubleEndedIterator<Item = (&'a TracedStep, &'a TracedStep)> {
         self.own.iter().filter_map(|(own, other)| Some((&self.run.steps[*own], &self.baseline.steps[(*other)?])))
     }
@@ -95,7 +95,7 @@ impl<'a> Pair<'a> {
         unmatched(self.run, &self.own).filter(|step| step.is_decision())
     }
 
-    /// The steps that only the baseline has, but for timers and responses that led to nothing.
+    /// The steps that only the baseline has, except for timers and responses that led to nothing.
     pub(super) fn missing(&self) -> impl Iterator<Item = &'a TracedStep> {
         unmatched(self.baseline, &self.expected).filter(|step| step.is_decision() || !step.effects.is_empty())
     }
@@ -104,7 +104,7 @@ impl<'a> Pair<'a> {
         self.own.get(&step) == Some(&None)
     }
 
-    /// Both side by side, each in the order of its log. A sign marks what only one has.
+    /// Formats the run and the baseline side by side, each in log order. `+` and `-` mark steps that only one of them has.
     pub(super) fn table(&self) -> Vec<String> {
         let (left, right) = (column(self.run, &self.own, '+'), column(self.baseline, &self.expected, '-'));
         let alike = self.own.values().zip(self.expected.keys()).take_while(|(own, other)| **own == Some(**other));
@@ -119,21 +119,21 @@ impl<'a> Pair<'a> {
         cells.iter().map(|(left, right)| format!("{left:width$}   {right}").trim_end().to_owned()).collect()
     }
 
-    /// Matches steps of one type: first those of the same request and key, and at last any.
-    fn matched(mut self) -> Self {
+    /// Matches steps of equal type: first by request and key, then by request, then by key, and finally by type alone.
+    fn match_steps(mut self) -> Self {
         for (by_request, by_key) in [(true, true), (true, false), (false, true), (false, false)] {
-            let likeness = |step: &'a TracedStep| {
+            let match_key = |step: &'a TracedStep| {
                 let route = step.call.as_ref().map(|call| &call.route);
                 (&step.event_type, route, by_request.then_some(step.request), by_key.then_some(&step.key))
             };
-            let mut open: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
+            let mut candidates: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
             for (own, _) in self.own.iter().filter(|(_, other)| other.is_none()) {
-                open.entry(likeness(&self.run.steps[*own])).or_default().insert(*own);
+                candidates.entry(match_key(&self.run.steps[*own])).or_default().insert(*own);
             }
             for (index, own) in self.expected.iter_mut().filter(|(_, own)| own.is_none()) {
                 let step = &self.baseline.steps[*index];
-                let Some(alike) = open.get_mut(&likeness(step)) else { continue };
-                // Of a call that was made again, the last response counts.
+                let Some(alike) = candidates.get_mut(&match_key(step)) else { continue };
+                // If a call was retried, its last response counts.
                 let is_retried = |own: &usize| matches!(self.run.steps[*own].kind, StepKind::Response(_) if self.run.steps[*own].kind != step.kind);
                 *own = if alike.first().is_some_and(is_retried) { alike.pop_last() } else { alike.pop_first() };
                 self.own.extend(own.map(|own| (own, Some(*index))));

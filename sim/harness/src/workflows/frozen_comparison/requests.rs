@@ -1,20 +1,20 @@
-//! Which request of the workload began a correlation.
+//! Works out which request of the workload began a correlation.
 //!
-//! A kept response names its request. Programs need not keep one. Then it is the request that shares the rarest words with the
-//! event, and one that was open at the time is preferred.
+//! A response that is stored with an event names its request, but programs need not store one. Without it, the request that
+//! shares the rarest words with the event is chosen. A request that was in flight at the time is preferred.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{Event, details::is_safe, recorded::Recorded};
 
-/// A program may publish after its response, but hardly so many requests later.
+/// Only this many of the latest requests are considered. A program may publish after its response, but hardly much later.
 const RECENT_MAX: usize = 200;
 
 /// The weight of a word that only one request has.
-const UNIQUE: usize = 1_000;
+const UNIQUE_WEIGHT: usize = 1_000;
 
-/// A request that is over needs a word that at most four have.
-const WEIGHT_OF_CLOSED_MIN: usize = UNIQUE / 4;
+/// The least weight of a request that is over or already has an event: that of a word which at most four requests have.
+const WEIGHT_OF_CLOSED_MIN: usize = UNIQUE_WEIGHT / 4;
 
 /// An operation that was sent.
 #[derive(Debug, Default)]
@@ -37,8 +37,8 @@ impl Request {
     }
 }
 
-/// The operation whose idempotency key a kept request has.
-pub(super) fn named_in(recorded: &Recorded) -> Option<u64> {
+/// Returns the operation that the idempotency key of a stored request names.
+pub(super) fn operation_id_of(recorded: &Recorded) -> Option<u64> {
     words(recorded.key.rsplit_once("op-")?.1).next()?.parse().ok()
 }
 
@@ -49,32 +49,32 @@ pub(super) struct Candidates<'a> {
 }
 
 impl<'a> Candidates<'a> {
-    pub(super) fn of(all: &'a BTreeMap<u64, Request>) -> Self {
+    pub(super) fn new(all: &'a BTreeMap<u64, Request>) -> Self {
         let (mut requests, mut frequencies) = (Vec::new(), BTreeMap::new());
         for (id, request) in all.iter().filter(|(_, it)| !is_safe(&it.method)) {
-            let mut own: BTreeSet<&str> = names(&request.path).chain(names(&request.body)).collect();
+            let mut tokens: BTreeSet<&str> = names(&request.path).chain(names(&request.body)).collect();
             // A response may have the id that the service has chosen. Small numbers there are positions and counts.
-            own.extend(names(&request.response).filter(|word| word.len() > 3));
-            for word in &own {
+            tokens.extend(names(&request.response).filter(|word| word.len() > 3));
+            for word in &tokens {
                 *frequencies.entry(*word).or_default() += 1;
             }
-            requests.push((*id, request, own));
+            requests.push((*id, request, tokens));
         }
         requests.sort_by_key(|(_, request, _)| request.sent_us);
         Self { requests, frequencies }
     }
 
-    /// The request behind an event of this time. Those in `served` have an event already.
-    pub(super) fn behind(&self, event: &Event, at_us: u64, served: &BTreeSet<u64>) -> Option<u64> {
-        let mut own: BTreeSet<&str> = names(event.key.as_str()).chain(names(event.data.as_str())).collect();
-        own.extend([event.id.as_str(), event.event_type.as_str()]);
+    /// Returns the request that most likely caused an event written at `at_us`. Those in `served` already have an event.
+    pub(super) fn cause_of(&self, event: &Event, at_us: u64, served: &BTreeSet<u64>) -> Option<u64> {
+        let mut tokens: BTreeSet<&str> = names(event.key.as_str()).chain(names(event.data.as_str())).collect();
+        tokens.extend([event.id.as_str(), event.event_type.as_str()]);
         let sent = &self.requests[..self.requests.partition_point(|(_, it, _)| it.sent_us <= at_us)];
         let mut best = None;
         for (id, request, words) in sent.iter().rev().take(RECENT_MAX) {
-            let weight: usize = own.intersection(words).map(|word| UNIQUE / self.frequencies[word]).sum();
-            let is_open = at_us <= request.answered_us;
+            let weight: usize = tokens.intersection(words).map(|word| UNIQUE_WEIGHT / self.frequencies[word]).sum();
+            let is_in_flight = at_us <= request.answered_us;
             let is_unserved = request.is_confirmed_write() && !served.contains(id);
-            let score = match (is_open, is_unserved) {
+            let score = match (is_in_flight, is_unserved) {
                 (true, true) => 4 * weight + 1,
                 _ if weight < WEIGHT_OF_CLOSED_MIN => continue,
                 (false, false) => weight,

@@ -1,6 +1,6 @@
-//! What is kept of a run: its steps and their requests, handlings, states, calls and final reads.
+//! Extracts from a trace what the comparison needs: steps and their requests, completions, states, calls and final reads.
 //!
-//! Its workflows are those of the log, joined where one request began several, and along `after`.
+//! A run's workflows are those of its log, joined where one request began several, or where one request is `after` another.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,19 +27,19 @@ use super::{
 };
 use crate::{plan::Plan, workflows::variants};
 
-/// A request that more wait for prepares many workflows, as a sign-up does for orders.
+/// A request that more than this many wait for is not joined with them. It prepares many workflows, like a sign-up for orders.
 const FOLLOWERS_MAX: usize = 3;
 
-/// A timer that has fallen due so often, and waits again, renews itself.
+/// A timer that has fired this many times, and is waiting again, is taken to renew itself for ever.
 pub(super) const RENEWALS_MIN: usize = 4;
 
-/// Why a workflow cannot be judged, to follow a number.
+/// The reason why a workflow cannot be judged. It is printed after the number of such workflows.
 pub(super) type Obstacle = &'static str;
 pub(super) const WAITING: Obstacle = "still waiting for a timer or a call";
 pub(super) const UNHANDLED: Obstacle = "with a skipped or parked event";
 pub(super) const NO_BASELINE: Obstacle = "without a baseline that ends";
 const RESTORED: Obstacle = "touched by a restore";
-const UNASKED: Obstacle = "begun by no request of the workload";
+const NO_REQUEST: Obstacle = "begun by no request of the workload";
 
 /// A step, with what only a simulation knows of it.
 pub(super) struct TracedStep {
@@ -51,7 +51,7 @@ pub(super) struct TracedStep {
     pub(super) request: Option<u64>,
     /// The steps that it caused.
     pub(super) effects: Vec<usize>,
-    /// A timer of its key waited after its commit.
+    /// Whether a timer of its key was pending after its commit.
     pub(super) leaves_timer: bool,
     pub(super) call: Option<TracedCall>,
 }
@@ -78,7 +78,7 @@ impl TracedStep {
     }
 
     /// Its call, if that has changed something at the external service.
-    pub(super) fn effect(&self) -> Option<&TracedCall> {
+    pub(super) fn effective_call(&self) -> Option<&TracedCall> {
         self.call.as_ref().filter(|call| call.response.is_some())
     }
 
@@ -87,8 +87,8 @@ impl TracedStep {
         self.call.as_ref().map_or_else(|| self.name(), |call| call.route.clone())
     }
 
-    /// Whether a field of both has other words, as `declined` and `paid` are.
-    pub(super) fn says_otherwise(&self, other: &Self) -> bool {
+    /// Whether both steps have a field whose words differ, such as `declined` and `paid`.
+    pub(super) fn has_other_words(&self, other: &Self) -> bool {
         if self.kind != StepKind::Emitted || self.event.data == other.event.data {
             return false;
         }
@@ -102,24 +102,24 @@ impl TracedStep {
         fields.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, _)| without_ids(&name)).collect()
     }
 
-    /// Whether a service or a publisher decided on it, and neither the clock nor an external service.
+    /// Whether a service or a publisher decided on this step, rather than the clock or an external service.
     pub(super) fn is_decision(&self) -> bool {
         !matches!(self.kind, StepKind::Timer | StepKind::Response(_))
     }
 }
 
-/// A workflow with its requests. It has no step if these wrote nothing.
+/// A workflow with its requests. It has no steps if the requests wrote nothing.
 #[derive(Default)]
 pub(super) struct TracedWorkflow {
     pub(super) steps: Vec<usize>,
     pub(super) requests: BTreeSet<u64>,
     pub(super) obstacle: Option<Obstacle>,
-    /// Its timers have kept falling due, although the run went on for it to rest.
+    /// Whether its timers kept firing, although the run was extended so that it could rest.
     pub(super) is_endless: bool,
 }
 
 impl TracedWorkflow {
-    /// Whether more time would show nothing new of it.
+    /// Whether more time would not change the workflow.
     pub(super) fn is_final(&self) -> bool {
         self.obstacle.is_none() || self.is_endless
     }
@@ -134,7 +134,7 @@ pub(super) struct Run {
     pub(super) by_key: BTreeMap<Key, Vec<usize>>,
     pub(super) by_request: BTreeMap<u64, Vec<usize>>,
     pub(super) workflows: Vec<TracedWorkflow>,
-    /// As the log alone shows them, with their counts.
+    /// The variants of the workflows as the log alone shows them, with their counts.
     pub(super) variants: BTreeMap<Variant, u64>,
     pub(super) requests: BTreeMap<u64, Request>,
     pub(super) final_reads: Vec<Request>,
@@ -143,7 +143,7 @@ pub(super) struct Run {
     pub(super) direct_calls: BTreeMap<String, usize>,
     /// When the log was last replaced.
     pub(super) restored_us: Option<u64>,
-    /// Who completed each event, how, and in which record.
+    /// For each event, the services that completed it, how each ended, and the number of the record.
     completions: BTreeMap<Position, Vec<(ServiceName, Ended, u64)>>,
     lost_keys: BTreeSet<Key>,
 }
@@ -159,22 +159,22 @@ impl Run {
         }
         let last_operation = plan.operations.iter().map(|it| it.id).max().unwrap_or_default();
         run.final_reads = run.requests.split_off(&last_operation.saturating_add(1)).into_values().collect();
-        let steps = run.take_steps(&log);
-        run.find_requests(&log);
+        let steps = run.build_steps(&log);
+        run.assign_requests(&log);
         let mut used_keys = BTreeSet::new();
         for record in records {
             if let What::Called { called } = &record.what {
-                run.take_call(called, record.step, &mut used_keys);
+                run.record_call(called, record.step, &mut used_keys);
             }
         }
-        let of_log = steps.workflows();
-        run.workflows = run.joined(plan, &of_log);
-        run.variants = variants::count(&steps, &of_log, &run.lost_keys);
+        let log_workflows = steps.workflows();
+        run.workflows = run.join_workflows(plan, &log_workflows);
+        run.variants = variants::count(&steps, &log_workflows, &run.lost_keys);
         run
     }
 
-    /// Whether its log has all that was written, and services have handled all of it.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Whether the log has everything that was written, and services have handled all of it.
+    pub(super) fn is_complete(&self) -> bool {
         self.restored_us.is_none() && self.workflows.iter().all(|workflow| workflow.obstacle != Some(UNHANDLED))
     }
 
@@ -188,21 +188,21 @@ impl Run {
         self.by_key.get(key).into_iter().flatten().map(|step| &self.steps[*step])
     }
 
-    pub(super) fn of_request(&self, request: u64) -> impl DoubleEndedIterator<Item = &TracedStep> {
+    pub(super) fn request_steps(&self, request: u64) -> impl DoubleEndedIterator<Item = &TracedStep> {
         self.by_request.get(&request).into_iter().flatten().map(|step| &self.steps[*step])
     }
 
     /// A step, its cause, the cause of that, and so on.
-    pub(super) fn lineage<'a>(&'a self, step: &'a TracedStep) -> impl Iterator<Item = &'a TracedStep> {
+    pub(super) fn cause_chain<'a>(&'a self, step: &'a TracedStep) -> impl Iterator<Item = &'a TracedStep> {
         std::iter::successors(Some(step), |step| Some(&self.steps[step.cause?]))
     }
 
     /// How many steps have the type of this one.
-    pub(super) fn count_like(&self, step: &TracedStep) -> usize {
+    pub(super) fn count_of_type(&self, step: &TracedStep) -> usize {
         self.steps.iter().filter(|it| it.event_type == step.event_type).count()
     }
 
-    /// Whether a restore may have taken all that a request wrote.
+    /// Whether a restore may have removed everything that a request wrote.
     pub(super) fn has_lost(&self, request: u64) -> bool {
         !self.by_request.contains_key(&request) && self.restored_us >= Some(self.requests[&request].sent_us)
     }
@@ -228,7 +228,7 @@ impl Run {
             }
             What::CommitDurable { commit } => {
                 log.extend(
-                    commit.events.iter().filter(|it| !variants::is_of_simulator(it)).map(|event| (event, record)),
+                    commit.events.iter().filter(|it| !variants::is_from_simulator(it)).map(|event| (event, record)),
                 );
                 for it in &commit.completions {
                     self.completions.entry(it.position).or_default().push((it.service.clone(), it.ended, record.step));
@@ -252,14 +252,14 @@ impl Run {
         }
     }
 
-    fn take_steps(&mut self, log: &[CommittedEvent<'_>]) -> Steps {
+    fn build_steps(&mut self, log: &[CommittedEvent<'_>]) -> Steps {
         let mut steps = Steps::default();
         let mut timers: BTreeMap<Key, BTreeSet<_>> = BTreeMap::new();
         for commit in log.chunk_by(|one, next| one.1.step == next.1.step) {
             for Change { timer, due, .. } in commit.iter().filter_map(|(event, _)| Change::of(event)) {
-                let of_key = timers.entry(timer.key.clone()).or_default();
-                of_key.remove(&timer);
-                of_key.extend(due.map(|_| timer));
+                let key_timers = timers.entry(timer.key.clone()).or_default();
+                key_timers.remove(&timer);
+                key_timers.extend(due.map(|_| timer));
             }
             for (event, record) in commit {
                 let Some(index) = steps.push(event) else { continue };
@@ -276,24 +276,24 @@ impl Run {
                     at_us: record.at.0,
                     request: None,
                     effects: Vec::new(),
-                    leaves_timer: timers.get(&event.key).is_some_and(|of_key| !of_key.is_empty()),
+                    leaves_timer: timers.get(&event.key).is_some_and(|key_timers| !key_timers.is_empty()),
                 });
             }
         }
         steps
     }
 
-    fn find_requests(&mut self, log: &[CommittedEvent<'_>]) {
-        // None for a tick.
-        let mut kept: BTreeMap<&CorrelationId, Option<u64>> = BTreeMap::new();
+    fn assign_requests(&mut self, log: &[CommittedEvent<'_>]) {
+        // The request of each correlation whose response is stored in the log. It is `None` for a tick.
+        let mut stored: BTreeMap<&CorrelationId, Option<u64>> = BTreeMap::new();
         for (event, _) in log {
             let Some(recorded) = Answered::of(event).and_then(|it| it.request) else { continue };
-            let request = requests::named_in(&recorded).filter(|id| self.requests.contains_key(id));
+            let request = requests::operation_id_of(&recorded).filter(|id| self.requests.contains_key(id));
             if request.is_some() || recorded.is_timer() {
-                kept.insert(&event.correlation, request);
+                stored.insert(&event.correlation, request);
             }
         }
-        let mut served: BTreeSet<u64> = kept.values().flatten().copied().collect();
+        let mut served: BTreeSet<u64> = stored.values().flatten().copied().collect();
         let mut candidates = None;
         for index in 0..self.steps.len() {
             let step = &self.steps[index];
@@ -301,10 +301,10 @@ impl Run {
             // Requests may share a correlation that their publisher has chosen.
             let request = if step.cause.is_some() || (step.root != index && origin.record == step.record) {
                 origin.request
-            } else if let Some(request) = kept.get(&step.correlation) {
+            } else if let Some(request) = stored.get(&step.correlation) {
                 *request
             } else {
-                candidates.get_or_insert_with(|| Candidates::of(&self.requests)).behind(
+                candidates.get_or_insert_with(|| Candidates::new(&self.requests)).cause_of(
                     &step.event,
                     step.at_us,
                     &served,
@@ -318,14 +318,14 @@ impl Run {
         }
     }
 
-    fn take_call<'a>(&mut self, called: &'a Called, record: u64, used_keys: &mut BTreeSet<(String, &'a str)>) {
+    fn record_call<'a>(&mut self, called: &'a Called, record: u64, used_keys: &mut BTreeSet<(String, &'a str)>) {
         let Called { outside, key, request, served: Served::Answered(200..300, response), .. } = called else { return };
         let (route, used_key) =
             (route_of(&request.method, &request.path, outside.as_str()), request.idempotency_key.as_str());
         if is_safe(&request.method) || (!used_key.is_empty() && !used_keys.insert((route.clone(), used_key))) {
             return;
         }
-        // Of several calls to one path, it is rather the one with its body, and then one that still waits for a response.
+        // Among several calls to one path, prefer the one with an equal body, and then one that still waits for a response.
         let rank = |index: &usize| {
             let step = &self.steps[*index];
             let call = step.call.as_ref().filter(|it| it.route == route && it.path == request.path)?;
@@ -339,10 +339,10 @@ impl Run {
         }
     }
 
-    fn joined(&self, plan: &Plan, of_log: &[Workflow]) -> Vec<TracedWorkflow> {
-        let member_of: BTreeMap<u64, usize> = self.requests.keys().copied().zip(of_log.len()..).collect();
-        let mut sets = Partition::new(of_log.len() + member_of.len());
-        for (index, workflow) in of_log.iter().enumerate() {
+    fn join_workflows(&self, plan: &Plan, log_workflows: &[Workflow]) -> Vec<TracedWorkflow> {
+        let member_of: BTreeMap<u64, usize> = self.requests.keys().copied().zip(log_workflows.len()..).collect();
+        let mut sets = Partition::new(log_workflows.len() + member_of.len());
+        for (index, workflow) in log_workflows.iter().enumerate() {
             for request in workflow.steps.iter().filter_map(|step| self.steps[*step].request) {
                 sets.join(index, member_of[&request]);
             }
@@ -359,7 +359,7 @@ impl Run {
             }
         }
         let mut all: BTreeMap<usize, TracedWorkflow> = BTreeMap::new();
-        for (index, workflow) in of_log.iter().enumerate() {
+        for (index, workflow) in log_workflows.iter().enumerate() {
             let joined = all.entry(sets.find(index)).or_default();
             joined.steps.extend(&workflow.steps);
             if !workflow.waits_for.is_empty() {
@@ -371,12 +371,12 @@ impl Run {
                 all.entry(sets.find(member_of[id])).or_default().requests.insert(*id);
             }
         }
-        let goes_on = plan.details().until_rest.is_some();
+        let runs_until_rest = plan.details().until_rest.is_some();
         for workflow in all.values_mut() {
             workflow.steps.sort_unstable();
             workflow.obstacle = self.obstacle_of(workflow).or(workflow.obstacle);
             let timers = workflow.steps.iter().filter(|it| self.steps[**it].kind == StepKind::Timer).count();
-            workflow.is_endless = goes_on && workflow.obstacle == Some(WAITING) && timers >= RENEWALS_MIN;
+            workflow.is_endless = runs_until_rest && workflow.obstacle == Some(WAITING) && timers >= RENEWALS_MIN;
         }
         all.into_values().collect()
     }
@@ -387,7 +387,7 @@ impl Run {
         if steps().any(|it| self.lost_keys.contains(&it.key)) || workflow.requests.iter().any(|it| self.has_lost(*it)) {
             Some(RESTORED)
         } else if workflow.requests.is_empty() {
-            Some(UNASKED)
+            Some(NO_REQUEST)
         } else {
             completions.any(|(_, ended, _)| *ended == Ended::Skipped).then_some(UNHANDLED)
         }

@@ -1,5 +1,5 @@
-//! The plan of a finding names what it seeks. Its run violates the property if it deviates in just that way, so a smaller plan
-//! never turns into another finding.
+//! Runs the plan of a finding, which names the deviation that it seeks. The run violates the property only if it shows exactly
+//! that deviation, so shrinking never turns one finding into another.
 
 use std::{panic::resume_unwind, thread};
 
@@ -11,10 +11,10 @@ use crate::{
     judging::properties::ENDS_AS_IN_BASELINE,
     plan::{Plan, PlanDetails, PlanError, ending::Sought},
     run::{End, Outcome, RunOptions, Runner},
-    workflows::variants::recording,
+    workflows::variants::run_recording,
 };
 
-/// As much as a main thread has.
+/// The stack size of the comparison's thread, which equals that of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 
 impl Plan {
@@ -30,7 +30,7 @@ impl Plan {
     }
 }
 
-/// Makes a run with `run`. If its plan seeks a deviation, `runner` makes the baselines for that.
+/// Calls `run`. If the plan seeks a deviation, `runner` runs the baselines that are needed to find it.
 pub fn run_seeking(
     runner: &dyn Runner,
     plan: &Plan,
@@ -38,12 +38,12 @@ pub fn run_seeking(
     run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
 ) -> Result<Outcome, PlanError> {
     let Some(sought) = plan.details().ending else { return run(options) };
-    let (mut outcome, records) = recording(options, true, run)?;
+    let (mut outcome, records) = run_recording(options, true, run)?;
     if !outcome.passed() {
         return Ok(outcome);
     }
     let run = Run::of(plan, &records);
-    let judgement = apart(|| Comparison::new(runner, plan, &run).judge(&sought.usual, sought.thorough));
+    let judgement = on_own_thread(|| Comparison::new(runner, plan, &run).judge(&sought.usual, sought.thorough));
     outcome.judged.push(Judged {
         name: PROPERTY,
         sentence: ENDS_AS_IN_BASELINE.1,
@@ -60,17 +60,17 @@ pub fn run_seeking(
     Ok(outcome)
 }
 
-/// Its first two lines tell findings apart. So they have nothing of one run, but in quotes.
-pub(super) fn message(Deviation { what, place, lines, .. }: &Deviation) -> String {
-    let mut message = format!("{}; see {place:?}\n", readable(what));
+/// Formats a violation's message. Its first two lines identify the finding, so details of one run appear there only in quotes.
+pub(super) fn message(Deviation { what, place: location, lines, .. }: &Deviation) -> String {
+    let mut message = format!("{}; see {location:?}\n", readable(what));
     for line in lines {
         message.extend(["\n", &readable(line)]);
     }
     message
 }
 
-/// Works on another thread. The caller's may collect what handlers log and read, and baselines are no part of that.
-fn apart<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+/// Runs `work` on another thread. The caller's thread may collect what handlers log and read, which must exclude baselines.
+fn on_own_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     thread::scope(|scope| {
         let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, work);
         thread.expect("a thread can be started").join().unwrap_or_else(|panic| resume_unwind(panic))

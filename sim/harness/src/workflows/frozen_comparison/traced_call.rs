@@ -1,4 +1,4 @@
-//! A call, with what its mock has done.
+//! A call to an external service, and what its mock did with it.
 
 use dacapo_core::{Event, details::is_safe};
 use serde_json::Value;

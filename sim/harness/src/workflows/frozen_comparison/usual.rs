@@ -1,4 +1,4 @@
-//! What baselines have shown. The plan of a finding keeps it, so it has only names and digests.
+//! Records what baselines have shown to be usual. The plan of a finding stores this, so it holds only names and digests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ impl UsualBehaviour {
         self.learn_types(baseline);
     }
 
-    /// Learns all but the shapes.
+    /// Learns everything from a baseline except the shapes of its workflows.
     pub(super) fn learn_types(&mut self, baseline: &Run) {
         for workflow in &baseline.workflows {
             self.together.insert(workflow.steps.iter().map(|step| baseline.steps[*step].event_type.clone()).collect());
@@ -46,7 +46,7 @@ impl UsualBehaviour {
         self.fields.contains_key(&step.event_type)
     }
 
-    pub(super) fn has_together(&self, one: &TracedStep, other: &TracedStep) -> bool {
+    pub(super) fn occur_together(&self, one: &TracedStep, other: &TracedStep) -> bool {
         self.together.iter().any(|types| types.contains(&one.event_type) && types.contains(&other.event_type))
     }
 
@@ -54,7 +54,7 @@ impl UsualBehaviour {
         self.refusals.contains(reaction)
     }
 
-    pub(super) fn is_once_a_key(&self, step: &TracedStep) -> bool {
+    pub(super) fn is_once_per_key(&self, step: &TracedStep) -> bool {
         !self.repeated.contains(&step.event_type)
     }
 
@@ -69,27 +69,27 @@ pub(super) fn reaction_to(run: &Run, response: &TracedStep) -> String {
     format!("{:016x}", digest_of(0, &(&response.event_type, steps)))
 }
 
-/// A digest of all that the rules look at in a workflow: what each request led to, and how each key ended.
+/// A digest of all that the rules check in a workflow: what each request led to, and how each key ended.
 pub(super) fn shape_of(run: &Run, workflow: &TracedWorkflow) -> String {
     if workflow.is_endless {
         let names: BTreeSet<String> = workflow.steps.iter().map(|step| run.steps[*step].name()).collect();
         return format!("{:016x}", digest_of(1, &names));
     }
-    let mut of_requests: BTreeMap<Option<u64>, Vec<_>> = BTreeMap::new();
-    let mut of_keys: BTreeMap<_, Vec<&TracedStep>> = BTreeMap::new();
+    let mut by_request: BTreeMap<Option<u64>, Vec<_>> = BTreeMap::new();
+    let mut by_key: BTreeMap<_, Vec<&TracedStep>> = BTreeMap::new();
     for step in workflow.steps.iter().map(|step| &run.steps[*step]).filter(|step| step.kind != StepKind::Timer) {
-        of_requests.entry(step.request).or_default().push((step.name(), step.fields(), step.effect().is_some()));
-        of_keys.entry(&step.key).or_default().push(step);
+        by_request.entry(step.request).or_default().push((step.name(), step.fields(), step.effective_call().is_some()));
+        by_key.entry(&step.key).or_default().push(step);
     }
     let mut parts = Vec::new();
-    for id in workflow.requests.iter().filter(|id| !of_requests.contains_key(&Some(**id))) {
+    for id in workflow.requests.iter().filter(|id| !by_request.contains_key(&Some(**id))) {
         parts.push(digest_of(0, &without_ids(&run.requests[id].path)));
     }
-    for mut steps in of_requests.into_values() {
+    for mut steps in by_request.into_values() {
         steps.sort();
         parts.push(digest_of(1, &steps));
     }
-    for steps in of_keys.values() {
+    for steps in by_key.values() {
         if let [earlier @ .., last] = &steps[..] {
             let was_overtaken = earlier.iter().any(|step| step.root > last.root);
             parts.push(digest_of(2, &(last.name(), was_overtaken)));

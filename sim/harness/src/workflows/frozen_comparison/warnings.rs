@@ -1,4 +1,4 @@
-//! The end of a campaign: each finding that only warns is shrunk, saved and told once.
+//! At the end of a campaign, shrinks, saves and reports once each finding that is only a warning.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,14 +17,14 @@ use crate::{
     workflows::{Teller, WorkflowSummary, summary::DeviationCount},
 };
 
-/// How long one finding is shrunk at most. It only warns, so nobody wants to wait long; `dacapo shrink` goes on.
+/// The time limit for shrinking one finding. It is short because the finding only warns. `dacapo shrink` can continue.
 const SHRINK_MAX: Duration = Duration::from_secs(10);
 const SHRINK_OF_PROGRAMS_MAX: Duration = Duration::from_secs(45);
 
-/// More findings share the time of so many.
+/// If there are more findings than this, they share the shrinking time of this many.
 const FULLY_SHRUNK_MAX: u32 = 4;
 
-/// A plan with more faults is not shrunk, and most of them do not matter.
+/// Faults are listed only up to this number. A plan with more has not been shrunk, and most of its faults do not matter.
 const FAULTS_NAMED_MAX: usize = 4;
 
 impl Teller<'_> {
@@ -51,8 +51,8 @@ impl Teller<'_> {
         findings: u32,
         runner: &dyn Runner,
     ) -> Result<String, PlanError> {
-        let (whole, engine) = (Plan::from_json(&found.plan)?, found.origin.engine);
-        let (plan, is_cut_short) = self.smaller(&whole, found, findings, runner);
+        let (original, engine) = (Plan::from_json(&found.plan)?, found.origin.engine);
+        let (plan, is_cut_short) = self.shrink_plan(&original, found, findings, runner);
         let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
         let result = run_plan(runner, &plan, false, Telling::Story, &options)?.result;
         let (Some(violated), Some(acceptance)) = (result.violated(), acceptance_of(&plan)) else {
@@ -65,9 +65,9 @@ impl Teller<'_> {
         lines.extend(violated.message.lines().skip(2).map(str::to_owned));
         lines.extend(violated.told.iter().cloned());
         lines.extend(diagnosis.suspects.iter().map(|suspect| format!("look at {suspect}")));
-        let shrunk = if plan == whole { String::new() } else { format!(", shrunk from {}", size(&whole)) };
-        let rest = if is_cut_short { " Shrinking stopped early, so it may not be minimal." } else { "" };
-        lines.push(format!("The plan has {}{shrunk}.{rest}", size(&plan)));
+        let shrunk = if plan == original { String::new() } else { format!(", shrunk from {}", size(&original)) };
+        let caveat = if is_cut_short { " Shrinking stopped early, so it may not be minimal." } else { "" };
+        lines.push(format!("The plan has {}{shrunk}.{caveat}", size(&plan)));
         if plan.faults.len() <= FAULTS_NAMED_MAX {
             lines.extend(plan.faults.iter().map(|fault| format!("  {}", fault.describe())));
         }
@@ -85,28 +85,28 @@ impl Teller<'_> {
     }
 
     /// The shrunk plan, and whether time ran out before it was minimal.
-    fn smaller(&self, whole: &Plan, found: &DeviationCount, findings: u32, runner: &dyn Runner) -> (Plan, bool) {
+    fn shrink_plan(&self, original: &Plan, found: &DeviationCount, findings: u32, runner: &dyn Runner) -> (Plan, bool) {
         if self.shrink_within.is_zero() {
-            return (whole.clone(), false);
+            return (original.clone(), false);
         }
-        let most = if whole.behaviour().costly_runs { SHRINK_OF_PROGRAMS_MAX } else { SHRINK_MAX };
-        let budget = self.shrink_within.min(most) * FULLY_SHRUNK_MAX / findings.max(FULLY_SHRUNK_MAX);
+        let limit = if original.behaviour().costly_runs { SHRINK_OF_PROGRAMS_MAX } else { SHRINK_MAX };
+        let budget = self.shrink_within.min(limit) * FULLY_SHRUNK_MAX / findings.max(FULLY_SHRUNK_MAX);
         let mut options = ShrinkOptions::within(budget, found.origin.engine, self.jobs);
         if let Some(clock) = &self.clock {
             options.budget = Some((Arc::clone(clock), budget));
         }
-        // Mostly the requests of the one workflow are enough.
-        let mut alone = whole.clone();
-        alone.operations.retain(|operation| found.requests.contains(&operation.id));
-        let is_sendable = alone.operations.iter().flat_map(|it| &it.after).all(|id| found.requests.contains(id));
-        let start = if is_sendable && shows_it(runner, &alone, &options.run) { &alone } else { whole };
+        // The requests of the deviating workflow are usually enough, so try these first.
+        let mut reduced = original.clone();
+        reduced.operations.retain(|operation| found.requests.contains(&operation.id));
+        let is_sendable = reduced.operations.iter().flat_map(|it| &it.after).all(|id| found.requests.contains(id));
+        let start = if is_sendable && reproduces(runner, &reduced, &options.run) { &reduced } else { original };
         match shrink(runner, start, &options) {
             Ok(shrunk) => (shrunk.plan, shrunk.minimality != Minimality::Minimal),
-            Err(_) => (whole.clone(), false),
+            Err(_) => (original.clone(), false),
         }
     }
 }
 
-fn shows_it(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> bool {
+fn reproduces(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> bool {
     runner.run(plan, options).is_ok_and(|outcome| outcome.violation.is_some_and(|it| it.property == PROPERTY))
 }

@@ -1,14 +1,13 @@
-//! Two pass the same check before one of them commits the change that would have stopped the other, and both go on.
+//! The pattern in which two requests pass the same check before one commits the change that would have stopped the other.
 //!
-//! A repeated call or a second row is only the consequence. An idempotency key or a unique index would remove that, and leave
-//! the race.
+//! A repeated call or a second row is only the symptom. An idempotency key or a unique index would hide it, but not fix the race.
 
 use dacapo_core::finding::Verdict;
 use dacapo_picture::detail::meaning::{Operation, Store};
 
 use super::{ActionAccess, Decision, Evidence, Role, StaleRead, is_same_work};
 
-/// Both make a call that only one should make, or both are confirmed.
+/// Finds a race in which both requests make a call that only one should make, or in which both are confirmed.
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     // A retry after a fault also repeats a call before the first change, but it races with nothing.
     if !evidence.facts.is_race {
@@ -16,7 +15,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     }
     let are_both_confirmed = evidence.facts.past.violation.property == Verdict::OneIsRefused.name();
     let surplus_call =
-        |touch| evidence.beside(touch).find(|it| it.is_call() && it.changes() && evidence.is_surplus(*it));
+        |access| evidence.work_of(access).find(|it| it.is_call() && it.changes() && evidence.is_surplus(*it));
     let mut changes: Vec<_> =
         evidence.all().filter(|it| it.changes() && !it.is_call() && !evidence.is_bookkeeping(*it)).collect();
     changes
@@ -35,39 +34,39 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
             continue;
         }
         let steps = [read, check, change].into_iter().chain(calls.into_iter().flatten());
-        let mut decision = Decision::of(steps.map(|it| it.action).collect());
+        let mut decision = Decision::new(steps.map(|it| it.action).collect());
         if reads.iter().all(|other| other.action.source == read.action.source) {
             decision = decision.blaming(read.action, Role::StaleRead);
         }
-        return Some(named(decision.blaming(change.action, Role::StaleWrite), change));
+        return Some(with_remedy(decision.blaming(change.action, Role::StaleWrite), change));
     }
     None
 }
 
-/// Whether another has changed the same data before. Only that first change could have stopped anybody.
+/// Whether other work changed the same data earlier. Only that first change could have stopped the other request.
 fn comes_second<'a>(evidence: &Evidence<'a, '_>, change: ActionAccess<'a>) -> bool {
     let mut earlier = evidence.all().filter(|it| it.changes() && it.is_before(change));
-    earlier.any(|it| it.may_meet(change) && !is_same_work(it.action, change.action))
+    earlier.any(|it| it.overlaps(change) && !is_same_work(it.action, change.action))
 }
 
-/// Both mark a row that both have read, and then each inserts a row of which there is one too many.
+/// Finds a race in which both requests read a row and set the same value in it, and each then inserts a row: one too many.
 pub(super) fn find_before_insert<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let sets_same_mark = |StaleRead { read, missed, write }: StaleRead<'_>| {
         let mut common = write.access.written.iter().filter(|cell| missed.access.written.contains(cell));
         write.access.operation == Operation::Overwrite
             && write.changes()
-            && write.may_meet(missed)
+            && write.overlaps(missed)
             && common.any(|cell| read.action.meaning.row.iter().any(|old| old.0 == cell.0 && old != cell))
     };
     let stale = evidence.stale.iter().copied().find(|stale| sets_same_mark(*stale))?;
-    let mut later = evidence.beside(stale.write).filter(|it| stale.write.is_before(*it));
+    let mut later = evidence.work_of(stale.write).filter(|it| stale.write.is_before(*it));
     let insert = later.find(|it| it.access.operation == Operation::Insert && evidence.is_surplus(*it))?;
     let mut decision = evidence.race(stale, sets_same_mark);
     decision.steps.push(insert.action);
-    Some(named(decision, stale.missed))
+    Some(with_remedy(decision, stale.missed))
 }
 
-fn named<'a>(decision: Decision<'a>, change: ActionAccess<'a>) -> Decision<'a> {
+fn with_remedy<'a>(decision: Decision<'a>, change: ActionAccess<'a>) -> Decision<'a> {
     let remedy = match (change.access.store, change.access.operation) {
         (Store::Table, Operation::Insert) => {
             "Insert the row first, under a unique constraint, and go on only if that succeeds"

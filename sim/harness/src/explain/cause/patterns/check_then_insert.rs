@@ -1,4 +1,4 @@
-//! Two look for a row, miss each other, and insert it.
+//! The pattern in which two requests look for a row, miss each other's insert, and both insert the row.
 
 use dacapo_picture::detail::meaning::{Operation, Store};
 
@@ -28,9 +28,9 @@ fn inserts_into(ActionAccess { access, .. }: ActionAccess<'_>, read: ActionAcces
     read.access.store == Store::Table && access.operation == Operation::Insert && access.object == read.access.object
 }
 
-/// Whether the read has looked for a value that both insert. The conditions of SQLite are not seen.
+/// Whether the read looked for a value that both requests insert. With SQLite, a read's conditions are not visible.
 fn is_check(StaleRead { read, missed, write }: StaleRead<'_>) -> bool {
-    if read.is_of_sqlite() {
+    if read.is_sqlite() {
         return missed.access.written.iter().any(|cell| write.access.written.contains(cell));
     }
     let is_empty_or_count = read.action.meaning.is_empty || read.action.meaning.row.len() == 1;

@@ -1,23 +1,23 @@
-//! Finds the steps that decide, and names their pattern. A pattern is named only if all of its evidence is there:
+//! Finds the steps that caused a violation, and names the bug pattern. A pattern is named only if all its evidence is present:
 //!
 //! | pattern | evidence |
 //! |---|---|
 //! | deadlock | a database fails a statement with its code for that, and a request fails |
 //! | a job before its commit | a job is queued, and its worker reads a row before the transaction that writes it commits |
-//! | lost update | a value is read, another commits a change of it, and the reader overwrites that. This value is wrong |
-//! | the same in SQLite | two confirmed copies read before one of them changes a value. It stays so, unlike when they come in turn |
-//! | check then act | two read before one commits a change, and both go on: to a call or a row too many, or to two confirmations |
-//! | check then insert | two look for a row, miss each other, and insert it. There is a row too many, or one insert fails |
-//! | a lost race for a unique index | one commits to a table, its index refuses the other, and a request fails |
+//! | lost update | a request reads a value, another commits a change to it, and the first overwrites that. The value is wrong |
+//! | lost update in SQLite | two equal, confirmed requests read before one changes a value. In sequence, they leave another value |
+//! | check then act | two requests read before one commits, and both continue: to an extra call or row, or to two confirmations |
+//! | check then insert | two requests look for a row, find none, and insert it. There is an extra row, or one insert fails |
+//! | a lost race for a unique index | one request commits to a table, whose index refuses another, and a request fails |
 //! | a stuck job | background work commits a value, a host stops, and nobody changes the row again. This value is wrong |
-//! | a call without an idempotency key | a provider takes the same call twice without a key, and that is one too many |
+//! | a call without an idempotency key | a provider accepts the same call twice without a key, which is once too often |
 //! | several commits | a host stops after one commit of a request and before another to the same store. Both objects are wrong |
 //!
-//! Any other read that misses a change is marked as deciding, and gets no name. A race in bookkeeping, such as a rate limiter,
+//! Any other read that misses a change is marked as decisive, without a pattern. A race in bookkeeping, such as a rate limiter,
 //! explains a difference elsewhere only if there is no other race.
 //!
 //! A request may read the same data twice, as in a middleware and in its handler. Their order does not say which read feeds the
-//! write. So a read is blamed only if no other line has read what was changed. Otherwise all are told, and only the write is blamed.
+//! write. So a read is blamed only if no other line has read the changed data. Otherwise all are shown, and the write is blamed.
 
 mod call_without_key;
 mod check_then_act;
@@ -37,20 +37,20 @@ use dacapo_picture::detail::{
 
 use super::{
     Facts,
-    trail::{ActionAccess, Trail, does_to_file, is_own_request, is_same_work, touches},
+    trail::{ActionAccess, Trail, accesses_of, did_file_op, is_client_request, is_same_work},
 };
 
-/// Accesses are compared in threes, so only so many are looked at. Those of what is wrong come first.
-const TOUCHES_MAX: usize = 200;
+/// Accesses are compared in triples, so at most this many are examined. Accesses to wrong data have priority.
+const ACCESSES_MAX: usize = 200;
 
-/// Of several lines that may feed a write, so many are told.
+/// If reads at several source lines may feed a write, at most this many are shown.
 const READS_MAX: usize = 3;
 
 /// Looks for one pattern.
 type Finder = for<'a> fn(&Evidence<'a, '_>) -> Option<Decision<'a>>;
 
-/// The first that fits is named, so a stale read stands before its consequences.
-/// Each decides by the meaning of actions, and never by their text.
+/// The first pattern that matches is reported, so a stale read is listed before its consequences.
+/// Each finder uses the `meaning` of actions, and never their text.
 const PATTERNS: [Finder; 11] = [
     deadlock::find,
     job_before_commit::find,
@@ -65,15 +65,15 @@ const PATTERNS: [Finder; 11] = [
     several_commits::find,
 ];
 
-/// The steps that decide.
+/// The steps that caused the violation.
 #[derive(Default)]
 pub(super) struct Decision<'a> {
     pub(super) steps: Vec<&'a Action>,
     /// The line that names their pattern and its remedy.
     pub(super) pattern: Option<Line>,
-    /// Those of the steps whose code may have to change.
+    /// The steps whose code may have to change, each with its role in the bug.
     pub(super) roles: Vec<(&'a Action, Role)>,
-    /// What two have used at the same time.
+    /// The object, such as a table, that two requests used concurrently.
     pub(super) contested: Option<&'a str>,
 }
 
@@ -85,25 +85,26 @@ struct StaleRead<'a> {
     write: ActionAccess<'a>,
 }
 
+/// The input of the pattern finders.
 struct Evidence<'a, 'f> {
     facts: &'f Facts<'a, 'f>,
     trail: &'f Trail<'a>,
-    touches: Vec<ActionAccess<'a>>,
+    accesses: Vec<ActionAccess<'a>>,
     stale: Vec<StaleRead<'a>>,
     /// The first stop of a host.
     stop: Option<&'a Action>,
 }
 
-/// `steps` are in the order of the run, and end with what was left undone.
+/// Finds the decisive ones among `steps`, which are in the order of the run and end with the actions that were left undone.
 pub(super) fn decide<'a>(facts: &Facts<'a, '_>, trail: &Trail<'a>, steps: &[&'a Action]) -> Decision<'a> {
-    let mut touches = touches(steps);
-    touches.sort_by_key(|it| !trail.is_wrong(*it));
-    touches.truncate(TOUCHES_MAX);
-    touches.sort_by_key(|it| it.action.id);
+    let mut accesses = accesses_of(steps);
+    accesses.sort_by_key(|it| !trail.is_wrong(*it));
+    accesses.truncate(ACCESSES_MAX);
+    accesses.sort_by_key(|it| it.action.id);
     let stop = steps.iter().copied().find(|it| it.kind == Kind::Stop);
-    let mut evidence = Evidence { facts, trail, touches, stale: Vec::new(), stop };
-    evidence.stale = evidence.stale_reads();
-    // Outside of a trial, no calm run confirms a guessed request, or clears another who has changed the value.
+    let mut evidence = Evidence { facts, trail, accesses, stale: Vec::new(), stop };
+    evidence.stale = evidence.find_stale_reads();
+    // Outside of a trial, no baseline confirms an action's guessed request, or rules out another writer of the value.
     match PATTERNS.iter().find_map(|find| find(&evidence)) {
         Some(named) if facts.is_trial || (trail.others.is_empty() && !named.has_guess()) => named,
         _ => evidence.likeliest_race(),
@@ -111,7 +112,7 @@ pub(super) fn decide<'a>(facts: &Facts<'a, '_>, trail: &Trail<'a>, steps: &[&'a 
 }
 
 impl<'a> Decision<'a> {
-    fn of(steps: Vec<&'a Action>) -> Self {
+    fn new(steps: Vec<&'a Action>) -> Self {
         Self { steps, ..Self::default() }
     }
 
@@ -119,14 +120,14 @@ impl<'a> Decision<'a> {
         self.steps.iter().any(|step| step.is_guess)
     }
 
-    /// `mistake` begins the title of the finding.
+    /// Adds the line that names the pattern. The title of the finding begins with `mistake`.
     fn named(self, mistake: &str, name: &str, remedy: &str) -> Self {
         let mut line = LineKind::Pattern.line(format!("Pattern: {name}. {remedy}."));
         line.mistake = Some(mistake.to_owned());
         Self { pattern: Some(line), ..self }
     }
 
-    /// A step has only the role that it is given last.
+    /// Gives a step a role, which replaces any earlier role of that step.
     fn blaming(mut self, step: &'a Action, role: Role) -> Self {
         self.roles.retain(|(other, _)| other.id != step.id);
         self.roles.push((step, role));
@@ -136,21 +137,21 @@ impl<'a> Decision<'a> {
 
 impl<'a> Evidence<'a, '_> {
     fn all(&self) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
-        self.touches.iter().copied()
+        self.accesses.iter().copied()
     }
 
-    /// The accesses of the same piece of work.
-    fn beside(&self, touch: ActionAccess<'a>) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
-        self.all().filter(move |it| it.action.kind != Kind::Undone && is_same_work(it.action, touch.action))
+    /// The accesses in the same unit of work as `access`.
+    fn work_of(&self, access: ActionAccess<'a>) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
+        self.all().filter(move |it| it.action.kind != Kind::Undone && is_same_work(it.action, access.action))
     }
 
     /// All reads that may use the same data.
     fn reads_of(&self, write: ActionAccess<'a>) -> impl DoubleEndedIterator<Item = ActionAccess<'a>> {
-        self.all().filter(move |it| it.is_read() && it.may_meet(write))
+        self.all().filter(move |it| it.is_read() && it.overlaps(write))
     }
 
-    /// The likeliest first.
-    fn stale_reads(&self) -> Vec<StaleRead<'a>> {
+    /// Finds all stale reads, with the most likely cause first.
+    fn find_stale_reads(&self) -> Vec<StaleRead<'a>> {
         let mut all = Vec::new();
         for missed in self.all().filter(|it| it.changes() && it.access.store != Store::Provider) {
             let Some(commit) = self.facts.commit_of(missed.action) else { continue };
@@ -159,30 +160,30 @@ impl<'a> Evidence<'a, '_> {
                     continue;
                 }
                 let after = read.action.id.max(missed.action.id);
-                let writes = self.beside(read).filter(|it| !it.is_read() && it.action.id > after);
+                let writes = self.work_of(read).filter(|it| !it.is_read() && it.action.id > after);
                 all.extend(writes.map(|write| StaleRead { read, missed, write }));
             }
         }
-        let is_aside = |it: &StaleRead<'_>| self.is_bookkeeping(it.missed) || self.is_bookkeeping(it.write);
-        if !self.facts.past.detail.differing.is_empty() && !all.iter().all(is_aside) {
-            all.retain(|it| !is_aside(it));
+        let is_incidental = |it: &StaleRead<'_>| self.is_bookkeeping(it.missed) || self.is_bookkeeping(it.write);
+        if !self.facts.past.detail.differing.is_empty() && !all.iter().all(is_incidental) {
+            all.retain(|it| !is_incidental(it));
         }
         all.sort_by_key(|it| {
-            (!it.write.may_meet(it.missed), !self.trail.is_wrong(it.write), it.read.access.object.is_empty())
+            (!it.write.overlaps(it.missed), !self.trail.is_wrong(it.write), it.read.access.object.is_empty())
         });
         all
     }
 
-    /// Whether it uses a table whose rows only warn, and to which no wrong response leads.
-    fn is_bookkeeping(&self, touch: ActionAccess<'_>) -> bool {
-        let (state, table) = (&self.facts.state_tables, &touch.access.object);
-        let is_known = touch.access.store == Store::Table && !table.is_empty() && !state.is_empty();
-        is_known && !state.contains(table) && !self.trail.is_wrong(touch)
+    /// Whether the access uses a bookkeeping table (differences in it are only warnings) to which no wrong response points.
+    fn is_bookkeeping(&self, access: ActionAccess<'_>) -> bool {
+        let (state, table) = (&self.facts.state_tables, &access.access.object);
+        let is_known = access.access.store == Store::Table && !table.is_empty() && !state.is_empty();
+        is_known && !state.contains(table) && !self.trail.is_wrong(access)
     }
 
-    /// The last read of the same data that has led to a write.
+    /// The last read of the same data before `write`, in the same unit of work.
     fn read_before(&self, write: ActionAccess<'a>) -> Option<ActionAccess<'a>> {
-        self.beside(write).rfind(|it| it.is_read() && it.may_meet(write) && it.is_before(write))
+        self.work_of(write).rfind(|it| it.is_read() && it.overlaps(write) && it.is_before(write))
     }
 
     /// All reads that have missed the same change before the same write.
@@ -195,7 +196,7 @@ impl<'a> Evidence<'a, '_> {
         let mut reads = vec![stale.read];
         reads.extend(self.alternatives(stale).filter(|it| fits(*it)).map(|it| it.read));
         prefer(&mut reads, |read| !read.access.object.is_empty());
-        prefer(&mut reads, |read| !does_to_file(read.action, Operation::Open));
+        prefer(&mut reads, |read| !did_file_op(read.action, Operation::Open));
         prefer(&mut reads, |read| stale.missed.access.replaced.iter().any(|(column, _)| read.reads_column(column)));
         let mut by_line: Vec<&Action> = Vec::new();
         for ActionAccess { action, .. } in reads {
@@ -206,11 +207,12 @@ impl<'a> Evidence<'a, '_> {
         by_line
     }
 
+    /// Describes a stale read as a race, without naming a pattern. `fits` says which reads the pattern allows.
     fn race(&self, stale: StaleRead<'a>, fits: impl Fn(StaleRead<'a>) -> bool) -> Decision<'a> {
         let (StaleRead { missed, write, .. }, reads) = (stale, self.feeding_reads(stale, fits));
         let mut steps = [&reads[..], &[missed.action, write.action]].concat();
         steps.extend(self.read_before(missed).map(|it| it.action));
-        // Otherwise it would seem that the read should have seen the change.
+        // Show the commit too. Otherwise it would seem that the read should have seen the change.
         if reads.iter().any(|read| missed.action.id < read.id) {
             steps.extend(self.facts.commit_of(missed.action));
         }
@@ -218,34 +220,35 @@ impl<'a> Evidence<'a, '_> {
         if let [read] = reads[..] {
             roles.insert(0, (read, Role::StaleRead));
         }
-        Decision { contested: Some(&missed.action.object), roles, ..Decision::of(steps) }
+        Decision { contested: Some(&missed.action.object), roles, ..Decision::new(steps) }
     }
 
     fn likeliest_race(&self) -> Decision<'a> {
         self.stale.first().map(|stale| self.race(*stale, |_| true)).unwrap_or_default()
     }
 
-    /// How its table or provider differs from calm runs.
+    /// How the accessed table or provider differs from the baseline.
     fn differences(&self, ActionAccess { access, .. }: ActionAccess<'_>) -> Vec<&'a Differing> {
         let object = Some((access.store, access.object.clone()));
         self.facts.past.detail.differing.iter().filter(|it| it.object == object).collect()
     }
 
-    /// Whether its database has replied with one of these codes.
-    fn has_failed_with(&self, touch: ActionAccess<'_>, codes: &[&str]) -> bool {
-        let error = self.facts.reply(touch.action).filter(|reply| reply.is_error);
+    /// Whether the database replied to the access with one of these error codes.
+    fn has_failed_with(&self, access: ActionAccess<'_>, codes: &[&str]) -> bool {
+        let error = self.facts.reply(access.action).filter(|reply| reply.is_error);
         error.is_some_and(|error| codes.iter().any(|code| error.meaning.content.contains(&format!(" {code}: "))))
     }
 
-    /// A told request that has got a 5xx.
+    /// A request in the story that got a 5xx response.
     fn failed_request(&self) -> Option<&'a Action> {
         let requests = self.all().filter_map(|it| self.facts.requests.get(&it.action.request?));
-        let mut sent = requests.flat_map(|request| request.actions.iter().copied()).filter(|it| is_own_request(it));
+        let mut sent = requests.flat_map(|request| request.actions.iter().copied()).filter(|it| is_client_request(it));
         sent.find(|it| self.facts.has_failed(it))
     }
 
-    fn is_surplus(&self, touch: ActionAccess<'_>) -> bool {
-        self.differences(touch).iter().any(|it| it.is_surplus)
+    /// Whether the accessed table or provider has more rows or calls than in the baseline.
+    fn is_surplus(&self, access: ActionAccess<'_>) -> bool {
+        self.differences(access).iter().any(|it| it.is_surplus)
     }
 }
 

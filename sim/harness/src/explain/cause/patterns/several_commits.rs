@@ -1,4 +1,4 @@
-//! A host stops after one commit of a request, and before another to the same store.
+//! The pattern in which a host stops after one commit of a request, and before another to the same store.
 
 use dacapo_picture::detail::{
     Kind,
@@ -27,7 +27,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
             (kept, lost) if kept == lost => format!("Partial commit of {kept}"),
             (kept, lost) => format!("Commit of {kept} without {lost}"),
         };
-        let decision = Decision::of(vec![done.action, stop, rest.action]);
+        let decision = Decision::new(vec![done.action, stop, rest.action]);
         let decision = decision.blaming(done.action, Role::Done).blaming(rest.action, Role::Undone);
         return Some(decision.named(&mistake, "several commits", remedy));
     }
@@ -41,9 +41,10 @@ fn is_atomic(write: ActionAccess<'_>) -> bool {
     }
 }
 
+/// Whether the lost write `rest` continues the work of the committed write `done`.
 fn completes(rest: ActionAccess<'_>, done: ActionAccess<'_>) -> bool {
     let is_own = rest.action.kind == Kind::Undone || is_same_work(rest.action, done.action);
-    // A later change of the same row is a further state, such as that of a job which was claimed before.
-    let is_other_data = rest.shares_store(done) && !rest.may_meet(done);
+    // A later change to the same row does not count: it is just the next state, as of a job that was claimed before.
+    let is_other_data = rest.shares_store(done) && !rest.overlaps(done);
     is_own && is_other_data && rest.action.host == done.action.host && done.is_before(rest)
 }

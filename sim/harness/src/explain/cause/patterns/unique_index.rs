@@ -1,24 +1,24 @@
-//! Two write the same value, and a unique index refuses the second.
+//! The pattern in which two requests write the same value, and a unique index refuses the second.
 
 use dacapo_picture::detail::{Kind, meaning::Store};
 
 use super::{ActionAccess, Decision, Evidence, Role, is_same_work};
 
-/// The codes of PostgreSQL and of `MySQL`.
+/// The error codes for a unique violation in PostgreSQL and `MySQL`.
 const CODES: [&str; 2] = ["23505", "1062"];
 
-/// A statement that SQLite refuses leaves no trace but its error, which goes on with the table.
-const ERROR_OF_SQLITE: &str = "UNIQUE constraint failed: ";
+/// A statement that SQLite refuses leaves no trace except this logged error, which is followed by the table's name.
+const SQLITE_ERROR_PREFIX: &str = "UNIQUE constraint failed: ";
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let facts = evidence.facts;
-    // An application that handles the conflict has its bug elsewhere.
+    // If no request failed, the application handled the conflict, and its bug is elsewhere.
     evidence.failed_request()?;
-    let is_kept = |it: &ActionAccess<'a>| it.changes() && facts.commit_of(it.action).is_some();
-    for winner in evidence.all().filter(|it| it.access.store == Store::Table && is_kept(it)) {
+    let is_committed = |it: &ActionAccess<'a>| it.changes() && facts.commit_of(it.action).is_some();
+    for winner in evidence.all().filter(|it| it.access.store == Store::Table && is_committed(it)) {
         let table = &winner.access.object;
-        let loser = if winner.is_of_sqlite() {
-            let error = format!("{ERROR_OF_SQLITE}{table}.");
+        let loser = if winner.is_sqlite() {
+            let error = format!("{SQLITE_ERROR_PREFIX}{table}.");
             let mut later = facts.past.detail.actions.iter().filter(|it| it.id > winner.action.id);
             later.rfind(|it| it.kind == Kind::Log && it.meaning.content.contains(&error))
         } else {
@@ -31,7 +31,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         let mistake = format!("Unhandled unique conflict on {}", winner.access.label);
         let write = if loser.kind == Kind::Log { winner.action } else { loser };
         return Some(
-            Decision::of(vec![winner.action, loser]).blaming(write, Role::Conflict).named(&mistake, &name, remedy),
+            Decision::new(vec![winner.action, loser]).blaming(write, Role::Conflict).named(&mistake, &name, remedy),
         );
     }
     None

@@ -1,16 +1,16 @@
-//! The log and an external service disagree on what a call has done. Only a simulation knows both sides.
+//! Finds calls about whose effect the log and the external service disagree. Only a simulation knows both sides.
 //!
 //! * A call takes effect twice, and no other call undoes that. A repeat is harmless if its method is idempotent, or if the mock
-//!   shows that it knows the repeat. So is the retry of a failed call that has no amount, and gets the same response.
-//! * A call fails without effect, and the handler goes on just as after a success.
-//! * A call fails after it took effect, and the handler goes on just as after a refusal.
+//!   shows that it recognises the repeat. So is the retry of a failed call that has no amount and gets the same response.
+//! * A call fails without effect, and the handler continues just as after a success.
+//! * A call fails after it took effect, and the handler continues just as after a refusal.
 //!
-//! A workflow need not depend on a message, such as a mail, unless it goes on to say that this was sent. Only names can tell that.
+//! A failed message, such as a mail, is ignored unless the workflow then says that it was sent. Both are recognised by name.
 
 use dacapo_core::workflow::{CallResult, StepKind};
 use serde_json::Value;
 
-use super::{Deviation, HANDOVERS, has_stem, is_named};
+use super::{Deviation, HANDOVERS, has_stem, type_has_stem};
 use crate::{
     plan::ending::UsualBehaviour,
     workflows::frozen_comparison::{
@@ -23,24 +23,24 @@ use crate::{
 };
 
 /// The stems of routes that only send a message, and of types that say it was sent.
-const MESSAGES: [&str; 7] = ["mail", "email", "sms", "notif", "analytics", "metrics", "telemetry"];
-const RECEIPTS: [&str; 7] = ["sent", "delivered", "notified", "mailed", "emailed", "reminded", "invited"];
+const MESSAGE_STEMS: [&str; 7] = ["mail", "email", "sms", "notif", "analytics", "metrics", "telemetry"];
+const RECEIPT_STEMS: [&str; 7] = ["sent", "delivered", "notified", "mailed", "emailed", "reminded", "invited"];
 
 pub(super) fn find(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
-    doubled(pair).or_else(|| misread_failure(pair, usual))
+    doubled_call(pair).or_else(|| misread_failure(pair, usual))
 }
 
-fn doubled(pair: &Pair<'_>) -> Option<Deviation> {
+fn doubled_call(pair: &Pair<'_>) -> Option<Deviation> {
     for second in pair.own_steps().rev() {
-        let Some(call) = second.effect().filter(|call| !call.is_idempotent()) else { continue };
-        let is_alike = |it: &TracedStep| it.effect().is_some_and(|other| asks_the_same(call, other));
+        let Some(call) = second.effective_call().filter(|call| !call.is_idempotent()) else { continue };
+        let is_alike = |it: &TracedStep| it.effective_call().is_some_and(|other| is_same_request(call, other));
         let is_first = |it: &&TracedStep| {
             let is_retried = it.request == second.request && it.record != second.record;
             it.position < second.position
                 && is_alike(it)
-                && it.effect().is_some_and(|first| {
+                && it.effective_call().is_some_and(|first| {
                     let follows_failure =
-                        pair.run.lineage(second).any(|step| has_failed(step) && step.position > it.position);
+                        pair.run.cause_chain(second).any(|step| has_failed(step) && step.position > it.position);
                     (is_retried || first.body == call.body) && !is_harmless(pair.run, first, call, follows_failure)
                 })
         };
@@ -49,7 +49,7 @@ fn doubled(pair: &Pair<'_>) -> Option<Deviation> {
         let expected = pair.baseline.on_key(&second.key).filter(|it| is_alike(it)).count();
         let expected = expected.max(pair.expected_steps().filter(|it| is_alike(it)).count());
         let undoes = |it: &TracedStep| {
-            it.position > first.position && it.effect().is_some_and(|other| other.route != call.route)
+            it.position > first.position && it.effective_call().is_some_and(|other| other.route != call.route)
         };
         if expected == 1 && !pair.extra().any(undoes) {
             return Some(Deviation::at(second, pair, format!("{} takes effect twice", call.route)));
@@ -59,7 +59,7 @@ fn doubled(pair: &Pair<'_>) -> Option<Deviation> {
 }
 
 /// Whether two calls differ in nothing, or only in one id or time among other fields.
-fn asks_the_same(one: &TracedCall, other: &TracedCall) -> bool {
+fn is_same_request(one: &TracedCall, other: &TracedCall) -> bool {
     if one.route != other.route || one.path != other.path {
         return false;
     }
@@ -77,15 +77,15 @@ fn is_harmless(run: &Run, first: &TracedCall, second: &TracedCall, follows_failu
     if first.response != second.response {
         return false;
     }
-    // A mock that always says the same, or only echoes an amount, does not show that it knows the repeat.
-    let mut effects = run.steps.iter().filter_map(TracedStep::effect);
+    // A mock that always gives the same response, or only echoes an amount, does not show that it recognises the repeat.
+    let mut effects = run.steps.iter().filter_map(TracedStep::effective_call);
     let responses_vary = effects.any(|it| it.route == first.route && it.response != first.response);
-    let asked = leaves_of(&first.body);
-    if !asked.iter().any(|(_, value)| value.is_number()) {
+    let sent = leaves_of(&first.body);
+    if !sent.iter().any(|(_, value)| value.is_number()) {
         return responses_vary || follows_failure;
     }
     let is_own_id =
-        |value: &Value| value.to_string().contains(char::is_numeric) && asked.iter().all(|(_, it)| it != value);
+        |value: &Value| value.to_string().contains(char::is_numeric) && sent.iter().all(|(_, it)| it != value);
     responses_vary && leaves_of(first.response.as_deref().unwrap_or_default()).iter().any(|(_, it)| is_own_id(it))
 }
 
@@ -99,16 +99,17 @@ fn misread_failure(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
         if !has_failed(response) || expected.kind != StepKind::Response(CallResult::Done) {
             continue;
         }
+        // `asked` is the step that requested the call, and `next` is the handler's first reaction to the failure.
         let (Some(asked), Some(next)) = (response.cause, response.effects.first()) else { continue };
         let (asked, next) = (&run.steps[asked], &run.steps[*next]);
         let Some(call) = asked.call.as_ref().filter(|call| !call.is_safe()) else { continue };
         let is_later = |it: &&TracedStep| it.position > asked.position;
-        let says = |stems: &[&str]| response.effects.iter().any(|it| is_named(&run.steps[*it], stems));
-        if says(&HANDOVERS) || (has_stem(&call.route, &MESSAGES) && !says(&RECEIPTS)) {
+        let emits = |stems: &[&str]| response.effects.iter().any(|it| type_has_stem(&run.steps[*it], stems));
+        if emits(&HANDOVERS) || (has_stem(&call.route, &MESSAGE_STEMS) && !emits(&RECEIPT_STEMS)) {
             continue;
         }
         let reaction = reaction_to(run, response);
-        let what = if asked.effect().is_some() {
+        let what = if asked.effective_call().is_some() {
             let follows_up = |it: &TracedStep| {
                 it.call.is_some()
                     && (it.key == asked.key || (it.request == asked.request && it.event_type == asked.event_type))
@@ -121,9 +122,9 @@ fn misread_failure(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
             }
             format!("{} takes effect, and its failure is taken for a refusal", call.route)
         } else {
-            let is_made_up_for = |it: &TracedStep| it.effect().is_some_and(|other| asks_the_same(call, other));
+            let is_repeat = |it: &TracedStep| it.effective_call().is_some_and(|other| is_same_request(call, other));
             if !has_same_effects(pair, response, expected)
-                || pair.own_steps().any(is_made_up_for)
+                || pair.own_steps().any(is_repeat)
                 || pair.extra().any(|it| is_later(&it) && it.request == asked.request)
             {
                 continue;
@@ -135,7 +136,7 @@ fn misread_failure(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation>
     None
 }
 
-/// Numbers count too, since an event may just pass on the status.
+/// Whether both responses caused equal steps. Numbers are compared too, since an event may just pass on the status.
 fn has_same_effects(pair: &Pair<'_>, own: &TracedStep, expected: &TracedStep) -> bool {
     let effects = |run: &Run, step: &TracedStep| -> Vec<_> {
         step.effects.iter().map(|it| (run.steps[*it].label(), run.steps[*it].values())).collect()

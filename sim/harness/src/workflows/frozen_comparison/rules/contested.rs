@@ -1,7 +1,7 @@
-//! Requests compete for a key, and more of them win than could one after another. Each workflow alone looks right.
+//! Finds keys for which more competing requests win than could if they ran one by one. Each workflow alone looks correct.
 //!
 //! The baseline sends the requests in the order in which the run decided on them. A request that wins in the run must win there
-//! too, if it finds the same history on its keys. After the first difference on a key, nothing follows from later ones.
+//! too, if it finds the same history on its keys. Only the first difference on a key is judged, as later ones prove nothing.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Deviation, knows_the_case};
+use super::{Deviation, is_case_handled};
 use crate::{
     plan::ending::UsualBehaviour,
     workflows::frozen_comparison::{
@@ -23,13 +23,14 @@ use crate::{
 };
 
 pub(in super::super) fn find(run: &Run, baseline: &Run, usual: &UsualBehaviour) -> Vec<Deviation> {
-    run.by_key.keys().filter_map(|key| on_key(run, baseline, usual, key)).collect()
+    run.by_key.keys().filter_map(|key| find_on_key(run, baseline, usual, key)).collect()
 }
 
-/// The requests that, only in the baseline, take a step that a key has once, such as the last of many which completes a batch.
+/// Returns the requests on each contested key that lacks a once-per-key step which the baseline has.
+/// An example is the step that completes a batch after the last of many requests.
 pub(in super::super) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &UsualBehaviour) -> BTreeSet<u64> {
     let mut requests = BTreeSet::new();
-    for step in baseline.steps.iter().filter(|it| it.kind == StepKind::Emitted && usual.is_once_a_key(it)) {
+    for step in baseline.steps.iter().filter(|it| it.kind == StepKind::Emitted && usual.is_once_per_key(it)) {
         if run.on_key(&step.key).all(|it| it.event_type != step.event_type)
             && run.on_key(&step.key).any(|it| is_contested(run, it))
         {
@@ -39,7 +40,7 @@ pub(in super::super) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &
     requests
 }
 
-fn on_key(run: &Run, baseline: &Run, usual: &UsualBehaviour, key: &Key) -> Option<Deviation> {
+fn find_on_key(run: &Run, baseline: &Run, usual: &UsualBehaviour, key: &Key) -> Option<Deviation> {
     let mut earlier: Vec<&TracedStep> = Vec::new();
     for step in run.on_key(key).filter(|step| step.is_decision()) {
         let expected = baseline.on_key(key).find(|it| identity(it) == identity(step));
@@ -57,17 +58,17 @@ fn on_key(run: &Run, baseline: &Run, usual: &UsualBehaviour, key: &Key) -> Optio
             None => {
                 let rival = earlier.iter().copied().rfind(is_rival).or_else(|| run.on_key(key).find(is_rival))?;
                 let count = |run: &Run| run.on_key(key).filter(|it| it.event_type == step.event_type).count();
-                if count(baseline) == 0 || (rival.position > step.position && !usual.is_once_a_key(step)) {
+                if count(baseline) == 0 || (rival.position > step.position && !usual.is_once_per_key(step)) {
                     return None;
                 }
                 (rival, format!("{} happens once too often on a key", step.name()))
             }
         };
-        let pair = Pair::of_requests(run, baseline, &[rival.request?, step.request?]);
-        let is_second_of_one =
-            expected.is_none() && usual.is_once_a_key(step) && has_no_other_extra(run, baseline, step);
-        let is_wrong = (is_second_of_one || finds_same_history(run, baseline, step))
-            && !knows_the_case(&pair, usual)
+        let pair = Pair::for_requests(run, baseline, &[rival.request?, step.request?]);
+        let breaks_once_per_key =
+            expected.is_none() && usual.is_once_per_key(step) && has_no_other_extra(run, baseline, step);
+        let is_wrong = (breaks_once_per_key || finds_same_history(run, baseline, step))
+            && !is_case_handled(&pair, usual)
             && !is_excused(&pair, step);
         return is_wrong.then(|| Deviation::at(step, &pair, what));
     }
@@ -93,11 +94,11 @@ fn has_no_other_extra(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
 /// Whether other requests have written the same on the keys of the step's request, when the run and the baseline decide on it.
 fn finds_same_history(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
     let Some((id, request)) = step.request.and_then(|id| Some((id, baseline.requests.get(&id)?))) else { return false };
-    let expected = baseline.of_request(id).find(|it| it.key == step.key && it.event_type == step.event_type);
-    let decided = expected.or_else(|| baseline.of_request(id).rfind(|it| it.is_decision()));
+    let expected = baseline.request_steps(id).find(|it| it.key == step.key && it.event_type == step.event_type);
+    let decided = expected.or_else(|| baseline.request_steps(id).rfind(|it| it.is_decision()));
     let decided_us = decided.map_or(request.answered_us, |it| it.at_us);
     let history = |run: &Run, key: &Key, is_before: &dyn Fn(&TracedStep) -> bool| {
-        // A request that only asks has changed nothing yet.
+        // The first event of a competing request may only ask for the decision. It has changed nothing yet.
         let only_asks = |it: &TracedStep| {
             it.cause.is_none()
                 && decided.is_some_and(|own| {
@@ -107,7 +108,7 @@ fn finds_same_history(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
         let steps = run.on_key(key).filter(|it| it.request != step.request && is_before(it) && !only_asks(it));
         steps.map(|it| (it.request, it.event_type.clone())).collect::<BTreeSet<_>>()
     };
-    run.of_request(id).filter(|own| own.record <= step.record).all(|own| {
+    run.request_steps(id).filter(|own| own.record <= step.record).all(|own| {
         let found = history(run, &own.key, &|it| it.position < step.position);
         found == history(baseline, &own.key, &|it| it.at_us <= request.sent_us)
             && found == history(baseline, &own.key, &|it| it.at_us <= decided_us)
@@ -117,16 +118,16 @@ fn finds_same_history(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
 /// Whether the request wins for another reason than its rival's, or gives back what it has won.
 fn is_excused(pair: &Pair<'_>, step: &TracedStep) -> bool {
     let is_declined = |it: &TracedStep| matches!(it.kind, StepKind::Response(result) if result != CallResult::Done);
-    let of_rival = |it: &TracedStep| pair.common().any(|(own, _)| own.event_type == it.event_type);
-    let mut timers = pair.run.lineage(step).filter(|it| it.kind == StepKind::Timer);
-    timers.any(|timer| pair.missing().next().is_none() || has_overtaken(pair, timer))
+    let is_common = |it: &TracedStep| pair.common().any(|(own, _)| own.event_type == it.event_type);
+    let mut timers = pair.run.cause_chain(step).filter(|it| it.kind == StepKind::Timer);
+    timers.any(|timer| pair.missing().next().is_none() || is_void_in_baseline(pair, timer))
         || pair.own_steps().any(is_declined)
         || pair.expected.keys().any(|it| is_declined(&pair.baseline.steps[*it]))
-        || pair.extra().any(|it| it.key == step.key && it.record > step.record && !of_rival(it))
+        || pair.extra().any(|it| it.key == step.key && it.record > step.record && !is_common(it))
 }
 
 /// Whether the baseline sets this timer too, and cancels or ignores it.
-fn has_overtaken(pair: &Pair<'_>, timer: &TracedStep) -> bool {
+fn is_void_in_baseline(pair: &Pair<'_>, timer: &TracedStep) -> bool {
     match pair.common().find(|(own, _)| own.position == timer.position) {
         Some((_, expected)) => expected.effects.is_empty(),
         None => !pair.extra().any(|it| it.request == timer.request && it.position < timer.position),
@@ -140,13 +141,13 @@ fn amounts(step: &TracedStep) -> Vec<(String, i64)> {
     amounts.filter_map(|(name, value)| Some((name, value.as_i64()?))).collect()
 }
 
-/// The field that was computed as if the rival's step had not happened: it repeats the rival's, or is off by its amount.
+/// Returns a field that was computed as if the rival's step had not happened: it repeats the rival's, or is off by its amount.
 fn lost_update(step: &TracedStep, expected: &TracedStep, rival: &TracedStep) -> Option<String> {
-    let of_rival = amounts(rival);
+    let rival_amounts = amounts(rival);
     for ((field, own), (_, expected)) in amounts(step).into_iter().zip(amounts(expected)) {
-        let Some((_, former)) = of_rival.iter().find(|(name, _)| *name == field) else { continue };
-        let is_off_by_rival = of_rival.iter().any(|(_, amount)| amount.unsigned_abs() == own.abs_diff(expected));
-        if own != expected && expected != *former && (own == *former || is_off_by_rival) {
+        let Some((_, previous)) = rival_amounts.iter().find(|(name, _)| *name == field) else { continue };
+        let is_off_by_rival = rival_amounts.iter().any(|(_, amount)| amount.unsigned_abs() == own.abs_diff(expected));
+        if own != expected && expected != *previous && (own == *previous || is_off_by_rival) {
             return Some(field);
         }
     }

@@ -1,4 +1,4 @@
-//! The log agrees with the baseline's, and mocks have carried out more or fewer of the requests that programs send themselves.
+//! Finds *direct calls*, which programs send themselves, that mocks carried out more or less often although the logs agree.
 
 use super::Deviation;
 use crate::workflows::frozen_comparison::run::Run;
@@ -20,7 +20,7 @@ pub(in super::super) fn logs_agree(run: &Run, baseline: &Run) -> bool {
         && histories(run) == histories(baseline)
 }
 
-/// What differs from the baseline, and is the same in its control.
+/// Returns the routes whose number of calls differs from the baseline, where the control baseline confirms that number.
 pub(in super::super) fn find(run: &Run, baseline: &Run, control: &Run) -> Vec<Deviation> {
     let mut found = Vec::new();
     for (route, expected) in &baseline.direct_calls {

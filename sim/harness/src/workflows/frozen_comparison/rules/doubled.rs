@@ -1,7 +1,7 @@
-//! A step happens more often than in the baseline.
+//! Finds a step that happens more often than in the baseline.
 //!
-//! Asking again is no mistake: a timer, a failed call or a publisher may repeat a step that others handle. What these handlers
-//! make of it must not be repeated. Nor is it a mistake if something else lies between the two, such as a release.
+//! Asking again is not a bug: a timer, a failed call or a publisher may repeat a step that others handle. But what those
+//! handlers emit must not be repeated. A repeat is also correct if something else lies between the two, such as a release.
 
 use dacapo_core::workflow::{CallResult, StepKind};
 
@@ -10,16 +10,16 @@ use crate::workflows::frozen_comparison::{pair::Pair, run::TracedStep};
 
 pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     let is_of_new_type = |step: &TracedStep| pair.common().all(|(own, _)| own.event_type != step.event_type);
-    // A request that the baseline refused has its own steps.
-    let is_unasked = |step: &TracedStep| step.request.is_some_and(|id| !pair.baseline.by_request.contains_key(&id));
-    let has_other_way = pair.missing().next().is_some() || pair.extra().any(is_unasked);
+    // A request that the baseline refused has steps that only the run has.
+    let was_refused = |step: &TracedStep| step.request.is_some_and(|id| !pair.baseline.by_request.contains_key(&id));
+    let diverges = pair.missing().next().is_some() || pair.extra().any(was_refused);
     if pair.extra().any(is_of_new_type) {
         return None;
     }
     for step in pair.extra().filter(|step| step.kind != StepKind::Call) {
         for (first, expected) in pair.common().filter(|(own, _)| own.event_type == step.event_type) {
             if first.cause == step.cause && first.record == step.record {
-                // One handling has emitted more, so its fan-out depends on data.
+                // One handler run emitted both, so the number of its events depends on data.
                 return None;
             }
             if first.request == step.request && only_confirms(pair, first, step) {
@@ -28,15 +28,15 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
             let is_same = if first.request == step.request {
                 first.key == step.key || first.root != step.root || pair.baseline.on_key(&step.key).next().is_none()
             } else {
-                first.key == step.key && !has_other_way && !follows_deadline(pair, step)
+                first.key == step.key && !diverges && !follows_deadline(pair, step)
             };
             // Numbers may differ, as a new balance does. Other words make it another step, as in a change of status.
             if is_same
                 && first.words() == step.words()
-                && !is_meant(pair, [first, step], expected)
+                && !is_intended(pair, [first, step], expected)
                 && !is_signal(pair, step)
                 && !has_lapsed_between(pair, first, step)
-                && pair.run.count_like(step) > pair.baseline.count_like(step)
+                && pair.run.count_of_type(step) > pair.baseline.count_of_type(step)
             {
                 let second = if first.position > step.position { first } else { step };
                 return Some(Deviation::at(second, pair, format!("{} happens twice", step.name())));
@@ -46,18 +46,18 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     None
 }
 
-/// Whether a request has come after a deadline, and so begins anew what that has ended.
+/// Whether the later step's request came after a deadline, and so starts again what the deadline ended.
 fn has_lapsed_between(pair: &Pair<'_>, one: &TracedStep, other: &TracedStep) -> bool {
     let (first, second) = if one.position < other.position { (one, other) } else { (other, one) };
-    let asked = pair.run.steps[second.root].position;
-    let began = pair.run.steps[first.root].position;
+    let second_root = pair.run.steps[second.root].position;
+    let first_root = pair.run.steps[first.root].position;
     pair.run.on_key(&second.key).any(|it| {
-        let is_of_timer = it.cause.is_some_and(|cause| pair.run.steps[cause].kind == StepKind::Timer);
-        is_of_timer && (began..asked).contains(&it.position)
+        let follows_timer = it.cause.is_some_and(|cause| pair.run.steps[cause].kind == StepKind::Timer);
+        follows_timer && (first_root..second_root).contains(&it.position)
     })
 }
 
-/// Whether a handler has left out a step the second time, and so knows that it is asked again.
+/// Whether a handler emitted fewer steps the second time, which shows that it recognised the repeat.
 fn only_confirms(pair: &Pair<'_>, first: &TracedStep, second: &TracedStep) -> bool {
     let steps = &pair.run.steps;
     let (Some(one), Some(other)) = (first.cause, second.cause) else { return false };
@@ -68,8 +68,8 @@ fn only_confirms(pair: &Pair<'_>, first: &TracedStep, second: &TracedStep) -> bo
     steps[one].event_type == steps[other].event_type && emitted(other) < emitted(one)
 }
 
-/// Whether one of the two asks again, or both are turns of a timer that renews itself.
-fn is_meant(pair: &Pair<'_>, both: [&TracedStep; 2], expected: &TracedStep) -> bool {
+/// Whether the repeat is intended: one of the two steps asks again, or both come from a loop or a self-renewing timer.
+fn is_intended(pair: &Pair<'_>, both: [&TracedStep; 2], expected: &TracedStep) -> bool {
     let run = pair.run;
     let asks_again = |step: &TracedStep| {
         let cause = step.cause.map(|cause| run.steps[cause].kind);
@@ -86,9 +86,9 @@ fn is_meant(pair: &Pair<'_>, both: [&TracedStep; 2], expected: &TracedStep) -> b
         calls.any(|call| call.route == asked.route && (call.is_safe() || call.is_idempotent()))
     };
     let is_handled = expected.effects.iter().any(|it| pair.baseline.steps[*it].is_decision());
-    let [one, other] = both.map(|step| run.lineage(step).find(|it| it.kind == StepKind::Timer));
+    let [one, other] = both.map(|step| run.cause_chain(step).find(|it| it.kind == StepKind::Timer));
     let is_periodic = one.zip(other).is_some_and(|(one, other)| {
-        one.event_type == other.event_type && run.lineage(other).skip(1).any(|it| it.position == one.position)
+        one.event_type == other.event_type && run.cause_chain(other).skip(1).any(|it| it.position == one.position)
     });
     is_periodic
         || both.into_iter().any(is_turn_of_loop)

@@ -1,9 +1,9 @@
-//! The requests that a final read is about have had the same steps as in a baseline, and the read differs.
+//! Finds a final read that differs from a baseline's, although the requests that it is about had the same steps.
 //!
-//! * A read is about the keys that a part of its path names, or else about all.
-//! * Steps are the same if their types and words are. So the read shows an order that matters, or a wrong amount. Amounts may
-//!   follow from times, so they must agree too where an event has a time.
-//! * It is right if the requests give it in the order in which the run decided on them, unless `after` forbids that order.
+//! * A read is about the keys that a segment of its path names. If it names none, it is about all keys.
+//! * Steps count as equal if their types and words are. So the read shows an order that matters, or a wrong amount. Amounts may
+//!   follow from times, so where an event has a time, they must agree too.
+//! * A read is correct if the requests give it when sent in the order of the run's decisions, unless `after` forbids that order.
 //! * A value that differs between a baseline and its control is not compared. Nor is one that another interleaving explains.
 
 use std::collections::BTreeSet;
@@ -24,14 +24,14 @@ use crate::{
 
 const SHOWN_CHARS_MAX: usize = 200;
 
-/// Stands for the path of a response's status.
-const STATUS: &str = "'s status";
+/// The key under which a response's status is stored among the paths of its body.
+const STATUS_PATH: &str = "'s status";
 
 /// A final read of a run.
 pub(in super::super) struct FinalRead<'a> {
     run: &'a Run,
     read: &'a Request,
-    /// The keys that it is about; all if there is none.
+    /// The keys that the read is about. If this is empty, it is about all keys.
     keys: Vec<&'a Key>,
 }
 
@@ -45,14 +45,14 @@ impl<'a> FinalRead<'a> {
         Self { run, read, keys: run.by_key.keys().filter(is_named).collect() }
     }
 
-    /// Whether a baseline has another response; none if it lacks this read.
+    /// Returns whether the baseline's response differs, or `None` if the baseline lacks this read.
     pub(in super::super) fn differs_in(&self, baseline: &Run) -> Option<bool> {
         let other = self.read_in(baseline)?;
         let is_same = other.status == self.read.status && other.response == self.read.response;
         Some(!is_same && self.values(other) != self.values(self.read))
     }
 
-    /// Whether its requests have had the same steps in a baseline.
+    /// Whether the requests that the read is about had the same steps in the baseline.
     pub(in super::super) fn is_comparable_with(&self, baseline: &Run) -> bool {
         let requests = self.requests(self.run);
         if requests != self.requests(baseline) {
@@ -72,7 +72,7 @@ impl<'a> FinalRead<'a> {
         summary(self.run) == summary(baseline)
     }
 
-    /// Whether a baseline has sent its requests in an order that the workload allows.
+    /// Whether the baseline sent the requests that the read is about in an order that the workload allows.
     pub(in super::super) fn is_in_order(&self, plan: &Plan, baseline: &Run) -> bool {
         let requests = self.requests(self.run);
         let sent_us = |id: u64| baseline.requests.get(&id).map(|request| request.sent_us);
@@ -90,17 +90,17 @@ impl<'a> FinalRead<'a> {
         true
     }
 
-    /// The first value that the baseline and its control agree on, and that neither the run nor another allowed order has.
+    /// Finds the first value on which the baseline and all `others` agree, that the run lacks, and that no interleaving explains.
     pub(in super::super) fn deviation(&self, baseline: &Run, others: &[&Run]) -> Option<Deviation> {
         let (read, expected_read) = (self.read, self.read_in(baseline)?);
         let (own, expected) = (self.values(read), self.values(expected_read));
         let others: Vec<Values> = others.iter().filter_map(|run| self.read_in(run)).map(|it| self.values(it)).collect();
         let interleaving = Interleaving::of(self.run, baseline, &self.requests(self.run));
         let has_race = interleaving.has_mattered(self.run, baseline);
-        // It explains other values, but no entry more or less.
+        // Another interleaving can explain different values, but not a different number of entries.
         let is_explained = |path: &str| {
             let (Some(own), Some(expected)) = (own.get(path), expected.get(path)) else { return false };
-            let are_amounts = path != STATUS && own.iter().chain(expected).all(|it| it.parse::<i64>().is_ok());
+            let are_amounts = path != STATUS_PATH && own.iter().chain(expected).all(|it| it.parse::<i64>().is_ok());
             let may_be_running_totals = interleaving.has_swap && own.len() > 1 && !self.keys.is_empty();
             own.len() == expected.len()
                 && (has_race || (are_amounts && (interleaving.has_jump || may_be_running_totals)))
@@ -122,7 +122,7 @@ impl<'a> FinalRead<'a> {
         Some(Deviation { what, place: key.unwrap_or_else(|| read.path.clone()), lines, requests, records: Vec::new() })
     }
 
-    /// Its path, with a star for each id and each name of a key.
+    /// The read's path, with `*` for each id and each name of a key.
     fn route(&self) -> String {
         let path = self.read.path.split('?').next().unwrap_or_default();
         let mut parts: Vec<&str> = path.split('/').collect();
@@ -142,7 +142,7 @@ impl<'a> FinalRead<'a> {
         run.steps.iter().filter(|step| self.keys.is_empty() || self.keys.contains(&&step.key))
     }
 
-    /// The requests that may have changed what it reads. None stands for ticks.
+    /// The requests that may have changed what is read. `None` stands for ticks.
     fn requests(&self, run: &Run) -> BTreeSet<Option<u64>> {
         let mut requests: BTreeSet<Option<u64>> = self.steps(run).map(|step| step.request).collect();
         if self.keys.is_empty() {
@@ -151,14 +151,14 @@ impl<'a> FinalRead<'a> {
         requests
     }
 
-    /// A text that the workload has sent is no id of the service's own.
+    /// Returns the values of a response. A string that the workload sent is compared, since it is not an id that the service chose.
     fn values(&self, read: &Request) -> Values {
         let was_sent = |text: &str| {
             let quoted = Value::from(text).to_string();
             self.run.requests.values().any(|request| request.body.contains(&quoted))
         };
         let mut values = values_keeping(&read.response, &|text| !self.keys.is_empty() && was_sent(text));
-        values.insert(STATUS.to_owned(), vec![read.status.to_string()]);
+        values.insert(STATUS_PATH.to_owned(), vec![read.status.to_string()]);
         values
     }
 
@@ -175,7 +175,7 @@ impl<'a> FinalRead<'a> {
     }
 }
 
-/// The values at a path that the other side lacks.
+/// Formats the values at `path` that `one` has and `other` lacks.
 fn only_in(one: &Values, other: &Values, path: &str) -> String {
     let mut rest = one.get(path).cloned().unwrap_or_default();
     for value in other.get(path).into_iter().flatten() {

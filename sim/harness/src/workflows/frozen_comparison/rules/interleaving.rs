@@ -1,6 +1,6 @@
-//! Faults change how the steps of different requests interleave on a key, and how much time passes between requests.
+//! Detects where faults changed how the steps of different requests interleave on a key, or the time between requests.
 //!
-//! No baseline can repeat that, and right values follow from it: the latest entry of a feed, a running balance, a fee by the hour.
+//! No baseline can repeat that, and correct values depend on it: the latest entry of a feed, a running balance, an hourly fee.
 
 use std::collections::BTreeSet;
 
@@ -8,16 +8,16 @@ use dacapo_core::{Key, workflow::StepKind};
 
 use crate::workflows::frozen_comparison::run::{Run, TracedStep};
 
-/// Requests that lie further apart than in the baseline by so much have had a jump of time between them.
+/// If the gap between two requests differs from the baseline's by more than this, time has jumped between them.
 const DRIFT_MAX_US: u64 = 60_000_000;
 
-/// How the steps of some requests lie among others, compared with a baseline.
+/// How the steps of some requests are ordered among other steps, compared with a baseline.
 #[derive(Default)]
 pub(super) struct Interleaving<'a> {
-    /// A step has changed places with another one on its key.
+    /// Whether a step has swapped positions with another on its key.
     pub(super) has_swap: bool,
     pub(super) has_jump: bool,
-    /// The keys where that has happened to steps which may come in any order.
+    /// The keys with a swap between steps that may come in any order.
     raced: BTreeSet<&'a Key>,
     has_other_amounts: bool,
 }
@@ -25,7 +25,7 @@ pub(super) struct Interleaving<'a> {
 impl<'a> Interleaving<'a> {
     pub(super) fn of(run: &'a Run, baseline: &Run, requests: &BTreeSet<Option<u64>>) -> Self {
         let (mut found, mut first_drift_us) = (Self::default(), None);
-        let matches: Vec<Option<&TracedStep>> = run.steps.iter().map(|step| match_of(run, baseline, step)).collect();
+        let matches: Vec<Option<&TracedStep>> = run.steps.iter().map(|step| find_match(run, baseline, step)).collect();
         for (step, expected) in run.steps.iter().zip(&matches).filter(|(step, _)| requests.contains(&step.request)) {
             let Some(expected) = expected else { continue };
             found.has_other_amounts |= step.values() != expected.values();
@@ -49,20 +49,21 @@ impl<'a> Interleaving<'a> {
 
     /// Whether a race that either side may win has left other amounts or another state.
     pub(super) fn has_mattered(&self, run: &Run, baseline: &Run) -> bool {
-        self.raced.iter().any(|key| self.has_other_amounts || ends_otherwise(run, baseline, key))
+        self.raced.iter().any(|key| self.has_other_amounts || has_other_final_state(run, baseline, key))
     }
 }
 
-fn match_of<'a>(run: &Run, baseline: &'a Run, step: &TracedStep) -> Option<&'a TracedStep> {
+fn find_match<'a>(run: &Run, baseline: &'a Run, step: &TracedStep) -> Option<&'a TracedStep> {
     let is_alike = |it: &&TracedStep| it.request == step.request && it.event_type == step.event_type;
     let earlier = run.on_key(&step.key).filter(is_alike).take_while(|it| it.position < step.position).count();
     baseline.on_key(&step.key).filter(is_alike).nth(earlier)
 }
 
-/// Steps have an order if their requests begin on one key, or are of one workflow. But no request waits for a timer.
+/// Whether two steps may come in any order. They may not if their requests begin on one key or belong to one workflow,
+/// unless one step is published and the other follows from a timer: no request waits for a timer.
 fn may_race(run: &Run, one: &TracedStep, other: &TracedStep) -> bool {
-    let meets_timer = |asked: &TracedStep, timed: &TracedStep| {
-        asked.kind == StepKind::Published && run.lineage(timed).any(|it| it.kind == StepKind::Timer)
+    let meets_timer = |published: &TracedStep, timed: &TracedStep| {
+        published.kind == StepKind::Published && run.cause_chain(timed).any(|it| it.kind == StepKind::Timer)
     };
     let first_keys = |step: &TracedStep| -> BTreeSet<&Key> {
         let first_commit = run.steps[step.root..].iter().take_while(|it| it.record == run.steps[step.root].record);
@@ -73,7 +74,7 @@ fn may_race(run: &Run, one: &TracedStep, other: &TracedStep) -> bool {
     !are_related || meets_timer(one, other) || meets_timer(other, one)
 }
 
-fn ends_otherwise(run: &Run, baseline: &Run, key: &Key) -> bool {
+fn has_other_final_state(run: &Run, baseline: &Run, key: &Key) -> bool {
     let (Some(own), Some(expected)) = (run.states.get(key), baseline.states.get(key)) else { return false };
     own.iter().any(|(service, states)| {
         expected.get(service).is_some_and(|other| other.values().next_back() != states.values().next_back())

@@ -1,8 +1,9 @@
-//! Which differences from a baseline are findings.
+//! The rules that decide which differences from a baseline are findings.
 //!
-//! A workflow may take another way than its baseline, as when an order is declined. It is right, too, if a handler writes a type
-//! that no baseline has, such as a refund: the code knows the case. What a deadline leads to shows only that the code knows of
-//! the deadline, and not of what comes too late, unless it hands the workflow to a person. Only its name can tell that.
+//! A workflow may take another path than its baseline, as when an order is declined. It is also correct if a handler writes a
+//! type that no baseline has, such as a refund: the code handles that case. A step that follows from a deadline is no such
+//! proof. It shows that the code handles the deadline, but not that it handles what arrives too late. The exception is a step
+//! that hands the workflow to a person, which can be recognised only by its name.
 //!
 //! | rule | its finding |
 //! |---|---|
@@ -47,19 +48,19 @@ const HANDOVERS: [&str; 4] = ["escalat", "referred", "manual", "flagged"];
 /// A difference that is a finding.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Deviation {
-    /// What differs, without ids. It is counted, sought and accepted by this.
+    /// What differs, without ids. Deviations are counted, sought and accepted by this text.
     pub(super) what: String,
     /// The key or the request that shows it.
     pub(super) place: String,
-    /// The run beside its baseline.
+    /// The lines that show the run beside its baseline.
     pub(super) lines: Vec<String>,
-    /// The commits of its steps, and last that of the handling that differs.
+    /// The record numbers of the commits of its steps. The last is that of the handler run that differs.
     pub(super) records: Vec<u64>,
     pub(super) requests: Vec<u64>,
 }
 
 impl Deviation {
-    /// One that the handling which wrote this step has brought about.
+    /// Creates a deviation that is caused by the handler run which wrote `step`.
     fn at(step: &TracedStep, pair: &Pair<'_>, what: String) -> Self {
         let handling = match step.cause.map(|cause| &pair.run.steps[cause]) {
             Some(cause) => format!("handles {} on {}, and emits", cause.name(), cause.key),
@@ -89,7 +90,7 @@ pub(super) fn judge(pair: &Pair<'_>, usual: &UsualBehaviour) -> Result<Option<De
     if let Some(deviation) = calls::find(pair, usual) {
         return Ok(Some(deviation));
     }
-    if knows_the_case(pair, usual) {
+    if is_case_handled(pair, usual) {
         return Ok(None);
     }
     Ok(stuck::find(pair)?
@@ -99,16 +100,17 @@ pub(super) fn judge(pair: &Pair<'_>, usual: &UsualBehaviour) -> Result<Option<De
         .or_else(|| lacks_field(pair, usual)))
 }
 
-fn knows_the_case(pair: &Pair<'_>, usual: &UsualBehaviour) -> bool {
-    // That a request succeeds which the baseline refuses, such as a late cancellation, is the case and not its remedy.
+/// Whether the run has an extra step of a type that no baseline has, which shows that the code handles this situation.
+fn is_case_handled(pair: &Pair<'_>, usual: &UsualBehaviour) -> bool {
+    // If a request succeeds that the baseline refuses, such as a late cancellation, that is the situation and not its remedy.
     let is_refused = |id: u64| pair.baseline.requests.get(&id).is_some_and(|it| !it.is_confirmed_write());
     let is_the_case = |step: &TracedStep| step.cause.is_none() && step.request.is_some_and(is_refused);
-    let only_gives_up = |step: &TracedStep| follows_deadline(pair, step) && !is_named(step, &HANDOVERS);
+    let only_gives_up = |step: &TracedStep| follows_deadline(pair, step) && !type_has_stem(step, &HANDOVERS);
     pair.extra().any(|step| !usual.has_type(step) && !is_the_case(step) && !only_gives_up(step))
 }
 
-/// Whether steps of this type only tell their own service to look at its state, as `SyncWanted` does. No service folds them, so
-/// only what follows from them matters.
+/// Whether steps of this type only prompt their own service to check its state, as `SyncWanted` does. No service folds them,
+/// so only what follows from them matters.
 fn is_signal(pair: &Pair<'_>, step: &TracedStep) -> bool {
     let (mut is_handled, mut has_states) = (false, false);
     for run in [pair.run, pair.baseline] {
@@ -116,7 +118,7 @@ fn is_signal(pair: &Pair<'_>, step: &TracedStep) -> bool {
             let mut effects = alike.effects.iter().map(|it| &run.steps[*it]);
             is_handled |= effects.any(|it| it.source == alike.source && it.is_decision());
             for states in run.states.get(&alike.key).into_iter().flat_map(BTreeMap::values) {
-                if overwritten::changes(states, alike) {
+                if overwritten::changes_state(states, alike) {
                     return false;
                 }
                 has_states = true;
@@ -127,7 +129,7 @@ fn is_signal(pair: &Pair<'_>, step: &TracedStep) -> bool {
 }
 
 /// Whether a word of its type begins with one of these stems, as in `RefundEscalated` or `refund.escalated`.
-fn is_named(step: &TracedStep, stems: &[&str]) -> bool {
+fn type_has_stem(step: &TracedStep, stems: &[&str]) -> bool {
     has_stem(step.event_type.as_str(), stems)
 }
 
@@ -153,29 +155,28 @@ fn follows_deadline(pair: &Pair<'_>, step: &TracedStep) -> bool {
     step.request.is_none()
 }
 
-/// A timer has renewed itself to the end of the run, whereas the same requests come to rest in the baseline.
+/// Finds a timer that renews itself until the end of the run, although the same requests come to rest in the baseline.
 fn never_rests(pair: &Pair<'_>) -> Option<Deviation> {
     let is_endless = pair.workflows.iter().all(|it| pair.run.workflows[*it].is_endless);
     let renewals = pair.own.keys().filter(|it| pair.is_extra(**it) && pair.run.steps[**it].kind == StepKind::Timer);
     let timer = &pair.run.steps[*renewals.clone().next()?];
-    // Another way, such as that of a payment which only the baseline declines, may be meant to last.
-    let has_other_way = pair.missing().next().is_some() && pair.extra().any(|it| !follows_deadline(pair, it));
+    // A different path, such as that of a payment which only the baseline declines, may be meant to last.
+    let diverges = pair.missing().next().is_some() && pair.extra().any(|it| !follows_deadline(pair, it));
     // A retry rightly goes on for as long as its call fails.
     let last_response = pair.own_steps().rfind(|it| matches!(it.kind, StepKind::Response(_)));
     let is_retry = last_response
         .is_some_and(|it| it.kind == StepKind::Response(CallResult::Failed) && it.position > timer.position);
-    if is_retry || !is_endless || !pair.baseline_rests || renewals.count() < RENEWALS_MIN || has_other_way {
+    if is_retry || !is_endless || !pair.baseline_rests || renewals.count() < RENEWALS_MIN || diverges {
         return None;
     }
     let difference = format!("{} of {} falls due, and is set again", timer.name(), timer.source);
     Some(Deviation::new(pair, format!("{} never stops", timer.name()), timer.key.to_string(), &difference, None))
 }
 
-/// An event lacks a field that its type always has, and has no other in its place.
+/// Finds an event that lacks a field which its type always has, and has no other field instead.
 fn lacks_field(pair: &Pair<'_>, usual: &UsualBehaviour) -> Option<Deviation> {
-    let has_other_way =
-        pair.extra().chain(pair.missing()).next().is_some() || pair.common().any(|(a, b)| a.kind != b.kind);
-    if has_other_way || pair.own_steps().any(|step| step.event.attributes.get(FORGOTTEN).is_some()) {
+    let diverges = pair.extra().chain(pair.missing()).next().is_some() || pair.common().any(|(a, b)| a.kind != b.kind);
+    if diverges || pair.own_steps().any(|step| step.event.attributes.get(FORGOTTEN).is_some()) {
         return None;
     }
     for (own, expected) in pair.common().filter(|(own, _)| own.is_decision()) {

@@ -1,7 +1,7 @@
-//! A key ends with a step that the baseline has well before its end, and the order matters: `Running` follows `Succeeded`.
+//! Finds a key that ends with a step which the baseline has much earlier, where order matters: `Running` after `Succeeded`.
 //!
-//! The order matters if a service folds both steps, and ends with another state than in the baseline. Where no state of the key is
-//! seen, it is taken to matter if handlers of one service have emitted both.
+//! The order matters if a service folds both steps, and ends with another state than in the baseline. If no state of the key is
+//! known, the order is assumed to matter if handlers of one service emitted both steps.
 
 use dacapo_core::workflow::StepKind;
 
@@ -12,7 +12,7 @@ use crate::workflows::frozen_comparison::{
     run::{States, TracedStep},
 };
 
-/// A step of the run, and its match.
+/// A step of the run, and its match in the baseline.
 type StepPair<'a> = (&'a TracedStep, &'a TracedStep);
 
 pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
@@ -43,7 +43,7 @@ fn order_matters(pair: &Pair<'_>, late: StepPair<'_>, newer: StepPair<'_>) -> bo
     for (service, own) in own {
         let Some(expected) = expected.get(service) else { continue };
         let (end, expected_end) = (own.values().next_back(), expected.values().next_back());
-        if !changes(own, late.0) || !changes(own, newer.0) || after(own, late.0) != end {
+        if !changes_state(own, late.0) || !changes_state(own, newer.0) || after(own, late.0) != end {
             continue;
         }
         // A service folds a key only as far as it needs it.
@@ -61,6 +61,7 @@ fn order_matters(pair: &Pair<'_>, late: StepPair<'_>, newer: StepPair<'_>) -> bo
     false
 }
 
+/// The digest of the state before `step` was folded. `after` returns the one after it.
 fn before<'a>(states: &'a States, step: &TracedStep) -> Option<&'a u64> {
     states.range(..step.event.version).next_back().map(|(_, digest)| digest)
 }
@@ -69,6 +70,6 @@ fn after<'a>(states: &'a States, step: &TracedStep) -> Option<&'a u64> {
     states.get(&step.event.version)
 }
 
-pub(super) fn changes(states: &States, step: &TracedStep) -> bool {
+pub(super) fn changes_state(states: &States, step: &TracedStep) -> bool {
     after(states, step).is_some() && after(states, step) != before(states, step)
 }

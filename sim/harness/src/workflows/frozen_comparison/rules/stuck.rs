@@ -1,11 +1,11 @@
-//! A step of the baseline is missing, although its cause is there.
+//! Finds a step of the baseline that is missing from the run, although its cause is there.
 //!
-//! What the handler could see decides:
+//! The verdict depends on what the handler could see:
 //!
-//! * It came *early*: what it had seen in the baseline was written only afterwards, and nobody looked again. That is a finding.
-//! * It came *late*: it saw something newer, such as a cancellation. Doing nothing is right then, unless it ignores a call that
-//!   took effect, or a reply that its own deadline has overtaken.
-//! * It emitted something else, or an external service declined. That is another way, and explains what else is missing.
+//! * It ran *early*: what it saw in the baseline was written only afterwards, and nothing checked again. That is a finding.
+//! * It ran *late*: it saw something newer, such as a cancellation. Doing nothing is then correct, unless it ignores a call that
+//!   took effect, or a reply that arrived after its own deadline.
+//! * It emitted something else, or an external service declined. That is another path, and explains the other missing steps.
 //! * Otherwise the step was lost, as after a crash or a failed call. That is a finding.
 
 use dacapo_core::workflow::{CallResult, StepKind};
@@ -19,27 +19,27 @@ use crate::workflows::frozen_comparison::{
 
 #[derive(PartialEq)]
 enum Absence {
-    /// It is wrong, whatever else has happened.
+    /// The absence of the step is a bug, whatever else has happened.
     Wrong,
-    /// It is wrong, unless an earlier step was rightly left out: what was never reserved needs no release.
+    /// It is a bug, unless an earlier step was correctly left out: what was never reserved needs no release.
     Early,
-    /// It is wrong, unless the workflow took another way elsewhere.
+    /// It is a bug, unless the workflow took another path elsewhere.
     Unexplained,
     Explained,
 }
 
 pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
-    let has_other_way = pair.extra().any(|it| pair.common().all(|(own, _)| own.event_type != it.event_type))
-        || pair.common().any(|(own, expected)| own.says_otherwise(expected));
+    let diverges = pair.extra().any(|it| pair.common().all(|(own, _)| own.event_type != it.event_type))
+        || pair.common().any(|(own, expected)| own.has_other_words(expected));
     let (mut unexplained, mut has_left_out) = (None, false);
     for step in pair.missing() {
         let (cause, absence) = match step.cause.map(|cause| pair.expected.get(&cause).copied().flatten()) {
-            None => (None, of_published(pair, step)),
-            Some(Some(cause)) => (Some(cause), of_caused(pair, step, cause)?),
+            None => (None, judge_published(pair, step)),
+            Some(Some(cause)) => (Some(cause), judge_caused(pair, step, cause)?),
             Some(None) => continue,
         };
         // Another workflow may have taken the step, such as the one that crosses a threshold.
-        if absence == Absence::Explained || pair.run.count_like(step) >= pair.baseline.count_like(step) {
+        if absence == Absence::Explained || pair.run.count_of_type(step) >= pair.baseline.count_of_type(step) {
             has_left_out = true;
         } else if absence == Absence::Wrong || (absence == Absence::Early && !has_left_out) {
             return Ok(Some(deviation(pair, step, cause)));
@@ -47,25 +47,25 @@ pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
             unexplained.get_or_insert((step, cause));
         }
     }
-    Ok(if has_other_way || has_left_out { None } else { unexplained.map(|(step, cause)| deviation(pair, step, cause)) })
+    Ok(if diverges || has_left_out { None } else { unexplained.map(|(step, cause)| deviation(pair, step, cause)) })
 }
 
-fn of_published(pair: &Pair<'_>, step: &TracedStep) -> Absence {
+fn judge_published(pair: &Pair<'_>, step: &TracedStep) -> Absence {
     // The run may have ended before the next tick.
     let Some(id) = step.request else { return Absence::Explained };
     let (Some(own), Some(expected)) = (pair.run.requests.get(&id), pair.baseline.requests.get(&id)) else {
         return Absence::Explained;
     };
-    let says_so = own.status != expected.status || values_of(&own.response) != values_of(&expected.response);
-    let is_of_response = step.at_us <= expected.answered_us;
-    if !own.is_confirmed_write() || (says_so && is_of_response && own.attempts == 1) {
+    let response_differs = own.status != expected.status || values_of(&own.response) != values_of(&expected.response);
+    let precedes_response = step.at_us <= expected.answered_us;
+    if !own.is_confirmed_write() || (response_differs && precedes_response && own.attempts == 1) {
         Absence::Explained
     } else {
         Absence::Unexplained
     }
 }
 
-fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<Absence, Obstacle> {
+fn judge_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<Absence, Obstacle> {
     let (run, cause) = (pair.run, &pair.run.steps[cause_index]);
     if !step.is_decision() {
         // Whatever came first may have cancelled the timer.
@@ -78,15 +78,15 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     }
     let handled = run.completion(cause_index, step.source.as_str()).ok_or(UNHANDLED)?;
     let mut emitted = cause.effects.iter().filter(|it| run.steps[**it].source == step.source);
-    // With the same type on fewer keys, its fan-out depends on data.
-    let is_in_its_place = |it: &usize| {
+    // If the handler emits the same type on fewer keys, the number of its events depends on data.
+    let is_substitute = |it: &usize| {
         let other = &run.steps[*it];
         let expected = pair.own.get(it).copied().flatten().map(|it| &pair.baseline.steps[it]);
-        let is_new = expected.map_or(pair.is_extra(*it), |it| it.cause != step.cause || other.says_otherwise(it));
+        let is_new = expected.map_or(pair.is_extra(*it), |it| it.cause != step.cause || other.has_other_words(it));
         (is_new && other.is_decision()) || other.label() == step.label()
     };
-    let has_other_cause = step.cause.is_some_and(|it| cause.says_otherwise(&pair.baseline.steps[it]));
-    if emitted.any(is_in_its_place) || has_other_cause || cause.kind == StepKind::Response(CallResult::Refused) {
+    let has_other_cause = step.cause.is_some_and(|it| cause.has_other_words(&pair.baseline.steps[it]));
+    if emitted.any(is_substitute) || has_other_cause || cause.kind == StepKind::Response(CallResult::Refused) {
         return Ok(Absence::Explained);
     }
     if ignores_call(pair, cause) || ignores_reply(pair, cause, step) {
@@ -94,10 +94,10 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     }
     let (mut is_early, mut is_late) = (false, false);
     for (own, expected) in pair.common() {
-        let is_near = own.key == cause.key || expected.key == step.key;
+        let is_related = own.key == cause.key || expected.key == step.key;
         let (was_there, is_there) = (expected.record < step.record, own.record < handled);
-        is_early |= was_there && !is_there && is_near && own.is_decision();
-        is_late |= is_there && expected.record >= step.record && (is_near || own.request != cause.request);
+        is_early |= was_there && !is_there && is_related && own.is_decision();
+        is_late |= is_there && expected.record >= step.record && (is_related || own.request != cause.request);
     }
     // Other workflows may have overtaken it on a shared key.
     for own in run.on_key(&cause.key).chain(run.on_key(&step.key)) {
@@ -122,26 +122,26 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     })
 }
 
-/// Whether another request sets this timer too, and it has fallen due for both at once. Setting a timer replaces one that waits.
+/// Whether another request sets this timer too, and it fired once for both. Setting a timer replaces one that is pending.
 fn was_replaced(pair: &Pair<'_>, timer: &TracedStep, cause: &TracedStep) -> bool {
     let is_alike = |it: &TracedStep| it.kind == StepKind::Timer && it.event_type == timer.event_type;
-    let asked = pair.run.steps[cause.root].position;
+    let root = pair.run.steps[cause.root].position;
     pair.baseline.on_key(&timer.key).any(|it| is_alike(it) && it.request != timer.request)
-        && pair.own_steps().chain(pair.run.on_key(&timer.key)).any(|it| is_alike(it) && it.position > asked)
+        && pair.own_steps().chain(pair.run.on_key(&timer.key)).any(|it| is_alike(it) && it.position > root)
 }
 
 /// Whether this is the response to a call that has changed something, and neither a step nor another call follows.
 fn ignores_call(pair: &Pair<'_>, response: &TracedStep) -> bool {
     let Some(call) = response.cause.map(|call| &pair.run.steps[call]) else { return false };
-    // The call of a newer request may have superseded it. That is no reason where its own deadline has ended it.
+    // The call of a newer request may have superseded it. That is no excuse if its own request gave up at a deadline.
     let has_given_up = pair.extra().any(|it| it.request == call.request && follows_deadline(pair, it));
     let follows = |it: &TracedStep| {
         it.kind == StepKind::Call && it.position > call.position && (!has_given_up || it.request == call.request)
     };
-    call.effect().is_some() && response.effects.is_empty() && !pair.own_steps().any(follows)
+    call.effective_call().is_some() && response.effects.is_empty() && !pair.own_steps().any(follows)
 }
 
-/// Whether a service has given up at its deadline, another has done its part all the same, and neither acts on that.
+/// Whether a service gave up at its deadline, another did its part anyway, and neither reacts to that.
 fn ignores_reply(pair: &Pair<'_>, reply: &TracedStep, missing: &TracedStep) -> bool {
     let gives_up =
         |it: &TracedStep| it.source == missing.source && it.position < reply.position && follows_deadline(pair, it);
@@ -157,12 +157,12 @@ fn deviation(pair: &Pair<'_>, step: &TracedStep, cause: Option<usize>) -> Deviat
     let (name, service) = (step.label(), &step.source);
     let Some(index) = cause else {
         let request = step.request.and_then(|id| pair.run.requests.get(&id));
-        let asked =
+        let request_line =
             request.map(|it| format!("{} {} gets {} in attempt {}", it.method, it.path, it.status, it.attempts));
         let last = pair.own_steps().rfind(|it| it.request == step.request);
         let what =
             format!("{} is not followed by {name}", last.map_or("a confirmed request".to_owned(), |it| it.name()));
-        let difference = format!("{}, and {service} never publishes {name}", asked.unwrap_or_default());
+        let difference = format!("{}, and {service} never publishes {name}", request_line.unwrap_or_default());
         return Deviation::new(pair, what, last.unwrap_or(step).key.to_string(), &difference, None);
     };
     let cause = &pair.run.steps[index];
