@@ -2,7 +2,7 @@
 //! production does. You say once what must hold. Dacapo checks that under seeded crashes, lost messages and outages,
 //! replays any failure from its seed, and checks the same rules on your production log.
 //!
-//! This crate is the simulator, for `cargo test`. Linux programs as they are run in the crate `dacapo-programs`.
+//! This crate is the simulator, for `cargo test`. Unmodified Linux programs run in the crate `dacapo-programs`.
 //!
 //! A test has a [typed service](dacapo_service::typed), what customers can do, and what must hold. Each seed draws its own
 //! requests and faults. `dacapo new service shop --language rust` writes a whole project with such a test.
@@ -53,7 +53,7 @@
 //! | [`typed::prelude`] | all that such a test imports |
 //! | [`actions`] | what customers can do |
 //! | [`dacapo_service::invariants`] | what must hold: workflows and invariants |
-//! | [`simulation`] | faults, mocks of external services, and what a failure tells |
+//! | [`simulation`] | faults, mocks of external services, and the report of a failure |
 //! | [`recorded`], [`Rehearsal`] | recorded requests as a workload; new code on a recorded log |
 //!
 //! The other modules are the simulator's own parts, on which the command `dacapo` builds. The feature `testing`, on by
@@ -88,7 +88,7 @@ pub mod campaign {
     pub use crate::simulator::explore;
 }
 
-/// One plan twice: are the runs the same, record by record?
+/// Runs one plan twice, and checks that the runs are the same, record by record.
 pub mod verify {
     pub use dacapo_harness::verify::*;
 

@@ -1,4 +1,4 @@
-//! New code on a recorded log, as a test.
+//! Tests new code against a recorded log.
 
 use std::{
     fmt::Write as _,
@@ -13,7 +13,7 @@ use dacapo_service::{
     past::{Accepted, Code, PastError, Rehearsed, Verdict},
 };
 
-/// Takes every recorded decision of a service again, on its recorded past. The store is only read.
+/// Repeats every recorded decision of a service, on the history that it had then. The store is only read.
 ///
 /// ```no_run
 /// # fn test(accounts: impl dacapo_service::Service) {
@@ -30,29 +30,29 @@ pub struct Rehearsal {
 }
 
 impl Rehearsal {
-    /// Of this service, on `dacapo.db`.
+    /// A rehearsal of this service, on the store `dacapo.db`.
     pub fn of(service: impl Service) -> Self {
         let since = Moment::Position(Position::ZERO);
         Self { code: Code::of(service), store: "dacapo.db".into(), since, accepted: Accepted::default() }
     }
 
-    /// On this store: a file, or with the feature `postgres` of `dacapo-backends` an address.
+    /// Sets the store: a file, or an address if `dacapo-backends` has the feature `postgres`.
     pub fn on(self, store: impl Into<PathBuf>) -> Self {
         Self { store: store.into(), ..self }
     }
 
-    /// Only what came after this moment, such as the last release.
+    /// Rehearses only what came after this moment, such as the last release.
     pub fn since(self, since: Moment) -> Self {
         Self { since, ..self }
     }
 
-    /// These differences are wanted; see [`Accepted::add`].
+    /// Accepts these differences as intended; see [`Accepted::add`].
     pub fn accept(mut self, lines: &str) -> Self {
         self.accepted.add(lines);
         self
     }
 
-    /// What it finds.
+    /// Runs the rehearsal, and returns what it finds.
     pub fn run(&self) -> Result<Rehearsed, PastError> {
         let mut log = StoreReader::open(&self.store)?;
         let after = self.since.position(&mut log, None)?;
@@ -62,7 +62,7 @@ impl Rehearsal {
     /// Runs the rehearsal in a test. It prints the [warnings](Rehearsed::warnings) on stderr.
     ///
     /// # Panics
-    /// When a decision differs, or nobody can tell, or the store has no decision or cannot be read.
+    /// If a decision differs or cannot be judged, or if the store has no decision or cannot be read.
     #[track_caller]
     pub fn check(&self) -> Rehearsed {
         let found = match self.run() {
@@ -70,7 +70,7 @@ impl Rehearsal {
             Err(error) => panic!("{} cannot be rehearsed: {error}", self.code.name()),
         };
         for warning in &found.warnings {
-            // A passing test shows nothing of `eprintln!`.
+            // Writes to stderr directly, since a passing test hides the output of `eprintln!`.
             let _ = writeln!(io::stderr(), "WARNING in the rehearsal of {}: {warning}", found.service);
         }
         let Rehearsed { service, decisions, different, cannot_tell, .. } = &found;

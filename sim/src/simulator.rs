@@ -1,4 +1,4 @@
-//! What can be done with a plan or with seeds, done by the simulator's engines.
+//! Runs, explores, verifies, shrinks and blames plans: the harness's functions, bound to the simulator's engines.
 
 use std::ops::ControlFlow;
 
@@ -22,7 +22,7 @@ use crate::{
     plan::{Plan, PlanError},
 };
 
-/// Carries the plans of a scenario out on the simulator's engines.
+/// Runs the plans of a scenario on the simulator's engines.
 #[derive(Clone, Copy)]
 pub struct Simulator<'a>(pub &'a dyn Scenario);
 
@@ -36,17 +36,17 @@ impl Runner for Simulator<'_> {
     }
 }
 
-/// Carries a plan out and judges it.
+/// Runs a plan and judges it.
 pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
     let mut outcome = run_seeking(&Simulator(scenario), plan, options, |options| run_once(scenario, plan, options))?;
     let has_digests = |violation: &&mut Box<Violation>| {
         violation.property == rebuild_equals_live::PROMISE.name && violation.message.contains("has the digest")
     };
-    // A run knows only the digests of states. Their values take a second one.
+    // A run records only the digests of states. To show their values in the message, the plan is run a second time.
     if let Some(violation) = outcome.violation.as_mut().filter(has_digests) {
         let options = RunOptions { keep: Keep::None, tap: None, ..options.clone() };
-        let again = underway::keeping_values(|| run_once(scenario, plan, &options))?.violation;
-        if let Some(again) = again.filter(|again| again.property == violation.property) {
+        let rerun = underway::keeping_values(|| run_once(scenario, plan, &options))?.violation;
+        if let Some(again) = rerun.filter(|again| again.property == violation.property) {
             violation.message = again.message;
         }
     }
@@ -58,16 +58,16 @@ fn run_once(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Resul
     let connected = ConnectedScenario::of(scenario, plan, options);
     let (scenario, options) = connected.as_ref().map_or((scenario, options), |(scenario, options)| (scenario, options));
     hangs::watch();
-    let _noted = logs::begin(plan.seed);
+    let _log_capture = logs::begin(plan.seed);
     let _salted = Salted::with(plan.details().salt.into());
-    let began = options.clock.as_ref().map(|clock| clock.now().monotonic);
-    let carried = match options.engine.for_plan(plan) {
+    let started = options.clock.as_ref().map(|clock| clock.now().monotonic);
+    let execution = match options.engine.for_plan(plan) {
         Engine::Stack => stack::carry_out(scenario, plan, options),
         Engine::Turmoil => turmoil::carry_out(scenario, plan, options),
         Engine::Event => event::carry_out(scenario, plan, options),
     };
-    let wall = options.clock.as_ref().zip(began).map(|(clock, began)| clock.now().monotonic.since(began));
-    Outcome { wall, ..Outcome::judged(plan, carried, options) }.unless_mistaken()
+    let wall = options.clock.as_ref().zip(started).map(|(clock, started)| clock.now().monotonic.since(started));
+    Outcome { wall, ..Outcome::judged(plan, execution, options) }.unless_mistaken()
 }
 
 /// Explores seeds. `progress` is called for each as it is done, in whatever order; it may stop the campaign.
@@ -80,7 +80,7 @@ pub fn explore(
     dacapo_harness::explore(&Simulator(scenario), seeds, campaign, progress)
 }
 
-/// Carries the plan out twice and compares.
+/// Runs the plan twice and compares the runs.
 pub fn verify(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Verified, PlanError> {
     dacapo_harness::verify(&Simulator(scenario), plan, options)
 }

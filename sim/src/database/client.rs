@@ -1,4 +1,4 @@
-//! The trait [`Database`], as calls that can travel.
+//! Implements the trait [`Database`] by turning each method into a `Call` that can cross the simulated network.
 
 use std::{any::Any, sync::Arc};
 
@@ -17,15 +17,15 @@ use super::{
     server::Server,
 };
 
-/// What a call is answered with. The caller knows the type.
+/// The result of a call. The caller knows its type, and downcasts it.
 pub(crate) type Answer = Box<dyn Any + Send>;
 
-type Question = Box<dyn FnOnce(&mut Server) -> Result<Answer, StoreError> + Send>;
+type ReadFn = Box<dyn FnOnce(&mut Server) -> Result<Answer, StoreError> + Send>;
 
 /// One statement.
 pub(crate) enum Call {
-    /// Of the tables with this sight, or of rows alone.
-    Read(Option<Sight>, Question),
+    /// A read of the tables with this `Sight`, or, with `None`, only of the leadership row and its history.
+    Read(Option<Sight>, ReadFn),
     Replication,
     Write(Box<Write>),
 }
@@ -50,24 +50,24 @@ impl Client {
         self.call(Call::Write(Box::new(Write { by: self.host.clone(), seen, change })))
     }
 
-    fn of_rows<T: Send + 'static>(&self, read: impl FnOnce(&Server) -> T + Send + 'static) -> Pending<T> {
+    fn read_rows<T: Send + 'static>(&self, read: impl FnOnce(&Server) -> T + Send + 'static) -> Pending<T> {
         self.call(Call::Read(None, Box::new(|server| Ok(Box::new(read(server))))))
     }
 
-    fn of_tables<T: Send + 'static>(
+    fn read_tables<T: Send + 'static>(
         &self,
         sight: Sight,
         read: impl FnOnce(&mut MemoryStore) -> Result<T, StoreError> + Send + 'static,
     ) -> Pending<Snapshot<T>> {
-        let question: Question =
+        let read_fn: ReadFn =
             Box::new(move |server| Ok(Box::new(Snapshot { row: server.row(), answer: read(server.tables(sight))? })));
-        self.call(Call::Read(Some(sight), question))
+        self.call(Call::Read(Some(sight), read_fn))
     }
 }
 
 impl Database for Client {
     fn row(&self) -> Pending<Row> {
-        self.of_rows(Server::row)
+        self.read_rows(Server::row)
     }
 
     fn write(&self, seen: Row, next: Row, commit: Option<Arc<Commit>>) -> Pending<Written> {
@@ -79,11 +79,11 @@ impl Database for Client {
     }
 
     fn last_row(&self, term: Term) -> Pending<Snapshot<Option<Row>>> {
-        self.of_rows(move |server| Snapshot { row: server.row(), answer: server.last_row(term) })
+        self.read_rows(move |server| Snapshot { row: server.row(), answer: server.last_row(term) })
     }
 
     fn recovered(&self) -> Pending<Snapshot<Recovered>> {
-        let read = self.of_tables(Sight::End, |tables| tables.fork().recover());
+        let read = self.read_tables(Sight::End, |tables| tables.fork().recover());
         Box::pin(async move {
             let Snapshot { row, answer } = read.await?;
             Ok(Snapshot { answer: Recovered { term: row.tenure.term, ..answer }, row })
@@ -91,19 +91,19 @@ impl Database for Client {
     }
 
     fn look_up(&self, sight: Sight, look_up: Arc<LookUp>) -> Pending<Snapshot<Found>> {
-        self.of_tables(sight, move |tables| tables.look_up(&look_up))
+        self.read_tables(sight, move |tables| tables.look_up(&look_up))
     }
 
     fn read(&self, sight: Sight, read: Arc<Read>) -> Pending<Snapshot<Page>> {
-        self.of_tables(sight, move |tables| tables.read(&read))
+        self.read_tables(sight, move |tables| tables.read(&read))
     }
 
     fn query(&self, sight: Sight, query: Query) -> Pending<Snapshot<QueryPage>> {
-        self.of_tables(sight, move |tables| tables.query(&query))
+        self.read_tables(sight, move |tables| tables.query(&query))
     }
 
     fn completions(&self, sight: Sight, positions: Vec<Position>) -> Pending<Snapshot<Vec<Completion>>> {
-        self.of_tables(sight, move |tables| tables.completions(&positions))
+        self.read_tables(sight, move |tables| tables.completions(&positions))
     }
 
     fn replication(&self) -> Pending<Replication> {

@@ -1,35 +1,35 @@
-//! The planted bugs that would stand in the condition of a statement.
+//! The planted bugs that, in real SQL, would be mistakes in the condition of a statement.
 
 use dacapo_backends::cluster::Row;
 use dacapo_core::{planted::Bug, trace::WriteKind};
 
 use super::primary::{Change, Primary, Write};
 
-/// The lease of a bus.
+/// The length of a leader's lease under `Bug::LeaseByDatabaseClock`.
 const LEASE_US: i64 = 1_000_000;
 
 impl Primary {
-    /// The row after a write, if it enters; `right` without a planted bug.
-    pub(super) fn mistaken(&self, write: &Write, has_waited: bool, right: Option<Row>) -> Option<Row> {
+    /// Returns the row after a write, or `None` if the write is rejected. `correct` is the result without a planted bug.
+    pub(super) fn apply_planted_bugs(&self, write: &Write, has_waited: bool, correct: Option<Row>) -> Option<Row> {
         let (Change::Replace(next, _), Some(last)) = (&write.change, self.server.visible().last()) else {
-            return right;
+            return correct;
         };
-        let (row, is) = (&last.row, |bug| self.planted.is(bug));
+        let (row, has_bug) = (&last.row, |bug| self.planted.is(bug));
         let deposes = row.leader.is_some() && last.by != write.by;
         match write.kind() {
-            // It raises the term of the newer row, and knows the log of its older snapshot.
-            WriteKind::Takeover if is(Bug::RecoveryInOneStatement) && has_waited => {
+            // The takeover raises the term of the newer row, but knows only the log of its older snapshot.
+            WriteKind::Takeover if has_bug(Bug::RecoveryInOneStatement) && has_waited => {
                 (row.tenure == write.seen.tenure).then(|| next.clone())
             }
-            WriteKind::Takeover if is(Bug::AdvisoryLock) && deposes && self.session.is_some() => None,
-            WriteKind::Takeover if is(Bug::LeaseByDatabaseClock) && deposes => {
-                right.filter(|_| self.clock_us - last.at_us >= LEASE_US)
+            WriteKind::Takeover if has_bug(Bug::AdvisoryLock) && deposes && self.session.is_some() => None,
+            WriteKind::Takeover if has_bug(Bug::LeaseByDatabaseClock) && deposes => {
+                correct.filter(|_| self.clock_us - last.at_us >= LEASE_US)
             }
-            WriteKind::Commit | WriteKind::Beat if is(Bug::TermAlone) => {
+            WriteKind::Commit | WriteKind::Beat if has_bug(Bug::TermAlone) => {
                 (row.tenure.term == write.seen.tenure.term && row.lost.is_none()).then(|| next.clone())
             }
-            WriteKind::Commit if is(Bug::FencePipelined) => right.or_else(|| Some(row.clone())),
-            _ => right,
+            WriteKind::Commit if has_bug(Bug::FencePipelined) => correct.or_else(|| Some(row.clone())),
+            _ => correct,
         }
     }
 }

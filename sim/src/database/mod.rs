@@ -1,12 +1,12 @@
-//! A replicated database, in the place of PostgreSQL and the SQL for it. Leadership is not here: the deployed
-//! [`Member`](dacapo_backends::cluster::Member) runs on top of it.
+//! A simulated replicated database, which replaces PostgreSQL and the SQL for it. Leader election is not simulated: the real
+//! [`Member`](dacapo_backends::cluster::Member) runs on top. *The row* is the single row that names a log's leader and its end.
 //!
 //! | module | content |
 //! |---|---|
 //! | `server` | one server: its writes, and the tables that follow from them |
 //! | `primary` | the lock of the row, the wait for the replica, crashes and promotions |
 //! | `mistakes` | the planted bugs that are mistakes of SQL |
-//! | `client` | the trait [`Database`], as calls that can travel |
+//! | `client` | the trait [`Database`], as calls that can cross the simulated network |
 //!
 //! None of it has a clock. The full-stack engine says when a call arrives and when the replica confirms.
 
@@ -40,7 +40,7 @@ pub fn without_faults() -> Arc<dyn Database> {
             Call::Write(write) => {
                 primary.write(0, *write);
                 primary.confirm(u64::MAX);
-                match std::mem::take(&mut primary.happened).pop_back() {
+                match std::mem::take(&mut primary.events).pop_back() {
                     Some(PrimaryEvent::Answered { written, .. }) => written.map(|written| Box::new(written) as Answer),
                     _ => unreachable!("a write that waits for nothing is answered"),
                 }

@@ -1,8 +1,8 @@
-//! Writing, as PostgreSQL does it with a synchronous replica.
+//! Simulates how a PostgreSQL primary with a synchronous replica handles writes to the leadership row.
 //!
-//! A write enters the write-ahead log, and then waits for the replica: invisible, with the lock of the row, also when
-//! its client is gone. Another write that matches the visible row waits for the lock, and checks again. A cancelled
-//! wait or a restart makes a write visible that the replica lacks.
+//! A write enters the write-ahead log, and then waits for the replica. Meanwhile it is invisible and holds the row's lock, even
+//! if its client is gone. Another write that matches the visible row waits for the lock, and then checks again. A cancelled
+//! wait or a restart makes a write visible although the replica lacks it.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -17,7 +17,7 @@ use dacapo_core::{
 use super::server::{Entry, Server};
 use crate::marks::cluster as marks;
 
-/// A statement that changes the row.
+/// A statement that changes the row. `by` is the writer's host, and `seen` the row that it expects to find.
 pub(crate) struct Write {
     pub(crate) by: NodeName,
     pub(crate) seen: Row,
@@ -42,14 +42,14 @@ pub(crate) enum PrimaryEvent {
 pub(crate) struct Primary {
     pub(super) planted: Planted,
     pub(crate) server: Server,
-    /// The number of the last write, and of the last one that the replica has.
+    /// The numbers of the last write, and of the last write that the replica has.
     pub(crate) written: u64,
     pub(crate) replicated: u64,
-    /// The call of the last write, while that holds the lock.
+    /// The call of the last write, while that write holds the row's lock.
     locked_by: Option<u64>,
     waiting: VecDeque<(u64, Write)>,
-    pub(crate) happened: VecDeque<PrimaryEvent>,
-    /// Its clock, and the bus that took over last while its connection lasts. Only planted bugs go by them.
+    pub(crate) events: VecDeque<PrimaryEvent>,
+    /// The primary's clock. `session` is the bus that took over last, while its connection lasts. Only planted bugs use them.
     pub(crate) clock_us: i64,
     pub(crate) session: Option<NodeName>,
 }
@@ -73,7 +73,7 @@ impl Write {
         }
     }
 
-    /// What it makes of the row, if its condition holds.
+    /// Returns the row after this write, or `None` if the write's condition does not hold.
     fn applied_to(&self, row: Row) -> Option<Row> {
         match &self.change {
             Change::Replace(next, _) => (row == self.seen).then(|| next.clone()),
@@ -89,66 +89,66 @@ impl Primary {
     }
 
     pub(crate) fn write(&mut self, call: u64, write: Write) {
-        self.attempt(call, write, false);
+        self.try_write(call, write, false);
     }
 
-    fn attempt(&mut self, call: u64, write: Write, has_waited: bool) {
+    fn try_write(&mut self, call: u64, write: Write, has_waited: bool) {
         let kind = write.kind();
-        let Some(row) = self.mistaken(&write, has_waited, write.applied_to(self.server.row())) else {
-            self.mark(kind == WriteKind::Commit, marks::COMMIT_FENCED);
-            return self.happened.push_back(PrimaryEvent::Answered { call, written: Ok(Written::TooLate) });
+        let Some(row) = self.apply_planted_bugs(&write, has_waited, write.applied_to(self.server.row())) else {
+            self.mark_if(kind == WriteKind::Commit, marks::COMMIT_FENCED);
+            return self.events.push_back(PrimaryEvent::Answered { call, written: Ok(Written::TooLate) });
         };
         if self.locked_by.is_some() {
-            self.mark(kind == WriteKind::Takeover, marks::TAKEOVER_WAITED);
+            self.mark_if(kind == WriteKind::Takeover, marks::TAKEOVER_WAITED);
             return self.waiting.push_back((call, write));
         }
         let (number, commit) = (self.written + 1, write.commit().cloned());
         let entry = Arc::new(Entry { number, by: write.by, kind, row, commit, at_us: self.clock_us });
         if let Err(error) = self.server.append(&entry) {
-            return self.happened.push_back(PrimaryEvent::Answered { call, written: Err(error) });
+            return self.events.push_back(PrimaryEvent::Answered { call, written: Err(error) });
         }
         if kind == WriteKind::Takeover {
             self.session = Some(entry.by.clone());
         }
         (self.written, self.locked_by) = (number, Some(call));
-        self.happened.push_back(PrimaryEvent::Entered { call, entry });
+        self.events.push_back(PrimaryEvent::Entered { call, entry });
     }
 
-    /// The replica has the writes up to this number.
+    /// Records that the replica has the writes up to this number.
     pub(crate) fn confirm(&mut self, number: u64) {
-        let had = self.server.through(self.replicated).len();
-        for entry in self.server.through(number).iter().skip(had) {
+        let confirmed_before = self.server.entries_up_to(self.replicated).len();
+        for entry in self.server.entries_up_to(number).iter().skip(confirmed_before) {
             self.replicated = entry.number;
-            self.happened.push_back(PrimaryEvent::Replicated(Arc::clone(entry)));
+            self.events.push_back(PrimaryEvent::Replicated(Arc::clone(entry)));
         }
         if number >= self.written {
             self.end_wait(Ok(Written::Acknowledged));
         }
     }
 
-    /// The last write waits no longer, and its client is told this.
+    /// Ends the last write's wait for the replica, gives its client this result, and retries the writes that wait for the lock.
     pub(crate) fn end_wait(&mut self, written: Result<Written, StoreError>) {
         let Some(call) = self.locked_by.take() else { return };
         self.server.show_all();
-        self.mark(self.has_commit_after(self.replicated), marks::UNREPLICATED_VISIBLE);
-        self.happened.push_back(PrimaryEvent::Answered { call, written });
+        self.mark_if(self.has_commit_after(self.replicated), marks::UNREPLICATED_VISIBLE);
+        self.events.push_back(PrimaryEvent::Answered { call, written });
         for (call, write) in std::mem::take(&mut self.waiting) {
-            self.attempt(call, write, true);
+            self.try_write(call, write, true);
         }
     }
 
-    /// All connections end. The calls that were open.
+    /// Ends all connections, and returns the calls that were open.
     pub(crate) fn crash(&mut self) -> Vec<u64> {
         self.server.show_all();
         self.session = None;
         self.locked_by.take().into_iter().chain(self.waiting.drain(..).map(|(call, _)| call)).collect()
     }
 
-    /// After a crash, a replica with the writes up to this number takes the primary's place. The former primary.
+    /// After a crash, promotes a replica that has the writes up to the number `kept`. Returns the previous primary.
     pub(crate) fn promote(&mut self, kept: u64) -> Server {
-        self.mark(self.has_commit_after(kept), marks::COMMIT_DROPPED);
+        self.mark_if(self.has_commit_after(kept), marks::COMMIT_DROPPED);
         self.replicated = kept;
-        let promoted = Server::with(self.planted, self.server.through(kept));
+        let promoted = Server::with(self.planted, self.server.entries_up_to(kept));
         std::mem::replace(&mut self.server, promoted)
     }
 
@@ -156,7 +156,7 @@ impl Primary {
         self.server.visible().iter().rev().take_while(|entry| entry.number > number).any(|it| it.commit.is_some())
     }
 
-    fn mark(&mut self, is_reached: bool, name: &'static str) {
-        self.happened.extend(is_reached.then_some(PrimaryEvent::Mark(name)));
+    fn mark_if(&mut self, is_reached: bool, name: &'static str) {
+        self.events.extend(is_reached.then_some(PrimaryEvent::Mark(name)));
     }
 }

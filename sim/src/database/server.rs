@@ -15,14 +15,14 @@ use dacapo_core::{
 
 /// A write in the write-ahead log.
 pub(crate) struct Entry {
-    /// No two of a run share one, whatever is lost.
+    /// Unique within a run, even if writes are lost.
     pub(crate) number: u64,
     pub(crate) by: NodeName,
     pub(crate) kind: WriteKind,
-    /// The row after it.
+    /// The leadership row after this write.
     pub(crate) row: Row,
     pub(crate) commit: Option<Arc<Commit>>,
-    /// By the clock of the primary.
+    /// When it was written, by the clock of the primary.
     pub(super) at_us: i64,
 }
 
@@ -31,15 +31,15 @@ pub(crate) struct Entry {
 pub(crate) struct Server {
     planted: Planted,
     log: Vec<Arc<Entry>>,
-    /// How many of them readers see.
+    /// How many entries of `log` are visible to readers.
     visible: usize,
-    /// With all writes; up to the row's end; up to what it shows.
+    /// The tables in three versions: with all writes, up to the visible row's `end`, and up to its `shown`.
     written: Tables,
     end: Tables,
     shown: Tables,
 }
 
-/// The tables after so many commits, which are in so many entries.
+/// The tables after the first `entries` entries of the log, which hold `commits` commits.
 #[derive(Default)]
 struct Tables {
     store: MemoryStore,
@@ -48,13 +48,13 @@ struct Tables {
 }
 
 impl Server {
-    /// A server that shows these writes.
+    /// Creates a server on which all of these writes are visible.
     pub(crate) fn with(planted: Planted, log: &[Arc<Entry>]) -> Self {
         Self { planted, log: log.to_vec(), visible: log.len(), ..Self::default() }
     }
 
-    /// Its writes up to this number.
-    pub(crate) fn through(&self, number: u64) -> &[Arc<Entry>] {
+    /// Returns its writes up to and including this number.
+    pub(crate) fn entries_up_to(&self, number: u64) -> &[Arc<Entry>] {
         &self.log[..self.log.partition_point(|entry| entry.number <= number)]
     }
 
@@ -68,9 +68,9 @@ impl Server {
 
     /// The row with which a term ended, if it has.
     pub(super) fn last_row(&self, term: Term) -> Option<Row> {
-        let (first, present) = (Row::default(), self.row().tenure);
+        let (first, current) = (Row::default(), self.row().tenure);
         let mut rows = self.visible().iter().rev().map(|entry| &entry.row).chain([&first]);
-        rows.find(|row| row.tenure.term == term && row.tenure != present).cloned()
+        rows.find(|row| row.tenure.term == term && row.tenure != current).cloned()
     }
 
     pub(super) fn tables(&mut self, sight: Sight) -> &mut MemoryStore {
@@ -93,7 +93,7 @@ impl Server {
         self.visible = self.log.len();
     }
 
-    /// Replays the writes of a primary. What it has of a former one is rewound.
+    /// Replays the writes of a primary. Writes of a previous primary that this one lacks are rewound.
     pub(crate) fn follow(&mut self, log: &[Arc<Entry>]) {
         let last = |log: &[Arc<Entry>]| log.last().map(|entry| entry.number);
         if last(log) <= last(&self.log) {

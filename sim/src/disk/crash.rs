@@ -37,48 +37,48 @@ use super::{
 };
 use crate::{draw::Stream, engine::chance::Chance};
 
-/// Power cuts of a run.
+/// The number of power cuts in a run.
 const CUTS: u32 = 4;
 
 /// What kind of disk a store is on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Medium {
-    /// What it says that it has synced survives a power cut.
+    /// Whatever it reports as synced survives a power cut.
     #[default]
     Honest,
-    /// It keeps what it has synced, but syncs fail now and then. What was to be synced is then unknown, also to the system.
+    /// It keeps what it has synced, but some syncs fail. The fate of that data is then unknown, also to the operating system.
     Failing,
-    /// It says so and has not, now and then or for whole incarnations.
+    /// It reports syncs that it has not done, now and then or for whole incarnations.
     Lying,
-    /// It keeps what it has synced, and loses bits of it at rest.
+    /// It keeps what it has synced, but stored bits flip.
     Rotting,
 }
 
 impl Medium {
-    /// Whether whatever was synced without an error is there for good.
-    fn keeps(self) -> bool {
+    /// Whether whatever was synced without an error is durable.
+    fn is_durable(self) -> bool {
         matches!(self, Self::Honest | Self::Failing)
     }
 }
 
-/// What came of a crash run.
+/// The result of a crash run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// Everything that was acknowledged was there.
     Kept,
-    /// Something was lost, and it shows: in a sentence, how.
+    /// Something was lost, and that was detected. The sentence says how.
     Noticed(String),
-    /// The store broke its promise: in a sentence, how.
+    /// The store broke its promise. The sentence says how.
     Broken(String),
 }
 
-/// A crash run and what came of it.
+/// A crash run's verdict and statistics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CrashOutcome {
-    /// What it was drawn from.
+    /// The run's seed.
     pub seed: u64,
-    /// What came of it.
+    /// The run's verdict.
     pub verdict: Verdict,
     /// Incarnations of the process.
     pub lives: u32,
@@ -90,15 +90,15 @@ pub struct CrashOutcome {
     pub commits: u64,
     /// Events in them.
     pub events: u64,
-    /// Commits cut off in the middle that were there afterwards.
+    /// Commits that were interrupted, and were in the store afterwards.
     pub doubtful_kept: u32,
-    /// Commits cut off in the middle that were not.
+    /// Commits that were interrupted, and were not in the store afterwards.
     pub doubtful_gone: u32,
     /// Backups that were made, and restored.
     pub backups: u32,
-    /// Commits that others made in the midst of one.
+    /// Commits that were made during a backup.
     pub beside_backups: u32,
-    /// Runs that began with a file of a former schema: 1, or 0.
+    /// 1 if the run began with a file of an older schema, and otherwise 0.
     pub migrations: u32,
     /// Syncs that failed or lied, and bits that rotted.
     pub harm: u64,
@@ -106,32 +106,32 @@ pub struct CrashOutcome {
     pub fingerprint: u64,
 }
 
-/// Carries a crash run out.
+/// Executes a crash run.
 pub fn crash_run(seed: u64, medium: Medium) -> CrashOutcome {
     run_with(seed, medium, Omissions::default())
 }
 
-/// Carries a crash run out with something left out of the store's syncs, for the harness's own test.
+/// Executes a crash run in which some of the store's syncs are left out, to test that the harness notices.
 fn run_with(seed: u64, medium: Medium, omissions: Omissions) -> CrashOutcome {
     let mut run = Run::new(seed, medium, omissions);
-    let verdict = match run.go() {
+    let verdict = match run.run() {
         Ok(()) => Verdict::Kept,
-        // What a lie takes away cannot be given back; it is the promise that is seen broken, and that is told.
+        // What a lying disk has lost cannot be restored. So a wrong answer counts as a detected loss, not as a bug of the store.
         Err(Difference::Wrong(how)) if medium == Medium::Lying => Verdict::Noticed(how),
         Err(Difference::Wrong(how)) => Verdict::Broken(how),
-        Err(Difference::Shorter(how)) if medium.keeps() => Verdict::Broken(how),
-        Err(Difference::Refused(error)) if medium.keeps() => {
+        Err(Difference::Shorter(how)) if medium.is_durable() => Verdict::Broken(how),
+        Err(Difference::Refused(error)) if medium.is_durable() => {
             Verdict::Broken(format!("on a disk that keeps what it says the store says: {error}"))
         }
         Err(Difference::Shorter(how)) => Verdict::Noticed(how),
         Err(Difference::Refused(error)) => Verdict::Noticed(error.to_string()),
     };
-    run.outcome.note(&format!("{verdict:?}"));
+    run.outcome.add_to_fingerprint(&format!("{verdict:?}"));
     CrashOutcome { verdict, ..run.outcome }
 }
 
 impl CrashOutcome {
-    fn of(seed: u64) -> Self {
+    fn new(seed: u64) -> Self {
         Self {
             seed,
             verdict: Verdict::Kept,
@@ -150,12 +150,12 @@ impl CrashOutcome {
         }
     }
 
-    fn note<T: std::hash::Hash + ?Sized>(&mut self, what: &T) {
+    fn add_to_fingerprint<T: std::hash::Hash + ?Sized>(&mut self, what: &T) {
         self.fingerprint = digest_of(self.fingerprint, what);
     }
 }
 
-/// The lane whose failures count the commits, so that the store tells how many are in it.
+/// A lane record whose `failures` counts the commits, so that the store itself shows how many it holds.
 fn marker(commits: u32) -> LaneRecord {
     let (service, key) = (ServiceName::of("marker"), Key::of("commits"));
     LaneRecord { service, key, next_version: Version(1), failures: commits, parked: None }
@@ -176,12 +176,12 @@ enum Ending {
     Close,
 }
 
-/// Where an incarnation ends by itself, if it comes that far.
+/// Where the process dies in the middle of its work, if it gets that far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Death {
     /// While it opens and recovers.
     Beginning,
-    /// In its so-manieth commit.
+    /// In the commit with this number, from 1.
     Commit(u64),
     /// Between two calls.
     Quiet,
@@ -193,15 +193,16 @@ struct Run {
     medium: Medium,
     options: Options,
     expected: ExpectedStore,
-    /// How many commits there were. The marker says the same.
+    /// How many commits the store must hold. The marker has the same number.
     commits: u32,
+    /// A commit that was interrupted or has failed, so that it may or may not be in the store.
     doubtful: Option<Commit>,
     term: Term,
     /// Events are numbered over all commits, those that failed too: an id is never used twice.
     next_id: u64,
-    /// Backups and former schemas have streams of their own, so that they move no other draw.
-    aside: Stream,
-    /// A backup that lies beside the store, or may.
+    /// Backups and older schemas use this separate random stream, so that they do not shift any other draw.
+    side_draw: Stream,
+    /// A backup that is beside the store, or may be.
     backup: Option<backup::BackupAttempt>,
     outcome: CrashOutcome,
 }
@@ -210,19 +211,19 @@ impl Run {
     fn new(seed: u64, medium: Medium, omissions: Omissions) -> Self {
         let chance = Chance::new(seed, None);
         let mut draw = Stream::new(seed, "crash run");
-        // Most begin with tables: making them takes as long as all the rest.
+        // Most runs begin with the tables in place, since creating them takes as long as all the rest.
         let disk = if draw.chance(125) { Disk::new(&chance, omissions) } else { Disk::with_store(&chance, omissions) };
         let options = Options {
             checkpoint_pages: *draw.pick(&[8, 24, 64, 4_096]),
-            // Rot must be seen at the next opening; an honest disk must hold without looking.
+            // Rot must be detected at the next opening. On other disks, the store must be correct without that check.
             check_kib_max: if medium == Medium::Rotting { Options::default().check_kib_max } else { 0 },
             // A cache of a few pages makes a commit write before it commits.
             writer_cache_kib: *draw.pick(&[65_536, 65_536, 65_536, 32]),
-            // So little that it is mistaken now and then.
+            // The filter of ids is so small that it gives false positives now and then.
             ids_kib: 1,
             ..Options::default()
         };
-        let outcome = CrashOutcome::of(seed);
+        let outcome = CrashOutcome::new(seed);
         let mut run = Self {
             disk,
             draw,
@@ -233,7 +234,7 @@ impl Run {
             doubtful: None,
             term: Term(0),
             next_id: 1,
-            aside: Stream::new(seed, "backups and former schemas"),
+            side_draw: Stream::new(seed, "backups and former schemas"),
             backup: None,
             outcome,
         };
@@ -241,7 +242,7 @@ impl Run {
         run
     }
 
-    fn go(&mut self) -> Result<(), Difference> {
+    fn run(&mut self) -> Result<(), Difference> {
         while self.outcome.cuts < CUTS {
             let ending = match self.draw.below(10) {
                 0..=6 => Ending::Power,
@@ -250,26 +251,26 @@ impl Run {
             };
             self.run_incarnation(ending)?;
         }
-        self.trouble(Trouble::default());
+        self.set_faults(Trouble::default());
         self.outcome.lives += 1;
         let mut store = self.open()?;
         self.recover(&mut store)?;
         self.expected.check_all(&mut store)?;
         store.check()?;
-        self.refuse_a_newer_file(store)?;
+        self.check_newer_file_is_refused(store)?;
         self.disk.kill();
         Ok(())
     }
 
-    fn trouble(&mut self, trouble: Trouble) {
-        let met = self.disk.take_counts();
-        self.outcome.harm += met.lies + met.failed_syncs;
+    fn set_faults(&mut self, trouble: Trouble) {
+        let counts = self.disk.take_counts();
+        self.outcome.harm += counts.lies + counts.failed_syncs;
         self.disk.set_faults(trouble, u64::from(self.outcome.lives) * 1_000_000);
-        self.disk.begin(u64::from(self.outcome.lives) << 32 | u64::from(self.commits));
+        self.disk.set_context(u64::from(self.outcome.lives) << 32 | u64::from(self.commits));
     }
 
-    /// What is wrong with the disk for a whole incarnation.
-    fn standing(&mut self) -> Trouble {
+    /// Draws the disk's faults that last for a whole incarnation.
+    fn draw_lasting_faults(&mut self) -> Trouble {
         let syncs_lie_permille = match self.medium {
             Medium::Lying => *self.draw.pick(&[0, 100, 500, 1_000, 1_000]),
             Medium::Honest | Medium::Failing | Medium::Rotting => 0,
@@ -281,9 +282,9 @@ impl Run {
         Trouble { syncs_fail_permille, syncs_lie_permille, ..Trouble::default() }
     }
 
-    /// The lasting faults of the disk, and a crash in the midst of a write or a sync.
-    fn deadly(&mut self, standing: &Trouble, writes: u64, syncs: u64) -> Trouble {
-        let mut trouble = standing.clone();
+    /// Adds to the lasting faults a crash in the middle of one of the next `writes` writes, or of the next `syncs` syncs.
+    fn with_crash(&mut self, lasting: &Trouble, writes: u64, syncs: u64) -> Trouble {
+        let mut trouble = lasting.clone();
         if self.draw.chance(700) {
             trouble.dies_at_write = Some(self.draw.between(1, writes));
         } else {
@@ -300,24 +301,24 @@ impl Run {
             1 => Death::Quiet,
             _ => Death::Commit(self.draw.between(1, commits)),
         };
-        let standing = self.standing();
-        let mut trouble = if death == Death::Beginning { self.deadly(&standing, 40, 6) } else { standing.clone() };
+        let lasting = self.draw_lasting_faults();
+        let mut trouble = if death == Death::Beginning { self.with_crash(&lasting, 40, 6) } else { lasting.clone() };
         self.cut_migration_short(&mut trouble);
-        self.trouble(trouble);
-        let begun = self.open().and_then(|mut store| Ok((self.recover(&mut store)?, store)));
-        let store = match begun {
-            // It died on the way, and nothing that it said counts.
+        self.set_faults(trouble);
+        let started = self.open().and_then(|mut store| Ok((self.recover(&mut store)?, store)));
+        let store = match started {
+            // The process died while it started, so its result does not count.
             _ if self.disk.is_frozen() => None,
             Ok((recovered, mut store)) => {
-                self.work(&mut store, recovered.term, commits, death, &standing)?;
+                self.run_commits(&mut store, recovered.term, commits, death, &lasting)?;
                 Some(store)
             }
             // A process that cannot recover ends, and its successor tries.
             Err(Difference::Refused(StoreError::Io(_))) if self.medium == Medium::Failing => None,
             Err(difference) => return Err(difference),
         };
-        self.end(store, ending);
-        self.look_at_backup()
+        self.end_incarnation(store, ending);
+        self.check_backup()
     }
 
     fn open(&mut self) -> Result<SqliteStore, Difference> {
@@ -326,16 +327,16 @@ impl Run {
 
     fn recover(&mut self, store: &mut SqliteStore) -> Result<Recovered, Difference> {
         let recovered = store.recover()?;
-        self.outcome.note(&recovered);
+        self.outcome.add_to_fingerprint(&recovered);
         if self.disk.is_frozen() {
             return Ok(recovered);
         }
         if recovered.term <= self.term {
             let term = recovered.term;
-            // A lost term was handed out before: whoever bears it is not fenced.
+            // The store has lost a term, and hands it out again. So the earlier holder of that term is not fenced.
             return Err(Difference::Shorter(format!("term {term} is handed out after term {}", self.term)));
         }
-        let former = std::mem::replace(&mut self.term, recovered.term);
+        let previous_term = std::mem::replace(&mut self.term, recovered.term);
         if let Some(commit) = self.doubtful.take() {
             if commits_in(&recovered) > self.commits {
                 self.outcome.doubtful_kept += 1;
@@ -350,37 +351,37 @@ impl Run {
             return Err(Difference::Shorter(how));
         }
         self.expected.check_recovered(&recovered)?;
-        if former > Term(0) && self.draw.chance(200) {
-            self.check_fenced(store, former)?;
+        if previous_term > Term(0) && self.draw.chance(200) {
+            self.check_fenced(store, previous_term)?;
         }
         Ok(recovered)
     }
 
-    fn check_fenced(&mut self, store: &mut SqliteStore, former: Term) -> Result<(), Difference> {
-        let commit = Commit { term: former, ..self.commit(Term(0)) };
+    fn check_fenced(&mut self, store: &mut SqliteStore, old_term: Term) -> Result<(), Difference> {
+        let commit = Commit { term: old_term, ..self.draw_commit(Term(0)) };
         match store.commit(&commit) {
             Err(StoreError::Fenced { .. }) => Ok(()),
-            other => Err(Difference::Wrong(format!("a commit of the former term {former} got {other:?}"))),
+            other => Err(Difference::Wrong(format!("a commit of the former term {old_term} got {other:?}"))),
         }
     }
 
-    fn work(
+    fn run_commits(
         &mut self,
         store: &mut SqliteStore,
         mut term: Term,
         commits: u64,
         death: Death,
-        standing: &Trouble,
+        lasting: &Trouble,
     ) -> Result<(), Difference> {
         for number in 1..=commits {
             if death == Death::Commit(number) {
-                let trouble = self.deadly(standing, 60, 4);
-                self.trouble(trouble);
+                let trouble = self.with_crash(lasting, 60, 4);
+                self.set_faults(trouble);
             }
-            let commit = self.commit(term);
-            let made = store.commit(&commit);
-            self.outcome.note(&made.is_ok());
-            match made {
+            let commit = self.draw_commit(term);
+            let result = store.commit(&commit);
+            self.outcome.add_to_fingerprint(&result.is_ok());
+            match result {
                 Ok(()) => self.acknowledge(&commit),
                 Err(_) if self.disk.is_frozen() => {
                     self.doubtful = Some(commit);
@@ -417,7 +418,7 @@ impl Run {
         Ok(())
     }
 
-    /// A commit has failed: the process recovers from its store, or dies before it has.
+    /// After a failed commit, recovers without a restart and returns the new term. `None` if the process dies first.
     fn recover_in_place(&mut self, store: &mut SqliteStore) -> Result<Option<Term>, Difference> {
         while self.draw.chance(700) {
             match self.recover(store) {
@@ -437,8 +438,8 @@ impl Run {
         self.outcome.events += commit.events.len() as u64;
     }
 
-    /// Ends the incarnation. Whatever SQLite still does when it is closed must find a dead disk, unless it is closed in peace.
-    fn end(&mut self, store: Option<SqliteStore>, ending: Ending) {
+    /// Ends the incarnation. Unless the store is closed cleanly, whatever SQLite still does when dropped must find a dead disk.
+    fn end_incarnation(&mut self, store: Option<SqliteStore>, ending: Ending) {
         let torn = self.disk.is_frozen();
         self.outcome.torn += u32::from(torn);
         match ending {
@@ -458,7 +459,7 @@ impl Run {
                 drop(store);
             }
         }
-        self.outcome.note(&(ending, torn));
+        self.outcome.add_to_fingerprint(&(ending, torn));
         if self.medium == Medium::Rotting && self.draw.chance(600) {
             for bit in 0..self.draw.between(1, 3) {
                 let rotten = self.disk.rot(u64::from(self.outcome.lives) << 8 | bit);
@@ -468,7 +469,7 @@ impl Run {
     }
 
     /// Draws a commit on top of what is expected.
-    fn commit(&mut self, term: Term) -> Commit {
+    fn draw_commit(&mut self, term: Term) -> Commit {
         let (bank, marker) = (ServiceName::of("bank"), marker(self.commits + 1));
         let mut commit = Commit {
             sequence: u64::from(self.commits) + 1,
@@ -478,7 +479,7 @@ impl Run {
         };
         let mut heads = self.expected.heads.clone();
         for n in 1..=self.draw.below(5) {
-            let event = self.event(Position(self.expected.end().0 + n), &mut heads);
+            let event = self.draw_event(Position(self.expected.end().0 + n), &mut heads);
             commit.events.push(Arc::new(event));
         }
         if !self.expected.services.contains_key(&bank) {
@@ -500,7 +501,7 @@ impl Run {
         commit
     }
 
-    fn event(&mut self, position: Position, heads: &mut std::collections::BTreeMap<Key, Version>) -> Event {
+    fn draw_event(&mut self, position: Position, heads: &mut std::collections::BTreeMap<Key, Version>) -> Event {
         let key = Key::of(format!("acc-{}", self.draw.below(6)));
         let version = heads.entry(key.clone()).or_default();
         *version = version.next();
@@ -514,7 +515,7 @@ impl Run {
             event_type: EventType::of(*self.draw.pick(&["Credited", "Debited"])),
             key,
             version: *version,
-            // Some begin one that bears their id, some join such a one, or one that never came to be.
+            // Some events start a correlation with their own id, some join such a one, and others join one whose start is missing.
             correlation: CorrelationId::of(match id % 4 {
                 0 => format!("event-{id}"),
                 1 => format!("event-{}", id - 1),
@@ -532,9 +533,9 @@ impl Run {
         for _ in 0..self.draw.below(3) {
             let Some(last) = self.expected.end().0.checked_sub(1) else { return };
             let event = Arc::clone(&self.expected.events[self.draw.between(0, last) as usize]);
-            let ended = (service.clone(), event.position);
-            let gathered = commit.completions.iter().any(|other| other.position == event.position);
-            if gathered || self.expected.completions.contains_key(&ended) {
+            let id = (service.clone(), event.position);
+            let is_in_commit = commit.completions.iter().any(|other| other.position == event.position);
+            if is_in_commit || self.expected.completions.contains_key(&id) {
                 continue;
             }
             commit.completions.push(Completion {

@@ -13,11 +13,11 @@ use dacapo_core::{
 /// How a store differs from what must be in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Difference {
-    /// The end is missing: what was shown is gone, and whoever recovers can see it.
+    /// The latest commits are missing, which a bus can detect when it recovers.
     Shorter(String),
-    /// The store says itself that something is wrong.
+    /// The store itself reports an error.
     Refused(StoreError),
-    /// It answers, and wrongly.
+    /// The store returns wrong data without an error.
     Wrong(String),
 }
 
@@ -35,13 +35,13 @@ pub(crate) struct ExpectedStore {
     pub(crate) completions: BTreeMap<(ServiceName, Position), Completion>,
     pub(crate) services: BTreeMap<ServiceName, ServiceRecord>,
     pub(crate) lanes: BTreeMap<(ServiceName, Key), LaneRecord>,
-    /// What stood beside the log before each of the latest commits, as far back as they brought no events.
-    former: Vec<SideTables>,
+    /// The side tables before each of the latest commits, back to the last commit that had events.
+    recent_side_tables: Vec<SideTables>,
     /// What each of those commits completed.
-    latest: Vec<Vec<(ServiceName, Position)>>,
+    completed: Vec<Vec<(ServiceName, Position)>>,
 }
 
-/// What stands beside the log.
+/// The tables beside the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct SideTables {
     services: Vec<ServiceRecord>,
@@ -49,7 +49,7 @@ struct SideTables {
 }
 
 impl ExpectedStore {
-    fn beside(&self) -> SideTables {
+    fn side_tables(&self) -> SideTables {
         SideTables {
             services: self.services.values().cloned().collect(),
             lanes: self.lanes.values().cloned().collect(),
@@ -62,11 +62,11 @@ impl ExpectedStore {
 
     pub(crate) fn apply(&mut self, commit: &Commit) {
         if commit.events.is_empty() {
-            self.former.push(self.beside());
-            self.latest.push(commit.completions.iter().map(|done| (done.service.clone(), done.position)).collect());
+            self.recent_side_tables.push(self.side_tables());
+            self.completed.push(commit.completions.iter().map(|done| (done.service.clone(), done.position)).collect());
         } else {
-            self.former.clear();
-            self.latest.clear();
+            self.recent_side_tables.clear();
+            self.completed.clear();
         }
         for event in &commit.events {
             self.heads.insert(event.key.clone(), event.version);
@@ -93,20 +93,20 @@ impl ExpectedStore {
         }
     }
 
-    /// Compares what a bus would begin with.
+    /// Compares the recovered state, with which a bus would begin, with what is expected.
     pub(crate) fn check_recovered(&self, recovered: &Recovered) -> Result<(), Difference> {
         if recovered.position < self.end() {
             let what = format!("the log ends at {}, but {} was acknowledged", recovered.position, self.end());
             return Err(Difference::Shorter(what));
         }
-        same("the end of the log", &recovered.position, &self.end())?;
+        check_equal("the end of the log", &recovered.position, &self.end())?;
         let (expected, found) =
-            (self.beside(), SideTables { services: recovered.services.clone(), lanes: recovered.lanes.clone() });
-        if found != expected && self.former.contains(&found) {
+            (self.side_tables(), SideTables { services: recovered.services.clone(), lanes: recovered.lanes.clone() });
+        if found != expected && self.recent_side_tables.contains(&found) {
             return Err(Difference::Shorter("what stands beside the log is as it was some commits ago".to_owned()));
         }
-        same("the services", &found.services, &expected.services)?;
-        same("the lanes", &found.lanes, &expected.lanes)
+        check_equal("the services", &found.services, &expected.services)?;
+        check_equal("the lanes", &found.lanes, &expected.lanes)
     }
 
     /// Reads everything back, in every way that the bus reads.
@@ -119,28 +119,28 @@ impl ExpectedStore {
             };
             let expected = self.events.get(after.0 as usize..).unwrap_or_default();
             let expected = &expected[..events.len().min(expected.len())];
-            same("the log", &events.as_slice(), &expected)?;
+            check_equal("the log", &events.as_slice(), &expected)?;
             after = through;
             if !more {
                 break;
             }
         }
-        same("the end of the log", &after, &self.end())?;
+        check_equal("the end of the log", &after, &self.end())?;
         self.check_completions(store)?;
         self.check_look_ups(store, 0)?;
         self.check_correlations(store)
     }
 
     fn check_completions(&self, store: &mut dyn Store) -> Result<(), Difference> {
-        let of = |completion: Completion| ((completion.service.clone(), completion.position), completion);
-        let found: BTreeMap<_, _> = completions(store, self.end())?.into_iter().map(of).collect();
-        same("the completions", &found, &self.completions).map_err(|wrong| {
-            let mut then = self.completions.clone();
-            let is_of_then = self.latest.iter().rev().any(|commit| {
-                then.retain(|completed, _| !commit.contains(completed));
-                then == found
+        let entry = |completion: Completion| ((completion.service.clone(), completion.position), completion);
+        let found: BTreeMap<_, _> = completions(store, self.end())?.into_iter().map(entry).collect();
+        check_equal("the completions", &found, &self.completions).map_err(|wrong| {
+            let mut earlier = self.completions.clone();
+            let is_earlier_state = self.completed.iter().rev().any(|commit| {
+                earlier.retain(|completed, _| !commit.contains(completed));
+                earlier == found
             });
-            if is_of_then {
+            if is_earlier_state {
                 Difference::Shorter("the completions are as they were some commits ago".to_owned())
             } else {
                 wrong
@@ -156,7 +156,7 @@ impl ExpectedStore {
         }
         for (correlation, events) in expected {
             let query = Query { correlation: Some(correlation.clone()), ..Query::default() };
-            same("a correlation", &store.query(&query)?.events, &events)?;
+            check_equal("a correlation", &store.query(&query)?.events, &events)?;
         }
         Ok(())
     }
@@ -164,22 +164,22 @@ impl ExpectedStore {
     /// Looks up everything after a position: ids, heads, completions.
     pub(crate) fn check_look_ups(&self, store: &mut dyn Store, after: usize) -> Result<(), Difference> {
         let recent = self.events.get(after..).unwrap_or_default();
-        let asked = LookUp {
+        let look_up = LookUp {
             ids: recent.iter().map(|event| event.id.clone()).collect(),
             heads: recent.iter().map(|event| event.key.clone()).collect(),
             completions: self.completions.keys().filter(|(_, at)| at.0 > after as u64).cloned().collect(),
         };
-        let found = store.look_up(&asked)?;
+        let found = store.look_up(&look_up)?;
         let ids = recent.iter().map(|event| (event.id.clone(), Arc::clone(event))).collect();
-        same("the look-up of ids", &found.ids, &ids)?;
+        check_equal("the look-up of ids", &found.ids, &ids)?;
         for (key, head) in &found.heads {
             let expected = self.heads.get(key).copied().unwrap_or_default();
-            same("a head", &head.version, &expected)?;
+            check_equal("a head", &head.version, &expected)?;
             let last = self.events.iter().rev().find(|event| event.key == *key).map(|event| event.id.clone());
-            same("the event at a head", &head.id, &last)?;
+            check_equal("the event at a head", &head.id, &last)?;
         }
         let ended: Vec<_> = found.completions.keys().cloned().collect();
-        same("the look-up of completions", &ended, &asked.completions)
+        check_equal("the look-up of completions", &ended, &look_up.completions)
     }
 }
 
@@ -188,7 +188,7 @@ pub(crate) fn completions(store: &mut dyn Store, end: Position) -> Result<Vec<Co
     store.completions(&(1..=end.0).map(Position).collect::<Vec<_>>())
 }
 
-fn same<T: PartialEq + std::fmt::Debug>(what: &str, found: &T, expected: &T) -> Result<(), Difference> {
+fn check_equal<T: PartialEq + std::fmt::Debug>(what: &str, found: &T, expected: &T) -> Result<(), Difference> {
     if found == expected {
         return Ok(());
     }

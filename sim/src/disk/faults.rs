@@ -4,14 +4,14 @@ pub(crate) use dacapo_harness::engine::trouble::Trouble;
 
 use crate::engine::chance::Chance;
 
-/// What calls have met since it was last asked.
+/// Counts of the disk's calls and faults since the counts were last taken.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct DiskCounts {
     /// Writes, including one in which the machine died.
     pub(crate) writes: u64,
-    /// Syncs, likewise.
+    /// Syncs, including one in which the machine died.
     pub(crate) syncs: u64,
-    /// Microseconds that the calls took longer.
+    /// The delay that faults have added to the calls, in microseconds.
     pub(crate) extra_us: u64,
     /// Syncs that lied.
     pub(crate) lies: u64,
@@ -23,13 +23,13 @@ pub(crate) struct DiskCounts {
     pub(crate) refused_writes: u64,
 }
 
-/// What is drawn for one kind of call: by what the call is part of, and its number within that.
+/// Random draws for disk calls. Each depends on the operation that the call belongs to, and on its number within that.
 #[derive(Debug, Clone)]
 pub(super) struct Draws {
     pub(super) chance: Chance,
-    /// What the calls are part of: a commit, a recovery, a question.
+    /// The operation that the calls belong to: a commit, a recovery or a query.
     pub(super) context: u64,
-    /// Calls within it.
+    /// The number of calls so far within that operation.
     pub(super) count: u64,
 }
 

@@ -31,16 +31,16 @@ const UNIX_EPOCH_JULIAN_MS: i64 = 210_866_760_000_000;
 /// Longer than any name on these disks.
 const PATH_MAX: c_int = 64;
 
-/// Slots of shared memory that SQLite locks.
+/// The number of lock slots in SQLite's shared memory.
 const SLOTS: c_int = 8;
 
 /// What the files of a disk share.
 pub(super) struct Shared {
     model: Mutex<Model>,
-    /// The shared memory of each file in an incarnation, with the incarnation.
+    /// The incarnation that the shared memory belongs to, and each file's shared memory by its name.
     memory: Mutex<(u64, BTreeMap<String, Arc<Memory>>)>,
-    /// What others do while the next copy is made.
-    meanwhile: Mutex<Option<sqlite::Pace>>,
+    /// The concurrent work that runs during the next backup.
+    during_backup: Mutex<Option<sqlite::Pace>>,
     name: CString,
 }
 
@@ -49,12 +49,12 @@ impl Shared {
         self.model.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What others do while a copy is made, told once.
-    pub(super) fn meanwhile(&self) -> MutexGuard<'_, Option<sqlite::Pace>> {
-        self.meanwhile.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The concurrent work for the next backup, which takes it out.
+    pub(super) fn during_backup(&self) -> MutexGuard<'_, Option<sqlite::Pace>> {
+        self.during_backup.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A file's shared memory of the incarnation that is on now.
+    /// Returns a file's shared memory in the current incarnation.
     fn memory(&self, file: &str) -> Arc<Memory> {
         let incarnation = self.model().incarnation();
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
@@ -70,7 +70,7 @@ impl Shared {
 struct Memory(Mutex<Vec<Box<[AtomicU64]>>>);
 
 impl Memory {
-    /// A region of so many bytes; none if it is not there and shall not be made.
+    /// Returns the region at this index, of `size` bytes. `None` if it does not exist and `extend` is false.
     fn region(&self, index: usize, size: usize, extend: bool) -> Option<*mut c_void> {
         let mut regions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         while extend && regions.len() <= index {
@@ -97,11 +97,11 @@ impl Vfs {
     pub(super) fn register(model: Model) -> Self {
         // Names must differ within the process, and nothing depends on them.
         static NUMBER: AtomicU64 = AtomicU64::new(0);
-        leave_out_statistics();
+        disable_memory_statistics();
         let name = format!("dacapo-disk-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
         let name = CString::new(name).expect("the name holds no zero");
         let memory = Mutex::new((model.incarnation(), BTreeMap::new()));
-        let shared = Arc::new(Shared { model: Mutex::new(model), memory, meanwhile: Mutex::default(), name });
+        let shared = Arc::new(Shared { model: Mutex::new(model), memory, during_backup: Mutex::default(), name });
         let vfs = Box::into_raw(Box::new(ffi::sqlite3_vfs {
             iVersion: 2,
             szOsFile: size_of::<File>() as c_int,
@@ -132,7 +132,7 @@ impl Vfs {
         Self { shared, vfs }
     }
 
-    /// What a store is told to live on it.
+    /// The setting that makes a store use this VFS.
     pub(super) fn for_store(&self) -> sqlite::Vfs {
         let name = self.shared.name.to_str().expect("the name is ASCII").to_owned();
         sqlite::Vfs { name, files: Arc::new(DirectFiles(Arc::clone(&self.shared))) }
@@ -142,9 +142,9 @@ impl Vfs {
         self.shared.model()
     }
 
-    /// Others do this while the next copy is made.
-    pub(super) fn set_meanwhile(&self, meanwhile: sqlite::Pace) {
-        *self.shared.meanwhile() = Some(meanwhile);
+    /// Sets the concurrent work that runs during the next backup.
+    pub(super) fn set_during_backup(&self, work: sqlite::Pace) {
+        *self.shared.during_backup() = Some(work);
     }
 }
 
@@ -152,7 +152,7 @@ impl Drop for Vfs {
     fn drop(&mut self) {
         // SAFETY: `register` registered this structure, and only the line below frees it.
         unsafe { ffi::sqlite3_vfs_unregister(self.vfs) };
-        // A connection that is still open looks at the structure; it is then left where it is.
+        // A connection that is still open uses the structure, so in that case it is leaked.
         if Arc::strong_count(&self.shared) == 1 {
             // SAFETY: the pointer came from `Box::into_raw`. Every open file, and every store that knows the name,
             // holds a count of `shared`; none is left, so no connection can use the structure.
@@ -163,9 +163,9 @@ impl Drop for Vfs {
     }
 }
 
-/// SQLite counts its memory under a lock of the whole process, for which runs in several threads would queue. Nobody
-/// here asks for the figures; where SQLite was in use before, it says no and goes on counting.
-fn leave_out_statistics() {
+/// SQLite counts its memory under a process-wide lock, for which runs in several threads would queue. Nothing here needs the
+/// figures. If SQLite is initialised already, it refuses this setting and keeps counting.
+fn disable_memory_statistics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         // SAFETY: the operation takes one integer, and changes nothing once SQLite is initialized. No other thread may
@@ -174,11 +174,11 @@ fn leave_out_statistics() {
     });
 }
 
-/// Makes SQLite's own generator, which the whole process shares, begin anew from a seed. It ends up in the salts of
+/// Reseeds SQLite's own random generator, which the whole process shares. Its numbers end up in the salts of
 /// write-ahead logs and nowhere else; nothing that a store or a disk decides depends on it.
 pub(crate) fn seed_generator(seed: u64) {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let mut byte = 0_u8;
     let seed = (seed as c_int) | 1;
     let no_connection: *mut ffi::sqlite3 = ptr::null_mut();
@@ -228,14 +228,15 @@ static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
     xUnfetch: None,
 };
 
-fn code(result: Result<(), DiskError>, medium: c_int) -> c_int {
+/// Converts a result to SQLite's result code. `fallback` is for errors that have no code of their own.
+fn result_code(result: Result<(), DiskError>, fallback: c_int) -> c_int {
     match result {
         Ok(()) => ffi::SQLITE_OK,
         Err(DiskError::Full) => ffi::SQLITE_FULL,
         Err(DiskError::Busy) => ffi::SQLITE_BUSY,
         Err(DiskError::ReadFailed) => ffi::SQLITE_IOERR_CORRUPTFS,
         Err(DiskError::SyncFailed) => ffi::SQLITE_IOERR_FSYNC,
-        Err(DiskError::Dead | DiskError::Missing | DiskError::Taken) => medium,
+        Err(DiskError::Dead | DiskError::Missing | DiskError::Taken) => fallback,
     }
 }
 
@@ -280,10 +281,10 @@ unsafe extern "C" fn open(
         // A temporary file: stores keep theirs in memory.
         return ffi::SQLITE_CANTOPEN;
     }
-    let is = |flag: c_int| flags & flag != 0;
-    let is_log = is(ffi::SQLITE_OPEN_WAL);
-    let is_journal = is_log || is(ffi::SQLITE_OPEN_MAIN_JOURNAL | ffi::SQLITE_OPEN_SUPER_JOURNAL);
-    let mode = OpenMode { create: is(ffi::SQLITE_OPEN_CREATE), is_journal, is_log };
+    let has_flag = |flag: c_int| flags & flag != 0;
+    let is_log = has_flag(ffi::SQLITE_OPEN_WAL);
+    let is_journal = is_log || has_flag(ffi::SQLITE_OPEN_MAIN_JOURNAL | ffi::SQLITE_OPEN_SUPER_JOURNAL);
+    let mode = OpenMode { create: has_flag(ffi::SQLITE_OPEN_CREATE), is_journal, is_log };
     // SAFETY: SQLite calls with the VFS that it found by name, and a name that ends with a zero.
     let (disk, name) = unsafe { (shared(vfs), text(name)) };
     let Ok(handle) = disk.model().open(name, mode) else { return ffi::SQLITE_CANTOPEN };
@@ -323,7 +324,7 @@ unsafe extern "C" fn read(file: *mut ffi::sqlite3_file, into: *mut c_void, count
             buffer[read..].fill(0);
             ffi::SQLITE_IOERR_SHORT_READ
         }
-        Err(refused) => code(Err(refused), ffi::SQLITE_IOERR_READ),
+        Err(refused) => result_code(Err(refused), ffi::SQLITE_IOERR_READ),
     }
 }
 
@@ -331,21 +332,21 @@ unsafe extern "C" fn write(file: *mut ffi::sqlite3_file, from: *const c_void, co
     // SAFETY: SQLite gives a buffer of `count` bytes and a file that is open.
     let (state, data) = unsafe { (state(file), slice::from_raw_parts(from.cast::<u8>(), count as usize)) };
     let result = state.shared.model().write(state.handle, data, offset as usize);
-    code(result, ffi::SQLITE_IOERR_WRITE)
+    result_code(result, ffi::SQLITE_IOERR_WRITE)
 }
 
 unsafe extern "C" fn truncate(file: *mut ffi::sqlite3_file, size: i64) -> c_int {
     // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().truncate(state.handle, size as usize);
-    code(result, ffi::SQLITE_IOERR_TRUNCATE)
+    result_code(result, ffi::SQLITE_IOERR_TRUNCATE)
 }
 
 unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, _flags: c_int) -> c_int {
     // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().sync(state.handle);
-    code(result, ffi::SQLITE_IOERR_FSYNC)
+    result_code(result, ffi::SQLITE_IOERR_FSYNC)
 }
 
 unsafe extern "C" fn file_size(file: *mut ffi::sqlite3_file, size: *mut i64) -> c_int {
@@ -354,21 +355,21 @@ unsafe extern "C" fn file_size(file: *mut ffi::sqlite3_file, size: *mut i64) -> 
     let result = state.shared.model().file_size(state.handle);
     // SAFETY: SQLite gives a place for the size.
     unsafe { *size = result.unwrap_or_default() as i64 };
-    code(result.map(drop), ffi::SQLITE_IOERR_FSTAT)
+    result_code(result.map(drop), ffi::SQLITE_IOERR_FSTAT)
 }
 
 unsafe extern "C" fn lock(file: *mut ffi::sqlite3_file, level: c_int) -> c_int {
     // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().lock(state.handle, Level::of(level));
-    code(result, ffi::SQLITE_IOERR_LOCK)
+    result_code(result, ffi::SQLITE_IOERR_LOCK)
 }
 
 unsafe extern "C" fn unlock(file: *mut ffi::sqlite3_file, level: c_int) -> c_int {
     // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().unlock(state.handle, Level::of(level));
-    code(result, ffi::SQLITE_IOERR_UNLOCK)
+    result_code(result, ffi::SQLITE_IOERR_UNLOCK)
 }
 
 unsafe extern "C" fn check_reserved_lock(file: *mut ffi::sqlite3_file, reserved: *mut c_int) -> c_int {
@@ -377,7 +378,7 @@ unsafe extern "C" fn check_reserved_lock(file: *mut ffi::sqlite3_file, reserved:
     let result = state.shared.model().is_reserved(state.handle);
     // SAFETY: SQLite gives a place for the answer.
     unsafe { *reserved = c_int::from(result.unwrap_or_default()) };
-    code(result.map(drop), ffi::SQLITE_IOERR_CHECKRESERVEDLOCK)
+    result_code(result.map(drop), ffi::SQLITE_IOERR_CHECKRESERVEDLOCK)
 }
 
 unsafe extern "C" fn file_control(_file: *mut ffi::sqlite3_file, _what: c_int, _argument: *mut c_void) -> c_int {
@@ -408,7 +409,7 @@ unsafe extern "C" fn shm_map(
     // SAFETY: SQLite gives a place for the pointer. The region lives as long as the state holds the memory, which is
     // until it is unmapped; a region is never moved.
     unsafe { *region = found.unwrap_or(ptr::null_mut()) };
-    code(result.map(drop), ffi::SQLITE_IOERR_SHMMAP)
+    result_code(result.map(drop), ffi::SQLITE_IOERR_SHMMAP)
 }
 
 unsafe extern "C" fn shm_lock(file: *mut ffi::sqlite3_file, first: c_int, count: c_int, flags: c_int) -> c_int {
@@ -424,7 +425,7 @@ unsafe extern "C" fn shm_lock(file: *mut ffi::sqlite3_file, first: c_int, count:
         Slot::Exclusive
     };
     let result = state.shared.model().lock_slots(state.handle, mask, slot);
-    code(result, ffi::SQLITE_IOERR_SHMLOCK)
+    result_code(result, ffi::SQLITE_IOERR_SHMLOCK)
 }
 
 unsafe extern "C" fn shm_barrier(_file: *mut ffi::sqlite3_file) {
@@ -443,7 +444,7 @@ unsafe extern "C" fn delete(vfs: *mut ffi::sqlite3_vfs, name: *const c_char, syn
     let (disk, name) = unsafe { (shared(vfs), text(name)) };
     match disk.model().delete(name, syncs_directory & 1 != 0) {
         Err(DiskError::Missing) => ffi::SQLITE_IOERR_DELETE_NOENT,
-        result => code(result, ffi::SQLITE_IOERR_DELETE),
+        result => result_code(result, ffi::SQLITE_IOERR_DELETE),
     }
 }
 

@@ -14,7 +14,7 @@ use super::{
     model::{DiskError, Handle, Model, OpenMode},
 };
 
-/// A way to the files that does not lead through SQLite.
+/// Access to the disk's files that bypasses SQLite.
 pub(super) struct DirectFiles(pub(super) Arc<Shared>);
 
 impl fmt::Debug for DirectFiles {
@@ -31,7 +31,7 @@ impl Files for DirectFiles {
     fn read_at(&self, path: &Path, at: u64, length: usize) -> io::Result<Option<Vec<u8>>> {
         let name = name(path)?;
         let at = usize::try_from(at).unwrap_or(usize::MAX);
-        match with(&mut self.0.model(), &name, OpenMode::default(), |model, handle| {
+        match with_file(&mut self.0.model(), &name, OpenMode::default(), |model, handle| {
             let mut content = vec![0; model.file_size(handle)?.saturating_sub(at).min(length)];
             model.read(handle, &mut content, at)?;
             Ok(content)
@@ -44,9 +44,9 @@ impl Files for DirectFiles {
 
     fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let name = name(path)?;
-        // The first sync of a file that is opened as a journal is the directory's too.
+        // The first sync of a file that is opened as a journal also syncs the directory.
         let mode = OpenMode { create: true, is_journal: true, is_log: name.ends_with("-wal") };
-        with(&mut self.0.model(), &name, mode, |model, handle| {
+        with_file(&mut self.0.model(), &name, mode, |model, handle| {
             model.write(handle, content, 0)?;
             model.sync(handle)
         })
@@ -56,7 +56,7 @@ impl Files for DirectFiles {
     fn sync(&self, path: &Path) -> io::Result<()> {
         let name = name(path)?;
         let mode = OpenMode { is_log: name.ends_with("-wal"), ..OpenMode::default() };
-        with(&mut self.0.model(), &name, mode, Model::sync).map_err(io_error)
+        with_file(&mut self.0.model(), &name, mode, Model::sync).map_err(io_error)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -75,7 +75,7 @@ impl Files for DirectFiles {
 
     fn size(&self, path: &Path) -> io::Result<u64> {
         let name = name(path)?;
-        let size = with(&mut self.0.model(), &name, OpenMode::default(), Model::file_size);
+        let size = with_file(&mut self.0.model(), &name, OpenMode::default(), Model::file_size);
         size.map(|bytes| bytes as u64).map_err(io_error)
     }
 
@@ -89,12 +89,12 @@ impl Files for DirectFiles {
         self.0.model().rename(&name, &other).map_err(io_error)
     }
 
-    /// There is no rate to keep here: time passes between calls.
+    /// Ignores the rate, since simulated time passes only between calls.
     fn pace(&self, _: &Path, _: Option<u64>) -> Option<Pace> {
-        self.0.meanwhile().take()
+        self.0.during_backup().take()
     }
 
-    /// There is one process at a time.
+    /// Always succeeds, since only one process runs at a time.
     fn hold_alone(&self, _: &Path) -> io::Result<Option<Held>> {
         Ok(Some(Box::new(())))
     }
@@ -104,7 +104,7 @@ impl Files for DirectFiles {
     }
 }
 
-fn with<T>(
+fn with_file<T>(
     model: &mut Model,
     name: &str,
     mode: OpenMode,

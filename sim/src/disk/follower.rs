@@ -1,7 +1,7 @@
-//! The follower of production on a simulated disk of its own. It asks the store directly, between two commits.
+//! Runs the real following backup on a simulated disk of its own. It queries the store directly, between two commits.
 //!
-//! It is killed or loses power within its writes, syncs and renames, or after a step. Some replies are lost. They are
-//! small in most runs, so that catching up takes many, with commits between them.
+//! The follower is killed or loses power during its writes, syncs and renames, or after a step. Some replies are lost. Replies
+//! are small in most runs, so that catching up takes many of them, with commits in between.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -25,15 +25,15 @@ use crate::engine::chance::Chance;
 /// The name of the backup.
 pub(crate) const FILE: &str = "follower.db";
 
-/// After which share of the commits the follower takes a turn, in thousandths. Each turn costs a restore.
+/// The share of commits after which the follower takes a turn, in thousandths. Each turn costs a restore.
 const TURNS_PERMILLE: u32 = 200;
-const STEPS_OF_A_TURN: (u64, u64) = (1, 8);
+const STEPS_PER_TURN: (u64, u64) = (1, 8);
 const REPLIES_LOST_PERMILLE: u32 = 50;
 const REPLY_BYTES: [usize; 3] = [2 << 10, 16 << 10, 1 << 20];
 
 /// The machine of a follower.
 pub(crate) struct FollowerHost {
-    /// None after a crash. It stands before the disk, so that it is dropped first.
+    /// `None` after a crash. It is declared before the disk, so that it is dropped first.
     process: Option<Follower>,
     disk: Disk,
     chance: Chance,
@@ -41,8 +41,8 @@ pub(crate) struct FollowerHost {
     /// The state and the digest of the file in the last record.
     recorded: Option<(FollowerState, u64)>,
     has_crashed: bool,
-    /// The backup has become current after a crash.
-    pub(crate) went_on: bool,
+    /// Whether the backup has caught up again after a crash.
+    pub(crate) has_resumed: bool,
 }
 
 impl FollowerHost {
@@ -55,7 +55,7 @@ impl FollowerHost {
             planted,
             recorded: None,
             has_crashed: false,
-            went_on: false,
+            has_resumed: false,
         }
     }
 
@@ -64,24 +64,24 @@ impl FollowerHost {
         self.chance.happens("follower's turn", &identity, TURNS_PERMILLE)
     }
 
-    /// Takes a few steps. An error is one that the follower had without a crash.
+    /// Lets the follower take a few steps. Returns an error if it fails without having crashed.
     pub(crate) fn turn(
         &mut self,
         store: &mut dyn Store,
         identity: u64,
         crashes_permille: u32,
     ) -> Result<FollowerState, String> {
-        for step in 0..self.chance.between("follower's steps", &identity, STEPS_OF_A_TURN) {
+        for step in 0..self.chance.between("follower's steps", &identity, STEPS_PER_TURN) {
             let identity = digest_of(identity, &step);
             let crashes = self.chance.happens("follower crashes", &identity, crashes_permille);
             self.disk.take_counts();
-            self.disk.set_faults(if crashes { self.death(identity) } else { Trouble::default() }, 0);
-            self.disk.begin(identity);
+            self.disk.set_faults(if crashes { self.draw_crash_point(identity) } else { Trouble::default() }, 0);
+            self.disk.set_context(identity);
             let state = match self.step(store, identity) {
                 _ if self.disk.is_frozen() => FollowerState::Behind,
                 stepped => stepped.map_err(|error| format!("the follower fails on a healthy disk: {error}"))?,
             };
-            self.went_on |= state == FollowerState::Current && std::mem::take(&mut self.has_crashed);
+            self.has_resumed |= state == FollowerState::Current && std::mem::take(&mut self.has_crashed);
             if crashes {
                 self.crash(identity);
             }
@@ -92,14 +92,14 @@ impl FollowerHost {
         Ok(FollowerState::Behind)
     }
 
-    /// Restores the file alone. Returns nothing if there is nothing new to judge.
+    /// Restores a copy of the backup's file alone, and returns its record for the trace. `None` if there is nothing new to judge.
     pub(crate) fn record(&mut self, state: FollowerState) -> Result<Option<What>, String> {
         let Some(copy) = self.disk.file(FILE) else {
             let is_first_copy = self.recorded.is_none() && state == FollowerState::Behind;
             return if is_first_copy { Ok(None) } else { Err("the following backup is missing".to_owned()) };
         };
-        let now = (state, digest_of(0, &copy));
-        if self.recorded.replace(now) == Some(now) && state != FollowerState::Current {
+        let current = (state, digest_of(0, &copy));
+        if self.recorded.replace(current) == Some(current) && state != FollowerState::Current {
             return Ok(None);
         }
         let RestoredBackup { recovered, events, completions } =
@@ -118,7 +118,7 @@ impl FollowerHost {
             none => {
                 let bytes = REPLY_BYTES[self.chance.between("follower's replies", &identity, (0, 2)) as usize];
                 let mut follower = Follower::open(Path::new(FILE), &self.disk.options(&Options::default()))?;
-                // Nothing that a crash leaves may pass for damage.
+                // Nothing that a crash leaves behind may be reported as damage.
                 if let Some(damage) = follower.check()?.into_iter().next() {
                     return Err(StoreError::Damaged(damage));
                 }
@@ -126,7 +126,7 @@ impl FollowerHost {
             }
         };
         let Some(request) = follower.request()? else { return Ok(FollowerState::Behind) };
-        // The bus has faults of its own.
+        // An error of the bus's store is no fault of the follower, since that store has injected faults of its own.
         let Ok(reply) = store.changes(&request.to_json()) else { return Ok(FollowerState::Behind) };
         let has_failed = Outcome::of(&reply)? == Outcome::NoNotes && store.note_changes().is_err();
         if has_failed || self.chance.happens("reply is lost", &identity, REPLIES_LOST_PERMILLE) {
@@ -134,7 +134,7 @@ impl FollowerHost {
         }
         Ok(match follower.receive(&request, reply)? {
             Step::Current(_) => {
-                // A forgetting reaches the twin when the next step begins.
+                // The follower's second copy, its *twin*, gets a forgetting only when the next step begins.
                 follower.request()?;
                 FollowerState::Current
             }
@@ -143,7 +143,7 @@ impl FollowerHost {
         })
     }
 
-    fn death(&self, identity: u64) -> Trouble {
+    fn draw_crash_point(&self, identity: u64) -> Trouble {
         let nth = |most| Some(self.chance.between("follower's death", &identity, (1, most)));
         if self.chance.happens("follower dies in a write", &identity, 300) {
             Trouble { dies_at_write: nth(100), ..Trouble::default() }

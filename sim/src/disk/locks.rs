@@ -1,6 +1,6 @@
 //! Locks of files and of shared memory, as processes of one machine hold them.
 
-/// How far a file is locked; the numbers are SQLite's.
+/// The lock level of a file. The numbers are SQLite's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
     #[default]
@@ -23,7 +23,7 @@ impl Level {
     }
 }
 
-/// What one handle holds of a file and of its shared memory.
+/// The locks that one handle holds on a file and on its shared memory.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct HeldLocks {
     pub(super) level: Level,
@@ -32,7 +32,7 @@ pub(super) struct HeldLocks {
     pub(super) exclusive: u16,
 }
 
-/// How a slot of shared memory is asked for.
+/// The kind of lock that is requested for a slot of shared memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Slot {
     Shared,
@@ -41,29 +41,29 @@ pub(super) enum Slot {
 }
 
 impl HeldLocks {
-    /// Takes the file up to a level, unless the others' locks forbid it.
+    /// Raises the file's lock to a level, unless the others' locks forbid it. Returns whether it has succeeded.
     pub(super) fn lock(&mut self, wanted: Level, others: &[Self]) -> bool {
-        let most = others.iter().map(|other| other.level).max().unwrap_or_default();
+        let highest = others.iter().map(|other| other.level).max().unwrap_or_default();
         if wanted <= self.level {
             return true;
         }
-        let free = match wanted {
+        let is_granted = match wanted {
             Level::None => true,
-            Level::Shared => most < Level::Pending,
-            Level::Reserved | Level::Pending => most < Level::Reserved,
+            Level::Shared => highest < Level::Pending,
+            Level::Reserved | Level::Pending => highest < Level::Reserved,
             Level::Exclusive => {
-                if most >= Level::Reserved {
+                if highest >= Level::Reserved {
                     return false;
                 }
                 // No new readers from here on.
                 self.level = Level::Pending;
-                most == Level::None
+                highest == Level::None
             }
         };
-        if free {
+        if is_granted {
             self.level = wanted;
         }
-        free
+        is_granted
     }
 
     /// Takes or frees slots of the shared memory, unless the others' locks forbid it.

@@ -1,8 +1,8 @@
 //! A simulated disk, with the real SQLite on it.
 //!
 //! A run uses the store of production. Below it is a VFS whose files are sectors in memory, and the simulator decides
-//! what reaches the disk and when. This module does not know the content of the files. What a power cut leaves of them is
-//! [`dacapo_disk`]'s to say.
+//! what reaches the disk and when. This module does not know the content of the files. [`dacapo_disk`] decides what is left of
+//! them after a power cut.
 //!
 //! | module | content |
 //! |---|---|
@@ -52,11 +52,11 @@ pub(crate) use dacapo_disk::Cut;
 
 /// The name of the store's file.
 const FILE: &str = "store.db";
-/// The file that a backup beside it has.
+/// The name of a backup beside the store.
 pub(crate) const BACKUP: &str = "store.db-backup";
-/// The files that are the store.
-const OF_STORE: &[&str] = &[FILE, "store.db-wal", "store.db-mark"];
-/// What a backup that was not finished may be called.
+/// The files that make up the store.
+const STORE_FILES: &[&str] = &[FILE, "store.db-wal", "store.db-mark"];
+/// The files that an unfinished backup may leave behind.
 pub(crate) const UNFINISHED: &[&str] = &["store.db-backup.partial", "store.db-backup.partial-journal"];
 
 /// A disk, which outlives the processes that use it.
@@ -86,15 +86,15 @@ impl Disk {
         disk
     }
 
-    /// A disk with a store of a former schema on it, which holds [`older::content`].
+    /// A disk with a store of an older schema on it, which holds [`older::content`].
     pub(crate) fn with_older_store(chance: &Chance, omissions: Omissions, schema: i32) -> Self {
         let disk = Self::new(chance, omissions);
         disk.model().load(older::files(schema));
         disk
     }
 
-    /// Has the store's file say that a later build wrote it.
-    fn make_newer(&self) -> Result<(), String> {
+    /// Raises the schema version in the store's file, as if a later build had written it.
+    fn mark_as_newer(&self) -> Result<(), String> {
         let newer = || -> rusqlite::Result<()> {
             let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let connection = Connection::open_with_flags_and_vfs(FILE, flags, self.vfs.for_store().name.as_str())?;
@@ -105,22 +105,22 @@ impl Disk {
 
     /// The bytes of the files that are the store.
     pub(crate) fn store_files(&self) -> Vec<Option<Vec<u8>>> {
-        OF_STORE.iter().map(|name| self.file(name)).collect()
+        STORE_FILES.iter().map(|name| self.file(name)).collect()
     }
 
-    /// Puts a file in the store's place, and everything aside that belonged to the former one. All of it is synced.
+    /// Replaces the store by this file, and deletes all files that belonged to the previous store. All of it is synced.
     pub(crate) fn replace_store(&self, store: Vec<u8>) {
         let mut model = self.model();
-        let former: Vec<String> =
+        let old_files: Vec<String> =
             model.files().into_iter().map(|(name, _)| name).filter(|name| name.starts_with(FILE)).collect();
-        for name in former {
-            // Whoever cannot remove it is dead.
+        for name in old_files {
+            // This fails only if the process is dead.
             let _ = model.delete(&name, false);
         }
         model.load(&[(FILE.to_owned(), store)]);
     }
 
-    /// Replaces the store by one that holds this. It is written on a healthy disk.
+    /// Replaces the store by one that holds this commit. That store is written on a healthy disk, and then copied.
     pub(crate) fn begin_with(&self, past: &Commit) -> Result<(), StoreError> {
         let healthy = Self::new(&Chance::new(0, None), Omissions::default());
         let mut store = healthy.open(&Options::default())?;
@@ -128,9 +128,9 @@ impl Disk {
         store.commit(past)?;
         drop(store);
         self.replace_store(healthy.file(FILE).unwrap_or_default());
-        let mut beside = healthy.model().files();
-        beside.retain(|(name, _)| name != FILE);
-        self.model().load(&beside);
+        let mut side_files = healthy.model().files();
+        side_files.retain(|(name, _)| name != FILE);
+        self.model().load(&side_files);
         Ok(())
     }
 
@@ -141,7 +141,7 @@ impl Disk {
         disk
     }
 
-    /// The machine.
+    /// The state of the simulated disk.
     fn model(&self) -> MutexGuard<'_, Model> {
         self.vfs.model()
     }
@@ -151,7 +151,7 @@ impl Disk {
         SqliteStore::open_with(FILE, self.options(options))
     }
 
-    /// These settings, and that the store is on this disk.
+    /// Returns these options, changed so that the store is opened on this disk.
     pub(crate) fn options(&self, options: &Options) -> Options {
         Options { vfs: Some(self.vfs.for_store()), ..options.clone() }
     }
@@ -163,56 +163,56 @@ impl Disk {
 
     /// Removes a file, if there is one.
     pub(crate) fn remove(&self, name: &str) {
-        // Whoever cannot remove it is dead.
+        // This fails only if the process is dead.
         let _ = self.model().delete(name, true);
     }
 
-    /// Others do this while the next backup is made, every so many steps of SQLite's machine.
-    pub(crate) fn meanwhile(&self, steps: i32, others: impl FnMut() + Send + 'static) {
-        self.vfs.set_meanwhile(Pace { steps, between: Box::new(others) });
+    /// During the next backup, runs `others` after every `steps` steps of SQLite's virtual machine, to simulate concurrent work.
+    pub(crate) fn during_next_backup(&self, steps: i32, others: impl FnMut() + Send + 'static) {
+        self.vfs.set_during_backup(Pace { steps, between: Box::new(others) });
     }
 
-    /// What goes wrong from now on.
+    /// Sets what goes wrong from now on.
     pub(crate) fn set_faults(&self, trouble: Trouble, now_us: u64) {
         self.model().set_faults(trouble, now_us);
     }
 
-    /// What the next calls are part of; draws depend on it.
-    pub(crate) fn begin(&self, context: u64) {
-        self.model().begin(context);
+    /// Names the operation that the next disk calls belong to. Random draws depend on it.
+    pub(crate) fn set_context(&self, context: u64) {
+        self.model().set_context(context);
     }
 
-    /// What calls have met since it was last asked.
+    /// Returns the counts of calls and faults since the last time, and resets them.
     pub(crate) fn take_counts(&self) -> DiskCounts {
         self.model().take_counts()
     }
 
-    /// No death in the midst of a call until the trouble is set again.
+    /// Cancels any planned death in the middle of a call, until faults are set again.
     pub(crate) fn disarm(&self) {
         self.model().disarm();
     }
 
-    /// Whether the process died in the midst of a call.
+    /// Whether the process died in the middle of a call.
     pub(crate) fn is_frozen(&self) -> bool {
         self.model().is_frozen()
     }
 
-    /// The bytes of all files.
+    /// The total size of all files, in bytes.
     pub(crate) fn size(&self) -> u64 {
         self.model().size()
     }
 
-    /// The process is gone; what it had written is in the system's hands.
+    /// Kills the process. What it has written stays with the operating system, synced or not.
     pub(crate) fn kill(&self) {
         self.model().end_incarnation();
     }
 
-    /// The power is gone, and with it whatever was not synced and had no luck.
+    /// Cuts the power. What was not synced survives only by chance.
     pub(crate) fn cut(&self, cut: Cut) {
         self.model().cut(cut);
     }
 
-    /// A bit rots; in which file and where.
+    /// Flips one bit, which is drawn by `identity`. Returns the file's name and the byte's offset.
     pub(crate) fn rot(&self, identity: u64) -> Option<(String, usize)> {
         self.model().rot(identity)
     }

@@ -1,4 +1,4 @@
-//! The machine that a store runs on: its files, open handles, and faults.
+//! The model of the simulated disk: its files, open handles, and faults.
 //!
 //! It guarantees no more than POSIX: a write is visible to all at once, and durable after a sync of the file; a new
 //! file also needs a sync of its directory. It is plain data without pointers; SQLite uses it through
@@ -15,14 +15,14 @@ use super::{
     locks::{HeldLocks, Level, Slot},
 };
 
-/// Why a call did not do what it was asked to.
+/// Why a call to the disk has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DiskError {
     /// The process that opened the file is dead, or the machine has no power.
     Dead,
     /// The medium cannot be read here.
     ReadFailed,
-    /// Whether it was written is unknown.
+    /// A sync has failed, so it is unknown whether the data was written.
     SyncFailed,
     /// There is no room.
     Full,
@@ -30,7 +30,7 @@ pub(super) enum DiskError {
     Missing,
     /// A file has the name already.
     Taken,
-    /// Another one holds a lock.
+    /// Another handle holds a conflicting lock.
     Busy,
 }
 
@@ -51,7 +51,7 @@ struct OpenFile {
     is_log: bool,
 }
 
-/// What is planted in the store's handling of its files, for the harness's own test.
+/// Syncs that are left out on purpose, as planted bugs that test the harness itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Omissions {
     /// The write-ahead log is never synced.
@@ -60,7 +60,7 @@ pub(crate) struct Omissions {
     pub(crate) directory_syncs: bool,
 }
 
-/// By how much a file may grow at once. Only a length that has rotted asks for more.
+/// By how much a file may grow at once. Only a length that bit rot has corrupted asks for more.
 const GROWTH_MAX: u64 = 1 << 28;
 
 /// How a file is opened.
@@ -72,21 +72,21 @@ pub(super) struct OpenMode {
     pub(super) is_log: bool,
 }
 
-/// The machine.
+/// The state of the disk, and of the operating system's files on it.
 #[derive(Debug)]
 pub(super) struct Model {
     directory: Directory,
     files: BTreeMap<Inode, Content>,
     next_inode: u32,
     open: Vec<Option<OpenFile>>,
-    /// Counts the incarnations of the process; handles of former ones are dead.
+    /// Counts the incarnations of the process. Handles of earlier ones are dead.
     incarnation: u64,
-    /// It died in the midst of a call, and nobody has said yet how.
+    /// The process has died in the middle of a call. Calls fail until a kill or a power cut ends its incarnation.
     is_frozen: bool,
     cuts: u64,
     draws: Draws,
     trouble: Trouble,
-    met: DiskCounts,
+    counts: DiskCounts,
     omissions: Omissions,
     /// The run's time, in microseconds.
     pub(super) now_us: u64,
@@ -104,13 +104,13 @@ impl Model {
             cuts: 0,
             draws: Draws { chance, context: 0, count: 0 },
             trouble: Trouble::default(),
-            met: DiskCounts::default(),
+            counts: DiskCounts::default(),
             omissions,
             now_us: 0,
         }
     }
 
-    /// Begins with these files on the platter.
+    /// Adds these files as durable ones.
     pub(super) fn load(&mut self, files: &[(String, Vec<u8>)]) {
         for (name, bytes) in files {
             let inode = self.next_inode();
@@ -130,20 +130,20 @@ impl Model {
         self.now_us = now_us;
     }
 
-    /// The process is past the calls in whose midst it could have died.
+    /// Cancels any planned death in the middle of a write or sync.
     pub(super) fn disarm(&mut self) {
         self.trouble.dies_at_write = None;
         self.trouble.dies_at_sync = None;
     }
 
-    /// What the next calls are part of.
-    pub(super) fn begin(&mut self, context: u64) {
+    /// Names the operation that the next calls belong to.
+    pub(super) fn set_context(&mut self, context: u64) {
         self.draws.context = context;
         self.draws.count = 0;
     }
 
     pub(super) fn take_counts(&mut self) -> DiskCounts {
-        std::mem::take(&mut self.met)
+        std::mem::take(&mut self.counts)
     }
 
     pub(super) fn is_frozen(&self) -> bool {
@@ -158,21 +158,21 @@ impl Model {
         self.incarnation
     }
 
-    /// Whatever happens next to this file must not reach it: its process is about to be dropped.
+    /// Invalidates all handles, so that nothing reaches the files while the dead process is dropped.
     pub(super) fn end_incarnation(&mut self) {
         self.incarnation += 1;
         self.is_frozen = false;
         self.open.clear();
-        self.forget_nameless();
+        self.drop_unlinked_files();
     }
 
-    /// The power goes, and the process with it.
+    /// Cuts the power, which also ends the process.
     pub(super) fn cut(&mut self, cut: Cut) {
         self.cuts += 1;
         let (chance, number) = (self.draws.chance.clone(), self.cuts);
-        let lost =
+        let entry_survives =
             |index: usize, name: &str| !chance.happens("entry lost", &(number, name, index), cut.entries_lost_permille);
-        self.directory.cut(lost);
+        self.directory.cut(entry_survives);
         for (inode, content) in &mut self.files {
             content.cut(&mut Drawn { draws: &chance, identity: (number, inode.0), cut, is_powersafe: false });
         }
@@ -180,7 +180,7 @@ impl Model {
         self.end_incarnation();
     }
 
-    /// Bits rot at rest in a file, drawn by this identity; where that was.
+    /// Flips one bit, which is drawn by `identity`. Returns the file's name and the byte's offset.
     pub(super) fn rot(&mut self, identity: u64) -> Option<(String, usize)> {
         let chance = self.draws.chance.clone();
         let total = self.size();
@@ -203,7 +203,7 @@ impl Model {
         Inode(self.next_inode - 1)
     }
 
-    fn forget_nameless(&mut self) {
+    fn drop_unlinked_files(&mut self) {
         let (directory, open) = (&self.directory, &self.open);
         let is_open = |inode| open.iter().flatten().any(|open: &OpenFile| open.inode == inode);
         self.files.retain(|inode, _| directory.may_name(*inode) || is_open(*inode));
@@ -240,12 +240,12 @@ impl Model {
             && let Some(open) = self.open.get_mut(handle.slot).and_then(Option::take)
             && !self.directory.may_name(open.inode)
         {
-            self.forget_nameless();
+            self.drop_unlinked_files();
         }
     }
 
-    /// The open file, if whoever asks is alive.
-    fn alive(&mut self, handle: Handle) -> Result<&mut OpenFile, DiskError> {
+    /// Returns the open file, or `Dead` if the process that has opened it is dead.
+    fn live_file(&mut self, handle: Handle) -> Result<&mut OpenFile, DiskError> {
         if handle.incarnation != self.incarnation || self.is_frozen {
             return Err(DiskError::Dead);
         }
@@ -253,17 +253,17 @@ impl Model {
     }
 
     fn content(&mut self, handle: Handle) -> Result<&mut Content, DiskError> {
-        let inode = self.alive(handle)?.inode;
+        let inode = self.live_file(handle)?.inode;
         self.files.get_mut(&inode).ok_or(DiskError::Dead)
     }
 
-    /// How many bytes there were.
+    /// Returns how many bytes were read.
     pub(super) fn read(&mut self, handle: Handle, buffer: &mut [u8], offset: usize) -> Result<usize, DiskError> {
         if self.trouble.reads_fail_permille > 0 {
             self.draws.count += 1;
             if self.draws.happens("read fails", self.trouble.reads_fail_permille) {
-                self.met.failed_reads += 1;
-                // What came before the bad place is there.
+                self.counts.failed_reads += 1;
+                // The bytes before the bad sector are read all the same.
                 let half = buffer.len() / 2;
                 self.content(handle)?.read(&mut buffer[..half], offset);
                 return Err(DiskError::ReadFailed);
@@ -278,7 +278,7 @@ impl Model {
         let growth = (offset + data.len()).saturating_sub(content.size()) as u64;
         if let Some(room) = room {
             if growth > room {
-                self.met.refused_writes += 1;
+                self.counts.refused_writes += 1;
                 return Err(DiskError::Full);
             }
             self.trouble.room = Some(room - growth);
@@ -287,9 +287,9 @@ impl Model {
             return Err(DiskError::Full);
         }
         self.content(handle)?.write(offset, data);
-        self.met.writes += 1;
-        self.met.extra_us += self.trouble.write_us;
-        if self.trouble.dies_at_write == Some(self.met.writes) {
+        self.counts.writes += 1;
+        self.counts.extra_us += self.trouble.write_us;
+        if self.trouble.dies_at_write == Some(self.counts.writes) {
             self.is_frozen = true;
             return Err(DiskError::Dead);
         }
@@ -305,19 +305,19 @@ impl Model {
     }
 
     pub(super) fn sync(&mut self, handle: Handle) -> Result<(), DiskError> {
-        let is_log = self.alive(handle)?.is_log;
-        self.met.syncs += 1;
+        let is_log = self.live_file(handle)?.is_log;
+        self.counts.syncs += 1;
         self.draws.count += 1;
-        self.met.extra_us += self.trouble.sync_us;
+        self.counts.extra_us += self.trouble.sync_us;
         if self.trouble.stalls_permille > 0 && self.draws.happens("sync stalls", self.trouble.stalls_permille) {
-            self.met.extra_us += self.trouble.stall_us;
+            self.counts.extra_us += self.trouble.stall_us;
         }
-        if self.trouble.dies_at_sync == Some(self.met.syncs) {
+        if self.trouble.dies_at_sync == Some(self.counts.syncs) {
             self.is_frozen = true;
             return Err(DiskError::Dead);
         }
         if self.draws.happens("sync fails", self.trouble.syncs_fail_permille) {
-            self.met.failed_syncs += 1;
+            self.counts.failed_syncs += 1;
             let draws = self.draws.clone();
             let identity = (draws.context, draws.count);
             let reached = |index| draws.chance.happens("reached before the sync failed", &(identity, index), 500);
@@ -325,14 +325,14 @@ impl Model {
             return Err(DiskError::SyncFailed);
         }
         if self.draws.happens("sync lies", self.trouble.syncs_lie_permille) {
-            self.met.lies += 1;
+            self.counts.lies += 1;
             return Ok(());
         }
         if !(is_log && self.omissions.log_syncs) {
             self.content(handle)?.sync();
         }
         let omits = self.omissions.directory_syncs;
-        if std::mem::take(&mut self.alive(handle)?.syncs_directory) && !omits {
+        if std::mem::take(&mut self.live_file(handle)?.syncs_directory) && !omits {
             self.directory.sync();
         }
         Ok(())
@@ -352,7 +352,7 @@ impl Model {
         if syncs_directory { self.sync_directory() } else { Ok(()) }
     }
 
-    /// Gives a file another name besides.
+    /// Creates a hard link.
     pub(super) fn link(&mut self, name: &str, other: &str) -> Result<(), DiskError> {
         if self.is_frozen {
             return Err(DiskError::Dead);
@@ -374,12 +374,12 @@ impl Model {
         self.directory.create(other, inode);
         self.directory.delete(name);
         self.directory.join();
-        self.met.syncs += 1;
-        self.is_frozen = self.trouble.dies_at_sync == Some(self.met.syncs);
+        self.counts.syncs += 1;
+        self.is_frozen = self.trouble.dies_at_sync == Some(self.counts.syncs);
         self.sync_directory()
     }
 
-    /// Whether a file has this name, be it empty.
+    /// Whether a file has this name, even an empty one.
     pub(super) fn has(&self, name: &str) -> bool {
         self.directory.find(name).is_some()
     }
@@ -395,61 +395,61 @@ impl Model {
         }
         if !self.omissions.directory_syncs {
             self.directory.sync();
-            self.forget_nameless();
+            self.drop_unlinked_files();
         }
         Ok(())
     }
 
-    /// An empty file counts as none, as SQLite's layer for POSIX has it.
+    /// Whether the file exists and is not empty. SQLite's VFS for POSIX also treats an empty file as missing.
     pub(super) fn exists(&self, name: &str) -> bool {
         self.directory.find(name).is_some_and(|inode| self.files[&inode].size() > 0)
     }
 
-    fn others(&self, handle: Handle, inode: Inode) -> Vec<HeldLocks> {
+    fn other_locks(&self, handle: Handle, inode: Inode) -> Vec<HeldLocks> {
         let others = self.open.iter().enumerate().filter(|(slot, _)| *slot != handle.slot);
         others.filter_map(|(_, open)| open.as_ref()).filter(|open| open.inode == inode).map(|open| open.held).collect()
     }
 
     pub(super) fn lock(&mut self, handle: Handle, level: Level) -> Result<(), DiskError> {
-        let inode = self.alive(handle)?.inode;
-        let others = self.others(handle, inode);
-        if self.alive(handle)?.held.lock(level, &others) { Ok(()) } else { Err(DiskError::Busy) }
+        let inode = self.live_file(handle)?.inode;
+        let others = self.other_locks(handle, inode);
+        if self.live_file(handle)?.held.lock(level, &others) { Ok(()) } else { Err(DiskError::Busy) }
     }
 
     pub(super) fn unlock(&mut self, handle: Handle, level: Level) -> Result<(), DiskError> {
-        let held = &mut self.alive(handle)?.held;
+        let held = &mut self.live_file(handle)?.held;
         held.level = held.level.min(level);
         Ok(())
     }
 
     pub(super) fn is_reserved(&mut self, handle: Handle) -> Result<bool, DiskError> {
         let (inode, mine) = {
-            let open = self.alive(handle)?;
+            let open = self.live_file(handle)?;
             (open.inode, open.held.level)
         };
-        let most = self.others(handle, inode).iter().map(|other| other.level).max().unwrap_or_default();
-        Ok(mine.max(most) >= Level::Reserved)
+        let highest = self.other_locks(handle, inode).iter().map(|other| other.level).max().unwrap_or_default();
+        Ok(mine.max(highest) >= Level::Reserved)
     }
 
     pub(super) fn lock_slots(&mut self, handle: Handle, mask: u16, slot: Slot) -> Result<(), DiskError> {
-        let inode = self.alive(handle)?.inode;
-        let others = self.others(handle, inode);
-        if self.alive(handle)?.held.lock_slots(mask, slot, &others) { Ok(()) } else { Err(DiskError::Busy) }
+        let inode = self.live_file(handle)?.inode;
+        let others = self.other_locks(handle, inode);
+        if self.live_file(handle)?.held.lock_slots(mask, slot, &others) { Ok(()) } else { Err(DiskError::Busy) }
     }
 
-    /// Somebody waits: time passes for the caller.
+    /// Adds the time of a sleep to the delay of the current calls.
     pub(super) fn sleep(&mut self, us: u64) {
-        self.met.extra_us += us;
+        self.counts.extra_us += us;
     }
 
-    /// A number for SQLite's use, drawn from the run.
+    /// A random number for SQLite, drawn from the run's seed.
     pub(super) fn noise(&mut self) -> u64 {
         self.draws.count += 1;
         self.draws.chance.number("noise", &(self.draws.context, self.draws.count))
     }
 }
 
-/// The size of a sector that SQLite is told.
+/// The sector size that is reported to SQLite.
 pub(super) const fn sector_size() -> i32 {
     SECTOR as i32
 }

@@ -23,23 +23,23 @@ use crate::{
     plan::{FORMER_SCHEMAS, Plan, StoreKind},
 };
 
-/// The newest schema that an opening upgrades. The last two steps wait for a personal field and a timer.
+/// The newest schema that is upgraded when a store is opened. The last two migrations wait for a personal field and a timer.
 pub(crate) const NEWEST: i32 = former::SCHEMA - 3;
 const _: () = assert!(NEWEST == FORMER_SCHEMAS, "the store's schema has changed: change `FORMER_SCHEMAS`");
 
-/// Events in such a file.
+/// The number of events in such a store.
 const EVENTS: u64 = 12;
 
-/// Where the store is written that the older file is made of.
-const LATER: &str = "later.db";
+/// The temporary store of the current schema, from which the older file is derived.
+const SOURCE: &str = "later.db";
 
-/// What a run of this plan begins with.
+/// The content of the older store that a run of this plan begins with, if it has one.
 pub(crate) fn content_of(plan: &Plan) -> Option<Arc<Commit>> {
     let begins_older = plan.settings.store == StoreKind::Disk && plan.settings.older.is_some();
     begins_older.then(|| Arc::new(content(Term(1))))
 }
 
-/// What is in it, as one commit of its bus.
+/// The content of an older store, as one commit.
 pub(crate) fn content(term: Term) -> Commit {
     let heirs = ServiceName::of("heirs");
     let event_type = EventType::of("Inherited");
@@ -86,21 +86,21 @@ pub(crate) fn content(term: Term) -> Commit {
 /// Files, with their names.
 type Template = Vec<(String, Vec<u8>)>;
 
-/// The files of a store of a former schema. The same for every run: making them costs as much as a few hundred events.
+/// The files of a store of an older schema. All runs share them, since creating them costs as much as a few hundred events.
 pub(super) fn files(schema: i32) -> &'static [(String, Vec<u8>)] {
     static TEMPLATES: [OnceLock<Template>; NEWEST as usize] = [const { OnceLock::new() }; NEWEST as usize];
     let template = usize::try_from(schema - 1).ok().and_then(|index| TEMPLATES.get(index));
     let template = template.unwrap_or_else(|| panic!("schema {schema} is no former one"));
-    template.get_or_init(|| make(schema).unwrap_or_else(|error| panic!("a healthy disk takes a store: {error}")))
+    template.get_or_init(|| build(schema).unwrap_or_else(|error| panic!("a healthy disk takes a store: {error}")))
 }
 
-fn make(schema: i32) -> Result<Template, StoreError> {
+fn build(schema: i32) -> Result<Template, StoreError> {
     let disk = Disk::new(&Chance::new(0, None), Omissions::default());
     let options = disk.options(&Options::default());
-    let mut store = SqliteStore::open_with(LATER, options.clone())?;
+    let mut store = SqliteStore::open_with(SOURCE, options.clone())?;
     let term = store.recover()?.term;
     store.commit(&content(term))?;
-    former::write_as_of(schema, Path::new(LATER), Path::new(FILE), &options)?;
+    former::write_as_of(schema, Path::new(SOURCE), Path::new(FILE), &options)?;
     drop(store);
     let mut files = disk.model().files();
     files.retain(|(name, _)| name.starts_with(FILE));

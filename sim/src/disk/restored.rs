@@ -20,14 +20,14 @@ pub(crate) struct RestoredBackup {
 }
 
 impl RestoredBackup {
-    /// For the trace.
+    /// Converts it to a record for the trace.
     pub(crate) fn into_record(self) -> What {
         let Self { recovered, events, completions } = self;
         What::Restored { recovered: Box::new(recovered), events, completions }
     }
 }
 
-/// Opens a copy as its owner would.
+/// Opens a copy of a backup as an operator would, verifies it, and reads all of it.
 pub(crate) fn restore(copy: &[u8]) -> Result<RestoredBackup, StoreError> {
     let disk = Disk::restored(copy);
     // Nothing is published to it, so it needs no filter of ids.
@@ -51,7 +51,7 @@ pub(crate) fn restore(copy: &[u8]) -> Result<RestoredBackup, StoreError> {
     }
     let positions: Vec<Position> = events.iter().map(|event| event.position).collect();
     let completions = store.completions(&positions)?;
-    // SQLite need not bring its log into the file when it is closed.
+    // Killing the disk first spares SQLite the checkpoint when the store is closed.
     disk.kill();
     Ok(RestoredBackup { recovered, events, completions })
 }

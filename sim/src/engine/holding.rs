@@ -1,4 +1,4 @@
-//! Keeps deliveries from an instance while a fault lets a deadline pass. Its other keys and its routes go on.
+//! Holds deliveries back from an instance while a fault lets a deadline pass. Its other keys and its routes keep working.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use dacapo_core::{
 use dacapo_harness::engine::deadlines::Hold;
 use dacapo_service::instance::{Input, Machine, Output};
 
-/// How often it looks whether deliveries must still wait.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// How often the machine checks whether deliveries must still wait.
+const CHECK_EVERY: Duration = Duration::from_millis(20);
 
-/// The machine of an instance of this service, behind the hold if the run has one.
-pub(crate) fn behind(hold: Option<&Hold>, service: &ServiceName, machine: Box<dyn Machine>) -> Box<dyn Machine> {
+/// Wraps the machine of an instance of this service, so that its deliveries can be held back, if the run has a hold.
+pub(crate) fn with_hold(hold: Option<&Hold>, service: &ServiceName, machine: Box<dyn Machine>) -> Box<dyn Machine> {
     let Some(hold) = hold.cloned() else { return machine };
     Box::new(HoldingMachine {
         machine,
         service: service.clone(),
         hold,
         waiting: Vec::new(),
-        looked_at: Timestamp::ZERO,
+        checked_at: Timestamp::ZERO,
     })
 }
 
@@ -29,9 +29,9 @@ struct HoldingMachine {
     machine: Box<dyn Machine>,
     service: ServiceName,
     hold: Hold,
-    /// In the order of their arrival. They are lost with their connection, like frames on their way.
+    /// The held deliveries, in the order of their arrival. They are lost with their connection, like frames in flight.
     waiting: Vec<Deliver>,
-    looked_at: Timestamp,
+    checked_at: Timestamp,
 }
 
 impl Machine for HoldingMachine {
@@ -41,13 +41,13 @@ impl Machine for HoldingMachine {
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
-        self.looked_at = now.monotonic;
+        self.checked_at = now.monotonic;
         match &input {
             Input::Disconnected | Input::Shutdown => self.waiting.clear(),
             Input::Frame(FromBus::Fenced(fenced)) => {
                 self.waiting.retain(|it| it.event.position != fenced.position || it.token != fenced.token);
             }
-            // An instance takes a delivery that follows a forgetting to be without the forgotten values.
+            // Releases them before a notice of forgetting: an instance assumes that later deliveries lack the forgotten values.
             Input::Frame(FromBus::Events(page)) if page.request == NOTICE => {
                 for deliver in self.waiting.drain(..) {
                     self.machine.handle_input(now, Input::Frame(deliver.into()));
@@ -56,7 +56,7 @@ impl Machine for HoldingMachine {
             _ => {}
         }
         if let Input::Frame(FromBus::Deliver(deliver)) = input {
-            // A lane that has missed its deadline is delivered anew.
+            // A lane that has missed its deadline is delivered again, which replaces its held deliveries from this event on.
             let event = &deliver.event;
             self.waiting.retain(|it| it.event.key != event.key || it.event.position < event.position);
             self.waiting.push(deliver);
@@ -77,12 +77,12 @@ impl Machine for HoldingMachine {
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
-        let looks_at = (!self.waiting.is_empty()).then(|| self.looked_at + LOOK_EVERY);
-        self.machine.poll_timeout().into_iter().chain(looks_at).min()
+        let next_check = (!self.waiting.is_empty()).then(|| self.checked_at + CHECK_EVERY);
+        self.machine.poll_timeout().into_iter().chain(next_check).min()
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {
         let (service, hold, waiting) = (self.service.clone(), self.hold.clone(), self.waiting.clone());
-        Box::new(Self { machine: self.machine.boxed_clone(), service, hold, waiting, looked_at: self.looked_at })
+        Box::new(Self { machine: self.machine.boxed_clone(), service, hold, waiting, checked_at: self.checked_at })
     }
 }

@@ -17,9 +17,9 @@ use dacapo_core::{
 use super::setup;
 
 /// How many frames a flood has.
-const FLOOD: u64 = 60;
-/// How often the client queries the whole log without reading the answer.
-const UNREAD: u64 = 24;
+const FLOOD_FRAMES: u64 = 60;
+/// How many queries the client sends without reading their responses.
+const UNREAD_QUERIES: u64 = 24;
 
 /// The token that the client uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,9 +27,9 @@ pub(crate) enum TokenChoice {
     Nothing,
     /// Its own token.
     Own,
-    /// One that nobody made.
+    /// A token that was never issued.
     Unknown,
-    /// One that counts no more.
+    /// A token that was revoked.
     Revoked,
 }
 
@@ -43,54 +43,54 @@ impl TokenChoice {
         }
     }
 
-    /// Whether a bus that demands tokens lets nobody in who shows this.
-    pub(crate) fn is_refused_at_the_door(self) -> bool {
+    /// Whether a bus that requires tokens refuses any connection with this token.
+    pub(crate) fn is_refused_on_connect(self) -> bool {
         matches!(self, Self::Unknown | Self::Revoked)
     }
 }
 
-/// One of its connections.
+/// One connection of the hostile client.
 #[derive(Debug, Clone)]
 pub(crate) struct Visit {
-    pub(crate) shows: TokenChoice,
-    /// The frames, sent at once in this order; none: the connection is only held open.
-    pub(crate) says: Vec<ToBus>,
-    /// Whether it reads answers.
+    pub(crate) token: TokenChoice,
+    /// The frames, which are sent at once in this order. If there are none, the connection is only held open.
+    pub(crate) frames: Vec<ToBus>,
+    /// Whether the client reads the responses.
     pub(crate) reads: bool,
 }
 
 impl Visit {
-    /// The n-th connection, drawn from a random number.
-    pub(crate) fn of(drawn: u64, number: u64, guarded: bool) -> Self {
+    /// Draws the connection with this `number` from the random value `drawn`. `guarded` says whether the bus requires tokens.
+    pub(crate) fn draw(drawn: u64, number: u64, guarded: bool) -> Self {
         // Sometimes the client sends what its token allows, to test that the bus distinguishes the two.
         if number % 4 == 1 {
-            let says = vec![publish(drawn, number, "Rumour", "rumour-1")];
-            return Self { shows: TokenChoice::Own, says, reads: true };
+            let frames = vec![publish(drawn, number, "Rumour", "rumour-1")];
+            return Self { token: TokenChoice::Own, frames, reads: true };
         }
-        let shows = match (guarded, (drawn >> 8) % 6) {
+        let token = match (guarded, (drawn >> 8) % 6) {
             (false, _) | (true, 0 | 1) => TokenChoice::Nothing,
             (true, 2) => TokenChoice::Unknown,
             (true, 3) => TokenChoice::Revoked,
             (true, _) => TokenChoice::Own,
         };
         let kinds = if guarded { 10 } else { 6 };
-        let says = match drawn % kinds {
+        let frames = match drawn % kinds {
             0 => Vec::new(),
             1 => forged(drawn, number),
-            2 => out_of_turn(number),
-            3 => (0..FLOOD).map(|nonce| Ping { nonce }.into()).collect(),
-            4 => (0..UNREAD).map(rebuild).collect(),
-            5 => (0..UNREAD).map(|request| read(request, "heirloom-1")).collect(),
+            2 => out_of_order(number),
+            3 => (0..FLOOD_FRAMES).map(|nonce| Ping { nonce }.into()).collect(),
+            4 => (0..UNREAD_QUERIES).map(rebuild).collect(),
+            5 => (0..UNREAD_QUERIES).map(|request| read(request, "heirloom-1")).collect(),
             6 => vec![hello()],
             7 => vec![publish(drawn, number, "Rumour", "acc-1")],
             8 => vec![publish(drawn, number, "ConfirmedCredit", "rumour-1")],
-            _ => (0..FLOOD).map(|n| publish(drawn ^ n, number, "ConfirmedCredit", "acc-alice-1")).collect(),
+            _ => (0..FLOOD_FRAMES).map(|n| publish(drawn ^ n, number, "ConfirmedCredit", "acc-alice-1")).collect(),
         };
-        Self { shows, says, reads: !matches!(drawn % kinds, 4 | 5) }
+        Self { token, frames, reads: !matches!(drawn % kinds, 4 | 5) }
     }
 }
 
-/// The name of another instance, to get its deliveries.
+/// A `hello` under the name of another instance, to get its deliveries.
 fn hello() -> ToBus {
     Hello {
         service: ServiceName::of("accounts"),
@@ -122,8 +122,8 @@ fn forged(drawn: u64, number: u64) -> Vec<ToBus> {
     ]
 }
 
-/// What only an instance says, before and after a `bye`.
-fn out_of_turn(number: u64) -> Vec<ToBus> {
+/// Frames that only an instance may send, before and after a `bye`.
+fn out_of_order(number: u64) -> Vec<ToBus> {
     let credit = Credit { request: Some(number), credit: u32::MAX };
     vec![
         Ready {}.into(),

@@ -13,16 +13,16 @@ use dacapo_core::{
 use super::store::StoreViolation;
 use crate::plan::BringsBack;
 
-/// Does so twice, as an operator who is in doubt. Returns the commits.
+/// Brings lost events back from the `former` store, checks them, and returns the commits. A second run must write nothing.
 pub(super) fn bring_back(
     store: &mut dyn Store,
     former: &mut dyn Store,
     how: BringsBack,
 ) -> Result<Vec<Commit>, StoreViolation> {
-    let failed = |error: StoreError| accusation(error.to_string());
+    let failed = |error: StoreError| violation(error.to_string());
     let commits = run_once(store, former, how).map_err(failed)?;
     if !run_once(store, former, how).map_err(failed)?.is_empty() {
-        return Err(accusation("a second run has written to the store".to_owned()));
+        return Err(violation("a second run has written to the store".to_owned()));
     }
     let (present, before) = (export(store).map_err(failed)?, export(former).map_err(failed)?);
     let present: BTreeMap<_, _> = present.iter().map(|event| (&event.id, event)).collect();
@@ -35,7 +35,7 @@ pub(super) fn bring_back(
         _ => present.get(&event.id) == Some(&event),
     };
     match before.iter().find(|event| !is_back(event)) {
-        Some(lost) => Err(accusation(format!("{} ({} on {}) is not as it was", lost.id, lost.event_type, lost.key))),
+        Some(lost) => Err(violation(format!("{} ({} on {}) is not as it was", lost.id, lost.event_type, lost.key))),
         None => Ok(commits),
     }
 }
@@ -73,7 +73,7 @@ fn export(log: &mut dyn Reader) -> Result<Vec<Arc<Event>>, StoreError> {
     }
 }
 
-fn accusation(message: String) -> StoreViolation {
+fn violation(message: String) -> StoreViolation {
     let (property, sentence) = dacapo_harness::campaign::properties::LOST_EVENTS_COME_BACK;
     StoreViolation { property, sentence, message }
 }

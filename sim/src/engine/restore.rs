@@ -11,24 +11,24 @@ pub(crate) use dacapo_harness::engine::pending_operations::TOLD_OF_FORMER_LOG;
 
 use crate::{engine::store::StoreBackup, liveness::LogProgress};
 
-/// A backup, and what the run's books said when it was made.
+/// A backup, and the engine's own records from when it was made.
 pub(crate) struct BackupSnapshot {
     pub(crate) store: StoreBackup,
     pub(crate) progress: LogProgress,
     /// Operations that had ended.
     pub(crate) ended: BTreeSet<u64>,
-    /// The last step that it knows of.
+    /// The last step of the trace that the backup covers.
     pub(crate) as_of: u64,
 }
 
 impl BackupSnapshot {
-    /// For the trace, when it is in place.
+    /// The record for the trace, when the backup has been restored.
     pub(crate) fn record(&self) -> What {
         What::LogReplaced { as_of: self.as_of, position: self.progress.position() }
     }
 }
 
-/// The backups that are to be put in place, by fault.
+/// The backups that are still to be restored, by the id of their fault.
 #[derive(Default)]
 pub(crate) struct Backups(BTreeMap<u32, BackupSnapshot>);
 
@@ -37,14 +37,14 @@ impl Backups {
         self.0.contains_key(&fault)
     }
 
-    pub(crate) fn keep(&mut self, fault: u32, kept: BackupSnapshot) {
-        self.0.insert(fault, kept);
+    pub(crate) fn insert(&mut self, fault: u32, backup: BackupSnapshot) {
+        self.0.insert(fault, backup);
     }
 
-    /// The backup that is put in place now. The others are of a log that is gone then, and worth nothing.
+    /// Takes the backup to restore now. The others are dropped, since they belong to the log that it replaces.
     pub(crate) fn take(&mut self, fault: u32) -> Option<BackupSnapshot> {
-        let kept = self.0.remove(&fault)?;
+        let backup = self.0.remove(&fault)?;
         self.0.clear();
-        Some(kept)
+        Some(backup)
     }
 }

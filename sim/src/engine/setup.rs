@@ -22,26 +22,25 @@ pub(crate) fn planted(plan: &Plan) -> Planted {
     plan.bug.map_or(Planted::NONE, Planted::bug)
 }
 
-/// The token of all instances, of the administrator, of the operator, of the stranger, and one that counts no more.
+/// The names of the tokens: of all instances, the administrator, the hostile client, a revoked one, and the operator.
 pub(crate) const INSTANCES: &str = "instances";
 pub(crate) const ADMINISTRATOR: &str = "administrator";
 pub(crate) const STRANGER: &str = "stranger";
 pub(crate) const REVOKED: &str = "revoked";
 pub(crate) const OPERATOR: &str = "operator";
 
-/// The secret of a token; in a simulation nobody has to be kept from guessing it.
+/// The secret of a token. It is derived from the name, since a simulation needs no protection from guessing.
 pub(crate) fn secret(name: &str) -> Secret {
     let mut random = [0; 32];
     random.iter_mut().zip(name.bytes()).for_each(|(to, from)| *to = from);
     Secret::of(random)
 }
 
-/// What a bus that demands tokens knows.
+/// The tokens of a bus that requires them.
 pub(crate) fn tokens() -> TokenBook {
     let services = Rights { read: false, administer: false, ..Rights::all() };
     let administrator = Rights { administer: true, ..Rights::default() };
-    // A type that no service takes, on keys that nothing reads: so the hostile client has something that it may
-    // publish.
+    // The hostile client needs something that it may publish: a type that no service subscribes to, on keys that nothing reads.
     let (types, keys) = (Glob::of("Rumour"), Glob::of("rumour-*"));
     let stranger = Rights { publish: vec![PublishRight { types, keys }], ..Rights::default() };
     let token = |(name, rights): (&'static str, Rights)| AccessToken {
@@ -65,7 +64,7 @@ pub(crate) fn tokens() -> TokenBook {
     tokens.map(token).into_iter().collect()
 }
 
-/// The server's limits and patience: short waits, so that minutes of trouble fit into seconds.
+/// The server's limits and timeouts. The timeouts are short, so that minutes of trouble fit into seconds.
 pub(crate) fn server_config(plan: &Plan) -> ServerConfig {
     let settings = &plan.settings;
     ServerConfig {
@@ -83,7 +82,7 @@ pub(crate) fn server_config(plan: &Plan) -> ServerConfig {
     }
 }
 
-/// An incarnation of an instance. It begins with a rebuild if it must, or if the plan's settings say so of this incarnation.
+/// The configuration of an instance's incarnation. It begins with a rebuild if `rebuild` is set, or if one is drawn for it.
 pub(crate) fn instance_config(
     plan: &Plan,
     chance: &Chance,
@@ -111,21 +110,21 @@ pub(crate) fn instance_config(
     }
 }
 
-/// The plan's handler faults of a service, as a function of event and attempt. None strikes after the healing.
+/// The plan's handler faults of a service, as a function of event and attempt. None occurs once the run has healed.
 pub(crate) fn handler_faults(
     plan: &Plan,
     chance: &Chance,
     service: &ServiceName,
     healed: &Arc<AtomicBool>,
 ) -> Option<HandlerFaults> {
-    let of = |what: &Harm| match what {
+    let failure = |what: &Harm| match what {
         Harm::FailingHandler { service: of, share_permille, attempts } if of == service => {
             Some((*share_permille, *attempts))
         }
         _ => None,
     };
     let failing: Vec<(u32, u32, u32)> =
-        plan.faults.iter().filter_map(|fault| of(&fault.what).map(|(share, n)| (fault.id, share, n))).collect();
+        plan.faults.iter().filter_map(|fault| failure(&fault.what).map(|(share, n)| (fault.id, share, n))).collect();
     if failing.is_empty() {
         return None;
     }

@@ -3,9 +3,9 @@
 /// One of the two ends of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Side {
-    /// Who opened it.
+    /// The end that has opened the connection.
     Caller,
-    /// Who accepted it.
+    /// The end that has accepted the connection.
     Listener,
 }
 

@@ -1,8 +1,8 @@
 //! The store of a run. It outlives the bus, as a disk does.
 //!
 //! A call takes effect at once; the engine delays its answer. If the bus crashes in between, the answer is lost, but
-//! not the effect. Around each call, an engine sets the faults of the disk ([`RunStore::prepare`]) and reads which
-//! errors the call has met ([`RunStore::passed`]).
+//! not the effect. Around each call, an engine sets the faults of the disk ([`RunStore::prepare`]) and collects what
+//! happened during the call ([`RunStore::take_activity`]).
 //!
 //! The outcome of a failed commit is unknown until the next recovery. If the commit is in the log, [`StoreActivity::proved`]
 //! reports it before the bus starts.
@@ -36,7 +36,7 @@ use crate::{
 /// How an incarnation of the bus ends, as its disk sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// The process was killed: what it had written is still in the system's hands.
+    /// The process was killed. What it had written stays with the operating system.
     Process,
     /// The machine lost its power: what was not synced may be gone.
     Power,
@@ -44,16 +44,16 @@ pub(crate) enum Ending {
     Orderly,
 }
 
-/// What came of a commit.
+/// The result of a commit.
 #[derive(Debug)]
 pub(crate) struct CommitOutcome {
-    /// It is in the store, whatever the bus is told.
+    /// Whether the commit is in the store, whatever the bus is told.
     pub(crate) durable: bool,
     /// What the bus is told.
     pub(crate) reported: Result<(), StoreError>,
 }
 
-/// What calls of the store have met on the disk.
+/// What has happened on the disk during calls of the store.
 #[derive(Debug, Default)]
 pub(crate) struct StoreActivity {
     /// How often the bus's host has reached [`DISK_WRITE`](crate::fault::points::DISK_WRITE).
@@ -64,19 +64,19 @@ pub(crate) struct StoreActivity {
     pub(crate) extra_us: u64,
     /// Commits of unknown outcome that turned out to be in the log.
     pub(crate) proved: Vec<Arc<Commit>>,
-    /// The record of a store that was read whole.
+    /// The trace record of a store that was read whole.
     pub(crate) stored: Option<What>,
-    /// The record of a following backup.
+    /// The trace record of a following backup.
     pub(crate) followed: Option<What>,
     /// Marks that were reached.
     pub(crate) marks: Vec<&'static str>,
     /// How often it has reached [`BACKUP_WRITE`](crate::fault::points::BACKUP_WRITE).
     pub(crate) backup_writes: u64,
-    /// What the files show that may not be.
-    pub(crate) broken: Option<StoreViolation>,
+    /// A violation that the store's files show.
+    pub(crate) violation: Option<StoreViolation>,
 }
 
-/// What must hold of the store's files, in a sentence, and how it does not.
+/// A property of the store's files that is violated: its name, its description, and how it is violated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StoreViolation {
     pub(crate) property: &'static str,
@@ -84,23 +84,23 @@ pub(crate) struct StoreViolation {
     pub(crate) message: String,
 }
 
-/// What must hold of the files around a backup; what is in it is judged by a promise of the bus.
-pub(crate) fn no_backup(message: String) -> StoreViolation {
+/// A violation in the files around a backup. The backup's content is judged by a property of the bus.
+pub(crate) fn backup_violation(message: String) -> StoreViolation {
     let (property, sentence) = dacapo_harness::campaign::properties::BACKUPS_ARE_WHOLE;
     StoreViolation { property, sentence, message }
 }
 
-/// A store of a former schema is not what it was any more.
-fn not_brought_forward(message: String) -> StoreViolation {
+/// A violation in which the migration of an older store has changed its content.
+fn migration_violation(message: String) -> StoreViolation {
     let (property, sentence) = dacapo_harness::campaign::properties::OLDER_STORES_ARE_KEPT;
     StoreViolation { property, sentence, message }
 }
 
-/// What an operator keeps of a store, to put it in its place later.
+/// A backup of the store, which may be restored later.
 pub(crate) struct StoreBackup {
-    /// The file, where there is a disk.
+    /// The backup's file, if the store is on a disk.
     pub(crate) copy: Option<Vec<u8>>,
-    /// How many commits are in it, where there is none.
+    /// How many commits the backup holds, if the store is in memory.
     commits: usize,
     term: Term,
     expected: Option<ExpectedStore>,
@@ -113,57 +113,58 @@ pub(crate) struct RunStore {
     brings_back: Option<BringsBack>,
     /// The term of the last bus that has recovered.
     term: Term,
-    /// A restore passes over a term, as the real one does, if a record of untried calls may depend on that.
+    /// A restore skips a term, as the real one does, if a record of untried calls may depend on that.
     terms_per_restore: u8,
-    terms_to_pass: u8,
-    /// What was committed, where that may have to be done again: a store in memory has no file to copy.
-    made: Option<Vec<Commit>>,
-    /// None until the first incarnation of the bus opens it, and between the incarnations of a bus on a disk. Before the disk, so
-    /// that it is dropped first.
+    terms_to_skip: u8,
+    /// All commits so far, if the plan restores a store in memory. That has no file to copy, so its commits are replayed.
+    commit_log: Option<Vec<Commit>>,
+    /// `None` until the first incarnation of the bus opens it, and between the incarnations of a bus on a disk. It is declared before
+    /// the disk, so that it is dropped first.
     store: Option<Box<dyn Store>>,
     reader: Option<Box<dyn Reader>>,
     disk: Option<Disk>,
     options: Options,
-    /// Questions are answered on a connection of their own.
-    reads_apart: bool,
-    /// Of the bus.
+    /// Whether queries use a connection of their own.
+    has_own_reader: bool,
+    /// The incarnation of the bus.
     incarnation: u64,
-    /// Calls within this incarnation that nothing else tells apart.
+    /// Counts this incarnation's calls that have no identity of their own, so that each gets different random draws.
     calls: u64,
     cut: Cut,
-    /// How large the disk is while a fault says that it is full.
+    /// The disk's capacity under each fault that makes it full, by the fault's id.
     capacities: BTreeMap<u32, u64>,
+    /// The ids of the faults whose bit rot has been applied.
     rotten: BTreeSet<u32>,
     doubtful: Option<Arc<Commit>>,
     proved: Vec<Arc<Commit>>,
     marks: Vec<&'static str>,
     stored: Option<What>,
-    /// The term of the last such record.
+    /// The term of the last record in `stored`.
     stored_term: Term,
-    /// What is wrong with the disk, as the faults have it now, and with a backup besides.
+    /// The disk's current faults. `backup_faults` apply in addition during a backup.
     trouble: Trouble,
     now_us: u64,
     backup_faults: Option<Trouble>,
     backup_dies_at: Option<u64>,
     backing_up: bool,
-    broken: Option<StoreViolation>,
-    /// What is in the file of a former schema and what was committed since, until a bus has found it so.
+    violation: Option<StoreViolation>,
+    /// The content of the older store and all commits since, until a bus has recovered it and it has been checked.
     older: Option<ExpectedStore>,
-    /// What was made durable, as long as nothing of it was seen to be gone; only where the disk may lose something.
+    /// All durable commits, until some are found to be lost. It is set only if the disk may lose something.
     expected: Option<ExpectedStore>,
     follower: Option<FollowerHost>,
-    /// How often the follower crashes, in thousandths of its steps; none while it is away.
+    /// How often the follower crashes, in thousandths of its steps. `None` while it does not run.
     pub(crate) follower_crashes: Option<u32>,
     followed: Option<What>,
 }
 
 impl RunStore {
     pub(crate) fn new(plan: &Plan) -> Self {
-        Self::drawing_from(plan, &Chance::new(plan.seed, None))
+        Self::with_chance(plan, &Chance::new(plan.seed, None))
     }
 
-    /// The store of a plan, with a chance that may branch off.
-    pub(crate) fn drawing_from(plan: &Plan, chance: &Chance) -> Self {
+    /// Creates the store of a plan. Its random draws come from `chance`, which may branch off from the plan's seed.
+    pub(crate) fn with_chance(plan: &Plan, chance: &Chance) -> Self {
         let planted = plan.bug.map_or(Planted::NONE, Planted::bug);
         let omissions =
             Omissions { log_syncs: planted.is(Bug::WalUnsynced), directory_syncs: planted.is(Bug::DirectoryUnsynced) };
@@ -181,9 +182,9 @@ impl RunStore {
             expected.apply(&content);
             expected
         });
-        let began = older.clone();
+        let initial = older.clone();
         let checkpoint_pages = [4_096, 256, 32, 8][chance.between("checkpoint pages", &0, (0, 3)) as usize];
-        // An honest disk must hold without looking, and looking takes long.
+        // An honest disk must be correct without the check at the opening, and that check is slow.
         let check_kib_max = match plan.expects() {
             Expects::Detection => Options::default().check_kib_max,
             Expects::Survival => 0,
@@ -194,14 +195,14 @@ impl RunStore {
             brings_back: plan.details().brings_back,
             term: Term::default(),
             terms_per_restore: u8::from(plan.behaviour().bus_routines && plan.details().couriers_doubt),
-            terms_to_pass: 0,
-            made: (disk.is_none() && plan.restores() > 0).then(Vec::new),
+            terms_to_skip: 0,
+            commit_log: (disk.is_none() && plan.restores() > 0).then(Vec::new),
             store: None,
             reader: None,
             disk,
-            // Rot under an open file, in an index that is read again, is not noticed before the next opening.
-            reads_apart: !plan.rots() && chance.happens("reads apart", &0, 250),
-            // So little that what is certainly new is looked up now and then.
+            // Rot in an index that is read again is not noticed before the file's next opening, so such plans have no second connection.
+            has_own_reader: !plan.rots() && chance.happens("reads apart", &0, 250),
+            // The filter of ids is so small that new ids are looked up now and then.
             options: Options { checkpoint_pages, check_kib_max, ids_kib: 1, ..Options::default() },
             incarnation: 1,
             calls: 0,
@@ -218,26 +219,26 @@ impl RunStore {
             backup_faults: None,
             backup_dies_at: None,
             backing_up: false,
-            broken: None,
+            violation: None,
             older,
-            expected: (plan.expects() == Expects::Detection).then(|| began.unwrap_or_default()),
+            expected: (plan.expects() == Expects::Detection).then(|| initial.unwrap_or_default()),
             follower: has_follower.then(|| FollowerHost::new(chance, planted)),
             follower_crashes: None,
             followed: None,
         }
     }
 
-    /// Before the first bus: the store holds this, durably.
+    /// Lets the store hold this commit, durably. Call it before the first bus starts.
     pub(crate) fn begin_with(&mut self, past: &Commit) {
-        let made = match &self.disk {
+        let result = match &self.disk {
             Some(disk) => disk.begin_with(past),
             None => {
-                commit_again(self.kind, std::slice::from_ref(past), past.term).map(|store| self.store = Some(store))
+                replay_commits(self.kind, std::slice::from_ref(past), past.term).map(|store| self.store = Some(store))
             }
         };
-        made.unwrap_or_else(|error| panic!("the scenario's past is refused: {error}"));
+        result.unwrap_or_else(|error| panic!("the scenario's past is refused: {error}"));
         (self.term, self.older) = (past.term, None);
-        self.made.iter_mut().for_each(|made| made.push(past.clone()));
+        self.commit_log.iter_mut().for_each(|made| made.push(past.clone()));
         self.expected.iter_mut().for_each(|expected| expected.apply(past));
     }
 
@@ -252,7 +253,7 @@ impl RunStore {
         Ok(&mut **self.store.insert(store))
     }
 
-    /// What is wrong with the disk from here on. Before each call, and before the end of an incarnation.
+    /// Sets the disk's faults from here on. Call it before each call of the store, and before the end of an incarnation.
     pub(crate) fn prepare(&mut self, faults: &DiskFaults, now_us: u64) {
         let Some(disk) = &self.disk else { return };
         self.cut = faults.cut;
@@ -279,44 +280,44 @@ impl RunStore {
         }
     }
 
-    /// What the calls since the last time have met.
-    pub(crate) fn passed(&mut self) -> StoreActivity {
-        let met = self.disk.as_ref().map(Disk::take_counts).unwrap_or_default();
+    /// Returns what has happened since the last time, and resets it.
+    pub(crate) fn take_activity(&mut self) -> StoreActivity {
+        let counts = self.disk.as_ref().map(Disk::take_counts).unwrap_or_default();
         let marks = [
-            (met.lies, crate::marks::SYNC_LIED),
-            (met.failed_syncs, crate::marks::SYNC_FAILED),
-            (met.failed_reads, crate::marks::READ_FAILED),
-            (met.refused_writes, crate::marks::DISK_WAS_FULL),
+            (counts.lies, crate::marks::SYNC_LIED),
+            (counts.failed_syncs, crate::marks::SYNC_FAILED),
+            (counts.failed_reads, crate::marks::READ_FAILED),
+            (counts.refused_writes, crate::marks::DISK_WAS_FULL),
         ];
         self.marks.extend(marks.into_iter().filter(|(count, _)| *count > 0).map(|(_, mark)| mark));
         StoreActivity {
-            writes: met.writes,
-            syncs: met.syncs,
-            extra_us: met.extra_us,
+            writes: counts.writes,
+            syncs: counts.syncs,
+            extra_us: counts.extra_us,
             proved: std::mem::take(&mut self.proved),
             stored: self.stored.take(),
             followed: self.followed.take(),
             marks: std::mem::take(&mut self.marks),
-            backup_writes: if std::mem::take(&mut self.backing_up) { met.writes } else { 0 },
-            broken: self.broken.take(),
+            backup_writes: if std::mem::take(&mut self.backing_up) { counts.writes } else { 0 },
+            violation: self.violation.take(),
         }
     }
 
-    /// Makes a backup beside the store, on a connection of its own and in troubles of its own. What it does to the
-    /// files is looked at.
+    /// Makes a backup beside the store, on a connection of its own and with the backup's own faults. Checks that it changes no
+    /// file of the store, and leaves no unfinished file behind.
     pub(crate) fn back_up(&mut self) -> Result<BackedUp, StoreError> {
         self.calls += 1;
-        self.begin(digest_of(self.incarnation, &("back up", self.calls)));
+        self.set_context(digest_of(self.incarnation, &("back up", self.calls)));
         let Some(disk) = &self.disk else {
             return Err(StoreError::NotAStore("a store in memory has no backup".to_owned()));
         };
-        let own = self.backup_faults.clone().unwrap_or_default();
+        let backup_faults = self.backup_faults.clone().unwrap_or_default();
         let dies_at = [self.trouble.dies_at_write, self.backup_dies_at].into_iter().flatten().min();
         disk.set_faults(
             Trouble {
-                room: [self.trouble.room, own.room].into_iter().flatten().min(),
-                syncs_fail_permille: self.trouble.syncs_fail_permille + own.syncs_fail_permille,
-                reads_fail_permille: self.trouble.reads_fail_permille + own.reads_fail_permille,
+                room: [self.trouble.room, backup_faults.room].into_iter().flatten().min(),
+                syncs_fail_permille: self.trouble.syncs_fail_permille + backup_faults.syncs_fail_permille,
+                reads_fail_permille: self.trouble.reads_fail_permille + backup_faults.reads_fail_permille,
                 dies_at_write: dies_at,
                 ..self.trouble.clone()
             },
@@ -328,26 +329,25 @@ impl RunStore {
             Some(store) => store.reader(),
             None => Err(StoreError::Io("no bus has opened the store".to_owned())),
         };
-        // Where the store cannot even be opened, none has begun, and what an earlier one left when it was cut short
-        // stays.
+        // If the store cannot even be opened, no backup has begun, so the files of an earlier interrupted one may remain.
         let begun = reader.is_ok();
-        let made = reader.and_then(|mut reader| reader.back_up(None, None));
-        let broken = if disk.store_files() != before {
+        let result = reader.and_then(|mut reader| reader.back_up(None, None));
+        let problem = if disk.store_files() != before {
             Some("a backup changed the store that it was made of".to_owned())
         } else if disk.is_frozen() {
             self.marks.push(crate::marks::BACKUP_CUT);
             None
         } else {
-            let left = UNFINISHED.iter().chain(made.is_err().then_some(&BACKUP));
+            let left = UNFINISHED.iter().chain(result.is_err().then_some(&BACKUP));
             let left = left.filter(|_| begun).find(|name| disk.file(name).is_some());
-            self.marks.push(if made.is_ok() { crate::marks::BACKUP_MADE } else { crate::marks::BACKUP_FAILED });
-            left.map(|name| format!("a backup left {name} behind, and said: {made:?}"))
+            self.marks.push(if result.is_ok() { crate::marks::BACKUP_MADE } else { crate::marks::BACKUP_FAILED });
+            left.map(|name| format!("a backup left {name} behind, and said: {result:?}"))
         };
-        self.broken = self.broken.take().or(broken.map(no_backup));
-        made
+        self.violation = self.violation.take().or(problem.map(backup_violation));
+        result
     }
 
-    /// The bytes of a backup that was made, which has no name any more.
+    /// Returns the bytes of the backup that was made, and deletes its file.
     pub(crate) fn take_backup(&mut self) -> Option<Vec<u8>> {
         let disk = self.disk.as_ref()?;
         let content = disk.file(BACKUP);
@@ -355,8 +355,8 @@ impl RunStore {
         content
     }
 
-    /// Keeps a backup that may take the store's place later.
-    pub(crate) fn keep(&mut self) -> Result<StoreBackup, StoreError> {
+    /// Makes a backup that may be restored later.
+    pub(crate) fn snapshot(&mut self) -> Result<StoreBackup, StoreError> {
         if self.doubtful.is_some() {
             return Err(StoreError::Io("nobody can say yet what became of the last commit".to_owned()));
         }
@@ -366,69 +366,69 @@ impl RunStore {
         } else {
             None
         };
-        let commits = self.made.as_ref().map_or(0, Vec::len);
+        let commits = self.commit_log.as_ref().map_or(0, Vec::len);
         let (expected, older) = (self.expected.clone(), self.older.clone());
         Ok(StoreBackup { copy, commits, term: self.term, expected, older })
     }
 
-    /// Puts a backup in the store's place, as an operator does: no process has the store open, and none of its files
+    /// Restores a backup, as an operator does: no process has the store open, and none of its old files
     /// stays. Returns the commits that have brought back what was lost, if the plan asks for that.
-    pub(crate) fn put_in_place(&mut self, backup: StoreBackup) -> Result<Vec<Commit>, StoreViolation> {
+    pub(crate) fn restore(&mut self, backup: StoreBackup) -> Result<Vec<Commit>, StoreViolation> {
         let StoreBackup { copy, commits, term, expected, older } = backup;
         self.reader = None;
         let former = self.store.take().zip(self.brings_back);
         if let (Some(disk), Some(copy)) = (&self.disk, copy) {
             disk.replace_store(copy);
         }
-        if let Some(made) = &mut self.made {
+        if let Some(made) = &mut self.commit_log {
             made.truncate(commits);
-            let again = commit_again(self.kind, made, term);
+            let again = replay_commits(self.kind, made, term);
             self.store = Some(again.unwrap_or_else(|error| panic!("what was committed once is refused: {error}")));
         }
         (self.expected, self.older, self.term) = (expected, older, term);
         self.stored_term = Term::default();
-        self.terms_to_pass = self.terms_per_restore;
+        self.terms_to_skip = self.terms_per_restore;
         self.doubtful = None;
         self.proved.clear();
         let (Some((mut former, how)), Some(store)) = (former, &mut self.store) else { return Ok(Vec::new()) };
         let commits = lost::bring_back(&mut **store, &mut *former, how)?;
         self.term = store.current_term().expect("a store in memory can be read");
-        self.made.iter_mut().for_each(|made| made.extend_from_slice(&commits));
+        self.commit_log.iter_mut().for_each(|made| made.extend_from_slice(&commits));
         Ok(commits)
     }
 
-    /// After a power cut: what bears a backup's name is one.
-    fn look_at_backup(&mut self) {
+    /// Checks, after a power cut, that a file with the backup's name can be restored.
+    fn check_backup(&mut self) {
         let Some(copy) = self.disk.as_ref().and_then(|disk| disk.file(BACKUP)) else { return };
         self.marks.push(crate::marks::BACKUP_SURVIVED);
         if let Err(error) = restored::restore(&copy) {
-            self.broken = Some(no_backup(format!("after a power cut {BACKUP} cannot be restored: {error}")));
+            self.violation = Some(backup_violation(format!("after a power cut {BACKUP} cannot be restored: {error}")));
         }
     }
 
-    fn begin(&mut self, context: u64) {
+    fn set_context(&mut self, context: u64) {
         if let Some(disk) = &self.disk {
-            disk.begin(context);
+            disk.set_context(context);
         }
     }
 
-    /// A bus begins.
+    /// Recovers the store when a bus starts, and finds out whether a commit of unknown outcome is in it.
     pub(crate) fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.calls += 1;
-        self.begin(digest_of(self.incarnation, &("recover", self.calls)));
+        self.set_context(digest_of(self.incarnation, &("recover", self.calls)));
         let mut recovered = self.open().and_then(Store::recover);
-        while recovered.is_ok() && self.terms_to_pass > 0 {
-            self.terms_to_pass -= 1;
+        while recovered.is_ok() && self.terms_to_skip > 0 {
+            self.terms_to_skip -= 1;
             recovered = self.open().and_then(Store::recover);
         }
         if self.older.is_some() && self.disk.as_ref().is_some_and(Disk::is_frozen) {
             self.marks.push(crate::marks::MIGRATION_CUT);
         }
-        let recovered = recovered.inspect_err(|error| self.note_error(error))?;
+        let recovered = recovered.inspect_err(|error| self.mark_if_damaged(error))?;
         self.term = recovered.term;
         if let Some(commit) = self.doubtful.take() {
             let store = self.open()?;
-            match is_in(&commit, &recovered, store) {
+            match is_in_store(&commit, &recovered, store) {
                 Ok(true) => {
                     self.marks.push(crate::marks::DOUBT_PROVED);
                     if let Some(older) = &mut self.older {
@@ -443,13 +443,13 @@ impl RunStore {
                 }
             }
         }
-        self.look_at_older(&recovered);
-        self.compare(&recovered);
+        self.check_migration(&recovered);
+        self.check_for_loss(&recovered);
         Ok(recovered)
     }
 
-    /// The first bus that begins with a file of a former schema finds everything that was in it.
-    fn look_at_older(&mut self, recovered: &Recovered) {
+    /// Checks that the first bus which starts on a file of an older schema finds everything that was in it.
+    fn check_migration(&mut self, recovered: &Recovered) {
         if self.disk.as_ref().is_some_and(Disk::is_frozen) {
             return;
         }
@@ -458,20 +458,20 @@ impl RunStore {
             Ok(()) => self.marks.push(crate::marks::MIGRATED),
             // A disk that cannot be read now can be read later.
             Err(Difference::Refused(_)) => self.older = Some(older),
-            Err(Difference::Shorter(how) | Difference::Wrong(how)) => self.broken = Some(not_brought_forward(how)),
+            Err(Difference::Shorter(how) | Difference::Wrong(how)) => self.violation = Some(migration_violation(how)),
         }
     }
 
-    /// The store refuses what is damaged.
-    fn note_error(&mut self, error: &StoreError) {
+    /// Sets a mark if the store has refused damaged data.
+    fn mark_if_damaged(&mut self, error: &StoreError) {
         if matches!(error, StoreError::Damaged(_) | StoreError::NotAStore(_)) {
             self.marks.push(crate::marks::DAMAGE_REFUSED);
         }
     }
 
-    /// Where a disk may lose something: whether it has. The harness says so for itself, and then it is for the store or
-    /// the properties to have noticed.
-    fn compare(&mut self, recovered: &Recovered) {
+    /// If the disk may lose something, checks whether it has, and marks that. The store or the properties must then have noticed
+    /// the loss too.
+    fn check_for_loss(&mut self, recovered: &Recovered) {
         let Some(mut expected) = self.expected.take() else { return };
         for commit in &self.proved {
             expected.apply(commit);
@@ -488,7 +488,7 @@ impl RunStore {
         match compared {
             Ok(()) => self.expected = Some(expected),
             Err(Difference::Refused(error)) => {
-                self.note_error(&error);
+                self.mark_if_damaged(&error);
                 self.expected = Some(expected);
             }
             Err(Difference::Shorter(_)) => self.marks.push(crate::marks::DISK_LOST),
@@ -498,37 +498,37 @@ impl RunStore {
         }
     }
 
-    /// Makes a commit. `fails` is a planned failure: whether it is made all the same.
+    /// Makes a commit. `fails` is `Some` for a planned failure, and then says whether the commit takes effect all the same.
     pub(crate) fn commit(&mut self, commit: &Commit, fails: Option<bool>) -> CommitOutcome {
         let failure = || Err(StoreError::Io("the medium failed, as planned".to_owned()));
         if fails == Some(false) {
             return CommitOutcome { durable: false, reported: failure() };
         }
-        self.begin(digest_of(commit.term.0, &commit.sequence));
-        let made = self.open().and_then(|store| store.commit(commit));
-        if matches!(made, Err(StoreError::Io(_) | StoreError::Full(_))) && self.doubtful.is_none() {
+        self.set_context(digest_of(commit.term.0, &commit.sequence));
+        let result = self.open().and_then(|store| store.commit(commit));
+        if matches!(result, Err(StoreError::Io(_) | StoreError::Full(_))) && self.doubtful.is_none() {
             self.doubtful = Some(Arc::new(commit.clone()));
         }
-        let durable = made.is_ok();
-        match &made {
+        let durable = result.is_ok();
+        match &result {
             Ok(()) => {
                 for expected in self.expected.iter_mut().chain(&mut self.older) {
                     expected.apply(commit);
                 }
-                if let Some(made) = &mut self.made {
+                if let Some(made) = &mut self.commit_log {
                     made.push(commit.clone());
                 }
             }
-            Err(error) => self.note_error(error),
+            Err(error) => self.mark_if_damaged(error),
         }
         if durable {
-            self.let_follow(digest_of(commit.term.0, &commit.sequence));
+            self.run_follower(digest_of(commit.term.0, &commit.sequence));
         }
-        CommitOutcome { durable, reported: if durable && fails.is_some() { failure() } else { made } }
+        CommitOutcome { durable, reported: if durable && fails.is_some() { failure() } else { result } }
     }
 
     /// After some commits the follower takes a turn, and its file is restored.
-    fn let_follow(&mut self, identity: u64) {
+    fn run_follower(&mut self, identity: u64) {
         let (Some(follower), Some(store)) = (&mut self.follower, &mut self.store) else { return };
         let Some(crashes_permille) = self.follower_crashes else { return };
         if !follower.is_due(identity) {
@@ -538,28 +538,28 @@ impl RunStore {
             Ok(record) => self.followed = record,
             Err(message) => {
                 let promise = &dacapo_properties::follower_holds_a_commit::PROMISE;
-                self.broken = Some(StoreViolation { property: promise.name, sentence: promise.sentence, message });
+                self.violation = Some(StoreViolation { property: promise.name, sentence: promise.sentence, message });
             }
         }
-        if std::mem::take(&mut follower.went_on) {
+        if std::mem::take(&mut follower.has_resumed) {
             self.marks.push(crate::marks::FOLLOWER_WENT_ON);
         }
     }
 
-    /// Asks the store.
-    pub(crate) fn ask<T>(
+    /// Runs a query on the store.
+    pub(crate) fn query<T>(
         &mut self,
         question: impl FnOnce(&mut dyn Reader) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         self.calls += 1;
-        self.begin(digest_of(self.incarnation, &("ask", self.calls)));
+        self.set_context(digest_of(self.incarnation, &("ask", self.calls)));
         let answer = self.reader().and_then(question);
-        answer.inspect_err(|error| self.note_error(error))
+        answer.inspect_err(|error| self.mark_if_damaged(error))
     }
 
-    /// Who answers questions: a connection of its own in some runs, as in production, else the one that writes.
+    /// The connection for queries: in some runs a separate one, as in production, and otherwise the one that writes.
     fn reader(&mut self) -> Result<&mut dyn Reader, StoreError> {
-        if !self.reads_apart {
+        if !self.has_own_reader {
             return Ok(self.open()?);
         }
         let reader = match self.reader.take() {
@@ -569,23 +569,23 @@ impl RunStore {
         Ok(&mut **self.reader.insert(reader))
     }
 
-    /// An incarnation of the bus is over.
+    /// Ends an incarnation of the bus.
     pub(crate) fn end(&mut self, ending: Ending) {
         // A store in memory has nothing to lose.
         let Some(disk) = &self.disk else { return };
         self.incarnation += 1;
         self.calls = 0;
-        disk.begin(digest_of(self.incarnation, "end"));
+        disk.set_context(digest_of(self.incarnation, "end"));
         match ending {
             // SQLite writes when it is closed: it must find a dead disk.
             Ending::Process => disk.kill(),
             Ending::Power => {
                 disk.cut(self.cut);
-                self.look_at_backup();
+                self.check_backup();
             }
             Ending::Orderly if disk.is_frozen() => disk.kill(),
             Ending::Orderly => {
-                // Nobody would hear that the machine died of this; a cut at a time strikes as well.
+                // A death during this close could not be reported, so it is disarmed. A cut that is triggered by time works as well.
                 disk.disarm();
                 (self.reader, self.store) = (None, None);
             }
@@ -600,7 +600,7 @@ impl RunStore {
 }
 
 impl Drop for RunStore {
-    /// Nobody looks at the disk any more: SQLite need not bring its log into the file when it is closed.
+    /// Kills the disk, which nothing reads any more. That spares SQLite the checkpoint when it is closed.
     fn drop(&mut self) {
         if let Some(disk) = &self.disk {
             disk.kill();
@@ -608,8 +608,8 @@ impl Drop for RunStore {
     }
 }
 
-/// A store in memory in which this was committed, by buses up to this term.
-fn commit_again(kind: StoreKind, commits: &[Commit], term: Term) -> Result<Box<dyn Store>, StoreError> {
+/// Builds a store in memory by replaying these commits, and raises its term to `term`.
+fn replay_commits(kind: StoreKind, commits: &[Commit], term: Term) -> Result<Box<dyn Store>, StoreError> {
     let mut store = in_memory(kind)?;
     let mut reached = Term::default();
     for commit in commits {
@@ -633,7 +633,7 @@ fn in_memory(kind: StoreKind) -> Result<Box<dyn Store>, StoreError> {
 
 /// Whether a commit of unknown outcome is in the store that has just recovered. Where the store would look the same
 /// either way, it does not matter.
-fn is_in(commit: &Commit, recovered: &Recovered, store: &mut dyn Store) -> Result<bool, StoreError> {
+fn is_in_store(commit: &Commit, recovered: &Recovered, store: &mut dyn Store) -> Result<bool, StoreError> {
     let proof = recording::proof_of(commit).map(|look_up| store.look_up(&look_up)).transpose()?;
     Ok(recording::is_in(commit, recovered, proof))
 }

@@ -1,16 +1,16 @@
 //! The full stack in the crate `turmoil`: bus, instances and customers are its hosts, and talk over its network.
 //!
-//! Each host has a runtime of its own. The crate moves them on one after the other, by a tick at a time
-//! ([`tick_us`](crate::Settings::tick_us)), so every tick costs time, also if nothing happens. Within a tick the clocks
-//! that processes read stand still, and timers go on. Processes, faults, store and phases are those of the engine
-//! [`stack`](super::stack): this one starts and crashes the hosts of the crate, and sets its links as the active faults
+//! Each host has a runtime of its own. `turmoil` advances them one after the other, by one tick at a time
+//! ([`tick_us`](crate::Settings::tick_us)), so every tick costs time, even if nothing happens. Within a tick, the clocks that
+//! processes read stand still, while timers keep running. Processes, faults, store and phases are those of the engine
+//! [`stack`](super::stack). This engine only starts and crashes the hosts of `turmoil`, and sets its links as the active faults
 //! say. Clocks and entropy of processes come from the simulator, as on the other engines.
 //!
-//! What the crate does otherwise than the engine's own network:
+//! The network of `turmoil` differs from the simulator's own in these ways:
 //!
-//! * A caller learns at once that it was let in, also where the way back is slow or cut.
+//! * A client learns at once that its connection was accepted, even if the return direction is slow or cut.
 //! * A writer waits for a reader after `SEGMENTS` writes, however large they are.
-//! * A link that is cut one way and held the other is cut both ways.
+//! * A link that is cut in one direction and held in the other is cut in both.
 
 mod net;
 
@@ -46,10 +46,10 @@ use crate::{
     run::RunOptions,
 };
 
-/// How many writes may be on the way or unread; how many callers may wait to be let in.
+/// The limit for a connection's writes that are in flight or unread, and for connections that wait to be accepted.
 const SEGMENTS: usize = 1_024;
 
-/// Carries a plan out.
+/// Runs a plan.
 pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Carried {
     let watch = Watch::begin();
     let mut net = None;
@@ -58,18 +58,18 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     let net = net.unwrap_or_else(|| panic!("a run has a network"));
     run_state.set_time(0);
     let mut ended = RunRemains::new(&run_state);
-    // The hosts are dropped in there, too.
+    // The hosts are dropped inside the closure, so a panic in a destructor is caught too.
     let finished = catch_unwind(AssertUnwindSafe(|| {
         let mut run_loop = RunLoop::begin(scenario, &watch, TurmoilHosts::new(&run_state, net), &mut ended);
-        while let Some(next_us) = run_loop.look() {
-            while run_loop.ended.now_us < next_us {
+        while let Some(next_us) = run_loop.poll() {
+            while run_loop.remains.now_us < next_us {
                 if run_loop.hosts.machines.sim.step().is_err() {
                     return false;
                 }
                 let now_us = run_loop.hosts.machines.sim.elapsed().as_micros() as u64;
                 run_state.set_time(now_us);
-                run_loop.ended.now_us = now_us;
-                if run_state.take_attention()
+                run_loop.remains.now_us = now_us;
+                if run_state.take_engine_wake_up()
                     || run_state.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true)
                 {
                     break;
@@ -81,13 +81,13 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     if !matches!(finished, Ok(true)) {
         ended.accuse_panic(&watch);
     }
-    ended.carried()
+    ended.into_results()
 }
 
 /// The process that a host is to run next.
 type NextProcess = Rc<RefCell<Option<BoxFuture<'static, ()>>>>;
 
-/// Both ways of a link between two hosts, the one with the lower number first.
+/// Both directions of a link. `there` leads from the host with the lower number to the other, and `back` returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct LinkPair {
     there: LinkState,
@@ -95,14 +95,14 @@ struct LinkPair {
     latency_us: u64,
 }
 
-/// The hosts and links of the crate.
+/// The hosts and links of `turmoil`.
 struct TurmoilHosts {
     sim: Sim<'static>,
     net: Net,
-    /// By host.
-    next: Vec<NextProcess>,
+    /// The process that each host is to run next, by the host's number.
+    next_processes: Vec<NextProcess>,
     addresses: Vec<IpAddr>,
-    /// How the links are set, in the order of [`pairs`], and the faults' count of changes when they were.
+    /// The links as they are set, in the order of [`pairs`]. `changes` is the faults' count of changes at that time.
     links: Vec<LinkPair>,
     changes: Option<u64>,
 }
@@ -121,14 +121,14 @@ impl TurmoilHosts {
             .tcp_capacity(SEGMENTS)
             .ephemeral_ports(10_000..=u16::MAX)
             .build();
-        let (mut next, mut addresses) = (Vec::new(), Vec::new());
+        let (mut next_processes, mut addresses) = (Vec::new(), Vec::new());
         for name in run_state.names() {
             let process = NextProcess::default();
-            next.push(Rc::clone(&process));
+            next_processes.push(Rc::clone(&process));
             sim.host(name.as_str(), move || {
                 let process = process.take();
                 async move {
-                    // Without one, the host is down. One that has ended is taken down, with what it has spawned.
+                    // Without a process, the host is down. One whose process has ended waits to be crashed, with all that it has spawned.
                     if let Some(process) = process {
                         process.await;
                         pending::<()>().await;
@@ -141,11 +141,10 @@ impl TurmoilHosts {
         net.set_addresses(&addresses);
         let open = LinkPair { there: LinkState::Open, back: LinkState::Open, latency_us: 0 };
         let links = pairs(addresses.len()).map(|_| open).collect();
-        Self { sim, net, next, addresses, links, changes: None }
+        Self { sim, net, next_processes, addresses, links, changes: None }
     }
 
-    /// Sets a link.
-    fn set(&self, (a, b): (HostId, HostId), before: LinkPair, after: LinkPair) {
+    fn set_link(&self, (a, b): (HostId, HostId), before: LinkPair, after: LinkPair) {
         let (a, b) = (self.addresses[a.0], self.addresses[b.0]);
         if before.latency_us != after.latency_us {
             self.sim.set_link_latency(a, b, Duration::from_micros(after.latency_us));
@@ -170,8 +169,8 @@ impl TurmoilHosts {
     }
 }
 
-/// What the faults make of a link. The crate cannot cut one way of it and hold the other.
-fn both(there: Link, back: Link) -> LinkPair {
+/// Combines the two directions of a link. `turmoil` cannot cut one direction and hold the other.
+fn link_pair(there: Link, back: Link) -> LinkPair {
     let latency_us = there.latency_us;
     match (there.state, back.state) {
         (LinkState::Cut, LinkState::Held) | (LinkState::Held, LinkState::Cut) => {
@@ -183,18 +182,18 @@ fn both(there: Link, back: Link) -> LinkPair {
 
 impl Machines for TurmoilHosts {
     fn start(&mut self, host: HostId, process: BoxFuture<'static, ()>) {
-        self.next[host.0].replace(Some(process));
+        self.next_processes[host.0].replace(Some(process));
         self.sim.bounce(self.addresses[host.0]);
     }
 
     fn kill(&mut self, host: HostId, silent: bool) {
         let address = self.addresses[host.0];
-        let open =
+        let is_open =
             |index: &usize| self.links[*index].there == LinkState::Open && self.links[*index].back == LinkState::Open;
-        // Its sockets say goodbye when they are dropped. Without power nobody hears it.
+        // Dropped sockets tell their peers that they are closed. After a power cut nobody may hear that, so the links are cut meanwhile.
         let others: Vec<IpAddr> = pairs(self.addresses.len())
             .enumerate()
-            .filter(|(index, (a, b))| silent && (*a == host || *b == host) && open(index))
+            .filter(|(index, (a, b))| silent && (*a == host || *b == host) && is_open(index))
             .map(|(_, (a, b))| self.addresses[if a == host { b.0 } else { a.0 }])
             .collect();
         for other in &others {
@@ -213,8 +212,8 @@ impl Machines for TurmoilHosts {
         }
         self.changes = Some(faults.changes());
         for (index, (a, b)) in pairs(self.addresses.len()).enumerate() {
-            let after = both(self.net.link(&faults, a, b), self.net.link(&faults, b, a));
-            self.set((a, b), self.links[index], after);
+            let after = link_pair(self.net.link(&faults, a, b), self.net.link(&faults, b, a));
+            self.set_link((a, b), self.links[index], after);
             self.links[index] = after;
         }
     }

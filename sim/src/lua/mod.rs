@@ -1,4 +1,4 @@
-//! Simulating services in Lua: a directory of scripts with a workload is a [`Scenario`].
+//! Simulates services that are written in Lua: a directory of scripts with a workload is a [`Scenario`].
 //!
 //! The name of the scenario contains the paths, so that a plan can be run again: `lua:services:workload.lua`. Every
 //! call of a handler is made twice and compared with its rebuild handler, so that errors of scripts are found where
@@ -37,10 +37,10 @@ use crate::outside;
 /// How the name of every such scenario begins.
 pub const PREFIX: &str = "lua:";
 
-/// Instances of a script in a standard run: what one of them does wrong shows at another.
+/// The number of instances of each script in a standard run. A mistake of one instance shows at another.
 const INSTANCES: usize = 2;
 
-/// Why there is no scenario in these files.
+/// Why these files do not give a scenario.
 #[derive(Debug, thiserror::Error)]
 pub enum LuaScenarioError {
     /// The name does not say where the files are.
@@ -49,20 +49,20 @@ pub enum LuaScenarioError {
     /// The folder cannot be read.
     #[error("cannot read the directory {path}: {error}; check --services, or go to where the saved plan was made")]
     Folder {
-        /// Which.
+        /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: io::Error,
     },
-    /// There is nothing in it.
+    /// The directory has no script of a service.
     #[error("there is no service in {0}: no script there calls bus:register(name)")]
     NoServices(PathBuf),
     /// Two scripts are the same service.
     #[error("{one} and {other} both register as {name}; rename one of them")]
     Twice {
-        /// A file.
+        /// One of the files.
         one: String,
-        /// Another.
+        /// The other file.
         other: String,
         /// The service.
         name: String,
@@ -78,26 +78,27 @@ pub enum LuaScenarioError {
     Workload(String),
 }
 
-/// Scripts, and what customers ask of them.
+/// The scripts of services, and the workload that customers send to them.
 #[derive(Debug, Clone)]
 pub struct LuaScenario {
     name: &'static str,
-    scripts: Vec<(Script, ServiceSpecOf)>,
+    scripts: Vec<(Script, ScriptInfo)>,
     calls: Vec<(ServiceName, ServiceName)>,
     workload: LuaWorkload,
     invariants: Vec<Invariant>,
+    /// The previous releases of services, for rolling updates.
     former: BTreeMap<ServiceName, Script>,
-    /// What a comment in the workload says.
+    /// Whether scripts behave as on the old platform, if a comment `-- dacapo: …` in the workload says so.
     meaning: Option<Meaning>,
     settings: LuaSettings,
-    /// What customers can ask besides the scripts.
+    /// The programs that customers can send requests to, besides the scripts.
     programs: Vec<ServiceName>,
 }
 
 #[derive(Debug, Clone)]
-struct ServiceSpecOf {
+struct ScriptInfo {
     name: ServiceName,
-    /// What it promises of its own state.
+    /// The script's invariants on its own state.
     watch: LuaWatch,
 }
 
@@ -119,21 +120,21 @@ impl LuaScenario {
         Self::read(Path::new(services), Path::new(workload))
     }
 
-    /// Reads a folder of scripts, those that register a service, and a workload. Scripts in the folder `former` below
-    /// it are [former releases](Self::updated_from).
+    /// Reads a workload, and those scripts of a folder that register a service. Scripts in its subfolder `former` are
+    /// [former releases](Self::updated_from).
     pub fn read(services: &Path, workload: &Path) -> Result<Self, LuaScenarioError> {
         Self::read_with(services, workload, |name, scripts| Self::of(name, scripts, &Script::read(workload)?))
     }
 
-    /// Reads scripts for [recorded requests](crate::recorded): a workload need not have requests, and there need be none.
+    /// Reads scripts for [recorded requests](crate::recorded). The workload is optional, and need not have requests.
     pub fn without_requests(services: &Path, workload: Option<&Path>) -> Result<Self, LuaScenarioError> {
         let script = workload.map_or_else(|| Ok(Script::of("the workload", "")), Script::read)?;
         Self::read_with(services, workload.unwrap_or(Path::new("")), |name, scripts| {
-            Self::loading(name, scripts, &script, LuaWorkload::without_requests, Vec::new())
+            Self::load_with(name, scripts, &script, LuaWorkload::without_requests, Vec::new())
         })
     }
 
-    /// A workload for these programs on a bus, and for the scripts of a folder beside them.
+    /// The scenario of a workload for these programs on a bus, and for the scripts of a folder that run beside them.
     #[doc(hidden)]
     pub fn beside(
         programs: Vec<ServiceName>,
@@ -145,19 +146,19 @@ impl LuaScenario {
         if let Some((folder, _)) = services.zip(scripts.as_ref()).filter(|(_, scripts)| scripts.is_empty()) {
             return Err(LuaScenarioError::NoServices(folder.to_owned()));
         }
-        Self::loading("programs on a bus", scripts.unwrap_or_default(), &script, LuaWorkload::on_bus, programs)
+        Self::load_with("programs on a bus", scripts.unwrap_or_default(), &script, LuaWorkload::on_bus, programs)
     }
 
     fn read_with(
         services: &Path,
         workload: &Path,
-        of: impl FnOnce(&str, Vec<Script>) -> Result<Self, LuaScenarioError>,
+        build: impl FnOnce(&str, Vec<Script>) -> Result<Self, LuaScenarioError>,
     ) -> Result<Self, LuaScenarioError> {
         let scripts = scripts_in(services, workload)?;
         if scripts.is_empty() {
             return Err(LuaScenarioError::NoServices(services.to_owned()));
         }
-        let scenario = of(&name_of(services, workload)?, scripts)?;
+        let scenario = build(&name_of(services, workload)?, scripts)?;
         let former = services.join("former");
         if !former.is_dir() {
             return Ok(scenario);
@@ -167,7 +168,7 @@ impl LuaScenario {
 
     /// This scenario with the former release of one of its services, for the fault `rolling-update`.
     pub fn updated_from(mut self, former: Script) -> Result<Self, LuaScenarioError> {
-        let former = meant(former, self.meaning.as_ref());
+        let former = inherit_meaning(former, self.meaning.as_ref());
         let name = LuaService::load(&former, &self.settings)?.name();
         if self.scripts.iter().all(|(_, spec)| spec.name != name) {
             let why = format!("a script in `former` registers as {name}, which is none of the services; rename it");
@@ -194,10 +195,10 @@ impl LuaScenario {
 
     /// The scenario of these scripts, under a name.
     pub fn of(name: &str, scripts: Vec<Script>, workload: &Script) -> Result<Self, LuaScenarioError> {
-        Self::loading(name, scripts, workload, LuaWorkload::load, Vec::new())
+        Self::load_with(name, scripts, workload, LuaWorkload::load, Vec::new())
     }
 
-    fn loading(
+    fn load_with(
         name: &str,
         scripts: Vec<Script>,
         workload: &Script,
@@ -208,7 +209,7 @@ impl LuaScenario {
         let mut files: BTreeMap<String, String> = BTreeMap::new();
         let mut loaded = Vec::new();
         let meaning = Meaning::said_by(workload);
-        let scripts = scripts.into_iter().map(|script| meant(script, meaning.as_ref()));
+        let scripts = scripts.into_iter().map(|script| inherit_meaning(script, meaning.as_ref()));
         let workload = load(workload, &settings)?;
         for script in scripts.chain(workload.publishers()) {
             let name = LuaService::load(&script, &settings)?.name();
@@ -217,7 +218,7 @@ impl LuaScenario {
                 return Err(LuaScenarioError::Twice { one, other, name });
             }
             let watch = LuaWatch::load(&script, &settings)?;
-            loaded.push((script, ServiceSpecOf { name, watch }));
+            loaded.push((script, ScriptInfo { name, watch }));
         }
         let mut scenario = Self {
             name: intern(name),
@@ -231,10 +232,10 @@ impl LuaScenario {
             programs,
         };
         scenario.calls = outside::calls(&scenario.services());
-        // What is wrong with the workload is told before a campaign begins.
+        // Mistakes in the workload are reported here, before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
-        let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
-        lua::inspections(&scenario.workload, &asked.operations, &scenario.names())
+        let drawn = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
+        lua::inspections(&scenario.workload, &drawn.operations, &scenario.names())
             .map_err(LuaScenarioError::Workload)?;
         Ok(scenario)
     }
@@ -254,7 +255,7 @@ impl LuaScenario {
     }
 }
 
-/// The scripts of a folder that register a service, but for the workload.
+/// Reads the scripts of a folder that register a service, except for the workload.
 pub fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaScenarioError> {
     let unreadable = |error| LuaScenarioError::Folder { path: services.to_owned(), error };
     let mut files = Vec::new();
@@ -264,7 +265,7 @@ pub fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaSc
     files.sort();
     let mut scripts = Vec::new();
     for file in files {
-        if file.extension().is_some_and(|extension| extension == "lua") && !is_same(&file, workload) {
+        if file.extension().is_some_and(|extension| extension == "lua") && !is_same_file(&file, workload) {
             scripts.push(Script::read(&file)?);
         }
     }
@@ -273,15 +274,15 @@ pub fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaSc
     Ok(scripts)
 }
 
-/// A comment in the workload speaks for the scripts that have none.
-fn meant(script: Script, by_workload: Option<&Meaning>) -> Script {
+/// A comment `-- dacapo: …` in the workload also applies to the scripts that have none of their own.
+fn inherit_meaning(script: Script, by_workload: Option<&Meaning>) -> Script {
     match by_workload {
         Some(meaning) if Meaning::said_by(&script).is_none() => script.with_meaning(meaning.clone()),
         _ => script,
     }
 }
 
-fn is_same(one: &Path, other: &Path) -> bool {
+fn is_same_file(one: &Path, other: &Path) -> bool {
     matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
 }
 
@@ -295,7 +296,7 @@ impl Scenario for LuaScenario {
     }
 
     fn services(&self) -> Vec<ServiceSpec> {
-        let spec = |(script, spec): &(Script, ServiceSpecOf)| self.spec(script, &spec.name);
+        let spec = |(script, spec): &(Script, ScriptInfo)| self.spec(script, &spec.name);
         outside::with_couriers(self.scripts.iter().map(spec).collect(), &self.calls)
     }
 
@@ -358,14 +359,14 @@ impl Scenario for LuaScenario {
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let watches = self.scripts.iter().map(|(script, spec)| (script, &spec.watch));
-        // Another run has sent what it has sent.
+        // Forgets what earlier runs have sent.
         self.settings.sent_from.clear();
         // The calls of handlers are not recorded where services run as programs.
         let of_handlers = if self.programs.is_empty() { handlers::properties() } else { Vec::new() };
         let of_workload = Invariant::properties(&self.invariants, &self.workload).into_iter();
         let of_workload = of_workload.chain(Invariant::of_types(&self.workload));
         let of_scripts =
-            of_handlers.into_iter().chain(of_workload).chain(properties::of(&self.settings.sent_from, watches));
+            of_handlers.into_iter().chain(of_workload).chain(properties::collect(&self.settings.sent_from, watches));
         // The scenario of programs judges their calls together with those of scripts.
         let of_calls = if self.programs.is_empty() { outside::properties(&self.calls) } else { Vec::new() };
         of_scripts.chain(of_calls).collect()

@@ -1,4 +1,4 @@
-//! What the scripts of services promise of their own states.
+//! Turns the invariants that scripts declare on their own states into properties.
 
 use dacapo_harness::lua::intern;
 use dacapo_properties::Property;
@@ -6,8 +6,8 @@ use dacapo_service::lua::{LuaWatch, Script, SentFrom};
 
 use crate::simulation::promise;
 
-/// All of them.
-pub(super) fn of<'a>(
+/// One property for each invariant of these scripts.
+pub(super) fn collect<'a>(
     sent_from: &SentFrom,
     watches: impl Iterator<Item = (&'a Script, &'a LuaWatch)>,
 ) -> Vec<Box<dyn Property>> {

@@ -1,7 +1,7 @@
-//! Other systems in a run: the couriers that call them, and the stand-ins that answer.
+//! External services (*outsides*) in a run: the couriers that call them, and the mocks that respond.
 //!
-//! Engines know nothing of them. To an engine a courier is a service like any other, and the outsides learn from the
-//! records which faults are on.
+//! Engines know nothing of them. To an engine, a courier is a service like any other. The simulated external services learn
+//! from the trace's records which faults are active.
 
 mod transport;
 
@@ -20,18 +20,18 @@ use dacapo_service::{
 use self::transport::{Outsides, SimulatedTransport};
 use crate::{plan::Plan, run::RunOptions};
 
-/// Which of these services calls which outside.
+/// Each pair of a service and an external service that it calls.
 pub(crate) fn calls(services: &[ServiceSpec]) -> Vec<(ServiceName, ServiceName)> {
     let calls = services.iter().flat_map(|spec| spec.sample().outsides().into_iter().map(|it| (spec.name.clone(), it)));
     calls.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The services and their couriers, which reach nothing before they are [`ConnectedScenario`].
+/// The services and their couriers. The couriers reach nothing until the scenario becomes a [`ConnectedScenario`].
 pub(crate) fn with_couriers(services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)]) -> Vec<ServiceSpec> {
     connect(services, calls, &Outsides::none())
 }
 
-/// What is judged of these calls.
+/// The properties that judge these calls.
 pub(crate) fn properties(calls: &[(ServiceName, ServiceName)]) -> Vec<Box<dyn Property>> {
     if calls.is_empty() {
         return Vec::new();
@@ -79,16 +79,16 @@ pub(crate) struct ConnectedScenario<'a> {
 }
 
 impl<'a> ConnectedScenario<'a> {
-    /// With the options that the run needs; none if nothing is called.
+    /// Returns the connected scenario, and the options that its run needs. `None` if the scenario makes no calls.
     pub(crate) fn of(scenario: &'a dyn Scenario, plan: &'a Plan, options: &RunOptions) -> Option<(Self, RunOptions)> {
         if scenario.calls().is_empty() {
             return None;
         }
         let outsides = Outsides::of(scenario, plan, options.branch);
-        let (watching, other) = (outsides.clone(), options.tap.clone());
+        let (watching, other_tap) = (outsides.clone(), options.tap.clone());
         let tap = move |record: &Record| {
             watching.observe(record);
-            if let Some(tap) = &other {
+            if let Some(tap) = &other_tap {
                 tap(record);
             }
         };
@@ -96,6 +96,7 @@ impl<'a> ConnectedScenario<'a> {
     }
 }
 
+/// Implements each of these methods by forwarding it to `self.scenario`.
 macro_rules! unchanged {
     ($($method:ident($($argument:ident: $kind:ty),*) -> $result:ty;)*) => {$(
         fn $method(&self, $($argument: $kind),*) -> $result {

@@ -1,4 +1,4 @@
-//! The way from a courier to a provider and back, and what faults do on it.
+//! The simulated transport between a courier and an external service (the *provider*), with its faults.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,10 +23,10 @@ use crate::{
     plan::{Behaviour, Plan},
 };
 
-/// When a lost answer is heard of: when the faults end, as a broken connection.
+/// The arrival time of a lost response. The courier learns of it only when the faults end, as a broken connection.
 const NEVER: Timestamp = Timestamp(u64::MAX);
 
-/// The outsides of a run. They outlive every host.
+/// The external services of a run. They outlive every host.
 #[derive(Clone)]
 pub(super) struct Outsides(Arc<Mutex<Shared>>);
 
@@ -38,9 +38,9 @@ struct Shared {
     faults: Vec<Fault>,
     active: BTreeSet<u32>,
     is_healed: bool,
-    /// None outside a run.
+    /// `None` outside a run.
     behaviour: Option<Behaviour>,
-    /// The time of the last record, and that of the healing.
+    /// The time of the last record. `heals_at` is when the faults end.
     now: Timestamp,
     heals_at: Timestamp,
 }
@@ -110,7 +110,7 @@ impl Shared {
         CallFaults { chance: &self.chance, active, are_aimed, spares_keyless }
     }
 
-    /// How long each way of an attempt takes, and what becomes of it and of its copies.
+    /// Draws an attempt's one-way latency, and the fate of the attempt and of each of its duplicates.
     fn draw(&self, outside: &ServiceName, attempt: &Attempt) -> (Duration, Vec<Fate>) {
         let identity = (&attempt.event.key, attempt.event.version, attempt.number);
         let usual_us = self.chance.between("call", &identity, self.latency_us);
@@ -127,7 +127,7 @@ impl Shared {
         }
     }
 
-    fn ask_mock(&mut self, outside: &ServiceName, request: &Request, decision: &Decision) -> MockResponse {
+    fn call_mock(&mut self, outside: &ServiceName, request: &Request, decision: &Decision) -> MockResponse {
         match self.providers.get_mut(outside) {
             _ if !decision.reaches_mock => Served::Not.into(),
             Some((_, mock)) => mock(&request.http),
@@ -145,76 +145,76 @@ fn identity_of(attempt: &Attempt) -> AttemptId {
 
 #[derive(Clone)]
 enum MessageInFlight {
-    Request { attempt: Attempt, fate: Fate, way: Duration },
+    Request { attempt: Attempt, fate: Fate, latency: Duration },
     Answer(Heard),
 }
 
-/// The way of one courier.
+/// The transport of one courier.
 #[derive(Clone)]
 pub(super) struct SimulatedTransport {
     outsides: Outsides,
     from: ServiceName,
     to: ServiceName,
-    /// By the time of arrival, then in the order of sending.
-    travelling: BTreeMap<(Timestamp, u64), MessageInFlight>,
+    /// The messages in flight, by their time of arrival, and then in the order of sending.
+    in_flight: BTreeMap<(Timestamp, u64), MessageInFlight>,
     sent: u64,
-    /// So much was sent before the faults ended, and is held up no longer.
+    /// Set when the faults have ended: the messages up to this number are no longer delayed.
     released: Option<u64>,
 }
 
 impl SimulatedTransport {
     pub(super) fn new(outsides: Outsides, from: ServiceName, to: ServiceName) -> Self {
-        Self { outsides, from, to, travelling: BTreeMap::new(), sent: 0, released: None }
+        Self { outsides, from, to, in_flight: BTreeMap::new(), sent: 0, released: None }
     }
 
-    fn put(&mut self, arrives: Timestamp, what: MessageInFlight) {
+    fn enqueue(&mut self, arrives: Timestamp, what: MessageInFlight) {
         self.sent += 1;
-        self.travelling.insert((arrives, self.sent), what);
+        self.in_flight.insert((arrives, self.sent), what);
     }
 
-    /// A request arrives; its answer sets out, if it has one.
-    fn serve(&mut self, now: Timestamp, attempt: &Attempt, fate: Fate, way: Duration) -> Called {
+    /// Handles a request that has arrived, and sends its response, if it has one. Returns the record of the call.
+    fn serve(&mut self, now: Timestamp, attempt: &Attempt, fate: Fate, latency: Duration) -> Called {
         let (caller, key) = (self.from.clone(), attempt.event.key.clone());
         let request = Request { id: attempt.id, caller, key, http: attempt.request.clone() };
         let mut shared = self.outsides.lock();
         let decision =
             if fate.reaches_provider() { shared.receive(&self.to, &request, attempt) } else { Decision::UNREACHED };
-        let MockResponse { served, headers, .. } = shared.ask_mock(&self.to, &request, &decision);
+        let MockResponse { served, headers, .. } = shared.call_mock(&self.to, &request, &decision);
         drop(shared);
-        let (returned, mishap) = fate.settle(decision, &served, way * 2 > attempt.timeout);
-        let kept = attempt.header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
-        let has_headers = !kept.is_empty() && matches!(returned, Returned::OfMock(_) | Returned::BrokenOff(_));
-        let headers = has_headers.then_some(Heard::Headers(attempt.id, kept));
+        let (returned, mishap) = fate.settle(decision, &served, latency * 2 > attempt.timeout);
+        let stored = attempt.header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
+        let has_headers = !stored.is_empty() && matches!(returned, Returned::OfMock(_) | Returned::BrokenOff(_));
+        let headers = has_headers.then_some(Heard::Headers(attempt.id, stored));
         let (arrives, answer) = match returned {
             Returned::OfMock(reply) | Returned::OfFault(reply) => {
-                (now + way, vec![Heard::Ended(attempt.id, Ok(reply))])
+                (now + latency, vec![Heard::Ended(attempt.id, Ok(reply))])
             }
             Returned::BrokenOff(Reply { status, retry_after, .. }) => {
                 let body = Body::BrokenOff("the body broke off: the connection broke".to_owned());
-                (now + way, vec![Heard::Status(attempt.id, status, retry_after), Heard::Body(attempt.id, body)])
+                (now + latency, vec![Heard::Status(attempt.id, status, retry_after), Heard::Body(attempt.id, body)])
             }
             Returned::Lost => (NEVER, vec![Heard::Ended(attempt.id, Err("the connection broke".to_owned()))]),
             Returned::Nothing => (NEVER, Vec::new()),
         };
         for heard in headers.into_iter().chain(answer) {
-            self.put(if self.released.is_some() { now } else { arrives }, MessageInFlight::Answer(heard));
+            self.enqueue(if self.released.is_some() { now } else { arrives }, MessageInFlight::Answer(heard));
         }
-        self.called(request, served, mishap)
+        self.call_record(request, served, mishap)
     }
 
-    /// What the provider has done by now with an earlier request of this service. Whichever of its couriers is awake
-    /// first records that, since the sender may be dead. Heartbeats wake them, so it needs no timer.
+    /// Returns the record of an earlier request of this service that the provider has finished by now. Whichever of its couriers
+    /// wakes first records that, since the sender may be dead. Heartbeats wake them, so this needs no timer.
     fn catch_up(&self) -> Option<Called> {
         let mut shared = self.outsides.lock();
         let now = (!shared.is_healed).then_some(shared.now);
         let (provider, _) = shared.providers.get_mut(&self.to)?;
         let (request, decision) = provider.catch_up(now, &self.from)?;
-        let served = shared.ask_mock(&self.to, &request, &decision).served;
+        let served = shared.call_mock(&self.to, &request, &decision).served;
         let (_, mishap) = Fate::Answered.settle(decision, &served, false);
-        Some(self.called(request, served, mishap))
+        Some(self.call_record(request, served, mishap))
     }
 
-    fn called(&self, request: Request, served: Served, mishap: Option<String>) -> Called {
+    fn call_record(&self, request: Request, served: Served, mishap: Option<String>) -> Called {
         Called { outside: self.to.clone(), key: request.key, request: request.http, served, mishap }
     }
 }
@@ -225,9 +225,9 @@ impl Transport for SimulatedTransport {
             self.outsides.lock().keys.pass(&self.to, &attempt.event, delivered, &mut attempt.request);
         }
         show_key_header(&attempt.event, &mut attempt.request);
-        let (way, fates) = self.outsides.lock().draw(&self.to, &attempt);
+        let (latency, fates) = self.outsides.lock().draw(&self.to, &attempt);
         for fate in fates {
-            self.put(now.monotonic + way, MessageInFlight::Request { attempt: attempt.clone(), fate, way });
+            self.enqueue(now.monotonic + latency, MessageInFlight::Request { attempt: attempt.clone(), fate, latency });
         }
     }
 
@@ -238,18 +238,18 @@ impl Transport for SimulatedTransport {
         if self.hurries() {
             self.released.get_or_insert(self.sent);
         }
-        let is_there = |(at, number): &&(Timestamp, u64)| *at <= now.monotonic || Some(*number) <= self.released;
-        let next = *self.travelling.keys().find(is_there)?;
-        Some(match self.travelling.remove(&next)? {
+        let has_arrived = |(at, number): &&(Timestamp, u64)| *at <= now.monotonic || Some(*number) <= self.released;
+        let next = *self.in_flight.keys().find(has_arrived)?;
+        Some(match self.in_flight.remove(&next)? {
             MessageInFlight::Answer(heard) => heard,
-            MessageInFlight::Request { attempt, fate, way } => {
-                Heard::Record(What::Called { called: Box::new(self.serve(now.monotonic, &attempt, fate, way)) })
+            MessageInFlight::Request { attempt, fate, latency } => {
+                Heard::Record(What::Called { called: Box::new(self.serve(now.monotonic, &attempt, fate, latency)) })
             }
         })
     }
 
     fn due(&self) -> Option<Timestamp> {
-        self.travelling.keys().next().map(|(at, _)| *at).filter(|at| *at != NEVER)
+        self.in_flight.keys().next().map(|(at, _)| *at).filter(|at| *at != NEVER)
     }
 
     fn hurries(&self) -> bool {

@@ -16,43 +16,47 @@ use dacapo_properties::ServiceSpec;
 use dacapo_service::{Input, Output};
 use serde_json::{Value, json};
 
-/// Of the first events of this log.
-pub(super) fn of(mut events: Vec<Event>, log: &mut dyn Reader, services: &[ServiceSpec]) -> Result<Commit, StoreError> {
+/// Builds the commit that a run begins with, from the first events of this log.
+pub(super) fn build(
+    mut events: Vec<Event>,
+    log: &mut dyn Reader,
+    services: &[ServiceSpec],
+) -> Result<Commit, StoreError> {
     let mut completions = Vec::new();
     for page in events.chunks(PAGE_EVENTS_MAX) {
         completions.extend(log.completions(&page.iter().map(|event| event.position).collect::<Vec<_>>())?);
     }
     let mut commit = Commit { sequence: 1, term: Term(1), ..Commit::default() };
     for spec in services {
-        let ended = completions.iter().filter(|it| it.service == spec.name).map(|it| (it.position, it)).collect();
-        add_progress(&mut commit, spec, &events, &ended);
+        let completed = completions.iter().filter(|it| it.service == spec.name).map(|it| (it.position, it)).collect();
+        add_progress(&mut commit, spec, &events, &completed);
     }
-    without_the_bus(&mut events, &commit.services);
+    neutralise_bus_events(&mut events, &commit.services);
     Ok(Commit { events: events.into_iter().map(Arc::new).collect(), ..commit })
 }
 
-/// What the service completed with events beyond the moment is open, and so is what follows in that lane.
-fn add_progress(commit: &mut Commit, spec: &ServiceSpec, events: &[Event], ended: &BTreeMap<Position, &Completion>) {
-    // A new service registers in the run, and begins where it says.
-    if ended.is_empty() {
+/// Adds a service's completions and frontier. A completion that produced later events is left open, as is the rest of its lane.
+fn add_progress(commit: &mut Commit, spec: &ServiceSpec, events: &[Event], done_at: &BTreeMap<Position, &Completion>) {
+    // A new service registers during the run, and begins at its own start.
+    if done_at.is_empty() {
         return;
     }
     let end = Position(events.len() as u64);
-    let taken = |event_type: EventType| {
-        let first = events.iter().find(|event| event.event_type == event_type && ended.contains_key(&event.position));
+    let subscription = |event_type: EventType| {
+        let first = events.iter().find(|event| event.event_type == event_type && done_at.contains_key(&event.position));
         let since = first.filter(|_| !event_type.is_reserved()).map_or(end, |first| Position(first.position.0 - 1));
         Taken { event_type, since }
     };
-    let types: Vec<Taken> = types_of(spec).into_iter().map(taken).collect();
-    let (mut frontier, mut open) = (end, BTreeSet::new());
+    let types: Vec<Taken> = types_of(spec).into_iter().map(subscription).collect();
+    let (mut frontier, mut open_keys) = (end, BTreeSet::new());
     let takes = |event: &&Event| Taken::find(&types, &event.event_type).is_some_and(|it| it.since < event.position);
     for event in events.iter().filter(takes) {
-        match ended.get(&event.position) {
-            Some(done) if done.produced.iter().all(|at| *at <= end) && !open.contains(&event.key) => {
+        match done_at.get(&event.position) {
+            Some(done) if done.produced.iter().all(|at| *at <= end) && !open_keys.contains(&event.key) => {
                 commit.completions.push(Completion::clone(done));
             }
             _ => {
-                open.insert(&event.key);
+                open_keys.insert(&event.key);
                 frontier = frontier.min(Position(event.position.0 - 1));
             }
         }
@@ -60,7 +64,7 @@ fn add_progress(commit: &mut Commit, spec: &ServiceSpec, events: &[Event], ended
     commit.services.push(ServiceRecord { name: spec.name.clone(), types, frontier });
 }
 
-/// What an instance says in its `hello`.
+/// The event types that an instance names in its `hello`.
 fn types_of(spec: &ServiceSpec) -> BTreeSet<EventType> {
     let (mut instance, mut types) = (spec.sample(), BTreeSet::new());
     for input in [Input::Started, Input::Connected] {
@@ -74,9 +78,9 @@ fn types_of(spec: &ServiceSpec) -> BTreeSet<EventType> {
     types
 }
 
-/// The simulated bus is another one: tokens, owners and texts of errors are not its own, and it counts its ids anew. So
-/// the recorded bus's events only keep their positions. Skips stay, since they decide what services read.
-fn without_the_bus(events: &mut [Event], services: &[ServiceRecord]) {
+/// Neutralises the recorded bus's own events, so that they only keep their positions. Tokens, owners and error texts do not
+/// belong to the simulated bus, which also counts its ids anew. Skips stay, since they decide what services read.
+fn neutralise_bus_events(events: &mut [Event], services: &[ServiceRecord]) {
     let renamed = |name: &str| name.strip_prefix("$bus/").map(|rest| format!("$was/{rest}"));
     let mut heads: BTreeMap<Key, Version> = BTreeMap::new();
     for event in events {

@@ -17,15 +17,15 @@ use serde::{Deserialize, Serialize};
 
 use super::beginning;
 
-/// Events that a run may begin with: every run commits and judges them anew, in memory.
+/// The most events that a run may begin with, since every run commits and judges them again, in memory.
 const PAST_EVENTS_MAX: u64 = 200_000;
 
 /// Which part of a log is wanted.
 #[derive(Debug, Clone)]
 pub struct Wanted {
-    /// Where runs begin; none: just before the last requests.
+    /// Where runs begin. `None` means just before the last requests.
     pub at: Option<Moment>,
-    /// At most so many are sent.
+    /// At most this many requests are sent.
     pub requests: usize,
     /// Whether personal values are kept.
     pub personal: bool,
@@ -37,22 +37,22 @@ pub struct Wanted {
 pub struct Excerpt {
     /// What the store of a run begins with.
     pub past: Arc<Commit>,
-    /// In their recorded order.
+    /// The requests, in their recorded order.
     pub requests: Vec<Operation>,
-    /// Requests among them that cannot be sent: without a route, without a record or a body, or forgotten.
+    /// How many requests were skipped, since they have no route, no record or no body, or were forgotten.
     pub passed_over: u64,
 }
 
 type Routes = BTreeMap<ServiceName, Vec<Route>>;
 
 impl Excerpt {
-    /// Takes it, for the services of a scenario.
+    /// Takes an excerpt from a log, for the services of a scenario.
     pub fn of(log: &mut dyn Reader, scenario: &dyn Scenario, wanted: &Wanted) -> Result<Self, PastError> {
         let services = scenario.services();
         let routes: Routes = services.iter().map(|spec| (spec.name.clone(), spec.sample().routes())).collect();
         let at = match &wanted.at {
             Some(moment) => moment.position(log, None)?,
-            None => before_the_last(log, &routes, wanted.requests)?,
+            None => start_position(log, &routes, wanted.requests)?,
         };
         if at.0 > PAST_EVENTS_MAX {
             let why =
@@ -66,11 +66,11 @@ impl Excerpt {
             if event.position <= at || past.last().is_some_and(|last| is_one_batch(last, &event)) {
                 past.push(event);
             } else if event.event_type.as_str() == REQUEST_ANSWERED {
-                let asked = asked(&event);
-                match asked.as_ref().and_then(|asked| operation(stored, asked, &routes)) {
+                let recorded = request_of(&event);
+                match recorded.as_ref().and_then(|recorded| to_operation(stored, recorded, &routes)) {
                     Some(operation) => requests.push(operation),
                     // Instances send their own requests again by themselves.
-                    None => passed_over += u64::from(asked.is_none_or(|asked| asked.route.starts_with('/'))),
+                    None => passed_over += u64::from(recorded.is_none_or(|recorded| recorded.route.starts_with('/'))),
                 }
             }
             requests.len() < wanted.requests
@@ -81,11 +81,11 @@ impl Excerpt {
                  check the services"
             )));
         }
-        // The log of a simulated run has answers under the idempotency keys that operations get.
-        let used = past.iter().filter_map(|event| asked(event)?.key.strip_prefix("op-")?.parse::<u64>().ok());
+        // A log from a simulated run already has responses under the idempotency keys `op-N`, so the new ids start after those.
+        let used = past.iter().filter_map(|event| request_of(event)?.key.strip_prefix("op-")?.parse::<u64>().ok());
         let first = used.filter(|id| *id < INSPECTIONS_FROM / 2).max().unwrap_or(0) + 1;
         let requests = requests.into_iter().zip(first..).map(|(request, id)| request.numbered(id)).collect();
-        Ok(Self { past: Arc::new(beginning::of(past, log, &services)?), requests, passed_over })
+        Ok(Self { past: Arc::new(beginning::build(past, log, &services)?), requests, passed_over })
     }
 }
 
@@ -96,36 +96,37 @@ pub(super) fn is_one_batch(one: &Event, next: &Event) -> bool {
         && (one.time, &one.source, &one.causation) == (next.time, &next.source, &next.causation)
 }
 
-fn asked(event: &Event) -> Option<Recorded> {
+fn request_of(event: &Event) -> Option<Recorded> {
     Answered::of(event)?.request
 }
 
-fn operation(answer: &Event, asked: &Recorded, routes: &Routes) -> Option<Operation> {
-    if answer.attributes.get(FORGOTTEN).is_some() || asked.left_out.iter().any(|what| what == Recorded::BODY) {
+fn to_operation(answer: &Event, recorded: &Recorded, routes: &Routes) -> Option<Operation> {
+    if answer.attributes.get(FORGOTTEN).is_some() || recorded.left_out.iter().any(|what| what == Recorded::BODY) {
         return None;
     }
-    let (service, path) = (answer.source.as_str(), asked.path());
-    find(routes.get(service).filter(|_| path.starts_with('/'))?, &asked.method, path.split('?').next()?, "").ok()?;
-    Some(Operation { body: asked.body_text(), ..Operation::request(&asked.method, service, path) })
+    let (service, path) = (answer.source.as_str(), recorded.path());
+    find(routes.get(service).filter(|_| path.starts_with('/'))?, &recorded.method, path.split('?').next()?, "").ok()?;
+    Some(Operation { body: recorded.body_text(), ..Operation::request(&recorded.method, service, path) })
 }
 
-fn before_the_last(log: &mut dyn Reader, routes: &Routes, requests: usize) -> Result<Position, StoreError> {
+/// The position just before the last `requests` requests that can be sent.
+fn start_position(log: &mut dyn Reader, routes: &Routes, requests: usize) -> Result<Position, StoreError> {
     let (mut at, mut found) = (Position::ZERO, 0);
     let query = Query { types: vec![EventType::of(REQUEST_ANSWERED)], newest_first: true, ..Query::default() };
     walk(log, query, |event| {
-        if let Some(asked) = asked(event).filter(|asked| operation(event, asked, routes).is_some()) {
-            (at, found) = (Position((event.position.0 - 1).saturating_sub(asked.emitted)), found + 1);
+        if let Some(sent) = request_of(event).filter(|sent| to_operation(event, sent, routes).is_some()) {
+            (at, found) = (Position((event.position.0 - 1).saturating_sub(sent.emitted)), found + 1);
         }
         found < requests
     })?;
     Ok(at)
 }
 
-fn walk(log: &mut dyn Reader, mut query: Query, mut goes_on: impl FnMut(&Event) -> bool) -> Result<(), StoreError> {
+fn walk(log: &mut dyn Reader, mut query: Query, mut visit: impl FnMut(&Event) -> bool) -> Result<(), StoreError> {
     loop {
         let page = log.query(&query)?;
         query.cursor = page.next;
-        if !page.events.iter().all(|event| goes_on(event)) || query.cursor.is_none() {
+        if !page.events.iter().all(|event| visit(event)) || query.cursor.is_none() {
             return Ok(());
         }
     }

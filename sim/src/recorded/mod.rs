@@ -1,6 +1,6 @@
-//! Recorded requests as a workload: runs begin with a real log up to some moment, and send what was asked after it.
+//! Recorded requests as a workload: runs begin with a real log up to some moment, and send the requests that came after it.
 //!
-//! An [`Excerpt`] is taken from the store once, so that a run can be repeated whatever becomes of the store.
+//! An [`Excerpt`] is taken from the store once, so that a run can be repeated even if the store changes.
 
 mod beginning;
 mod excerpt;
@@ -22,7 +22,7 @@ use dacapo_service::past::PastError;
 pub use self::excerpt::{Excerpt, Wanted};
 use crate::outside::unchanged;
 
-/// A scenario with the log and the requests of an excerpt in the place of its own workload.
+/// A scenario whose own workload is replaced by the log and the requests of an excerpt.
 pub struct Recorded {
     name: &'static str,
     scenario: Box<dyn Scenario>,
@@ -47,7 +47,7 @@ impl Recorded {
         }
     }
 
-    /// They have seen the past as commits: a balance cannot be judged without the deposits before the run.
+    /// Returns the properties after they have observed the recorded log: a balance cannot be judged without the earlier deposits.
     fn properties_after_the_past(&self) -> Result<Vec<Box<dyn Property>>, Box<Violation>> {
         let mut properties = self.scenario.properties();
         for batch in self.excerpt.past.events.chunk_by(|one, next| excerpt::is_one_batch(one, next)) {
@@ -82,9 +82,10 @@ impl Scenario for Recorded {
         let mut operations = self.excerpt.requests.clone();
         let count = operations.len() as u64;
         let (at_once, late_max) = (*draw.pick(&[1, 8, 32]), *draw.pick(&[0, 0, 16, count]));
-        for (place, operation) in (0..).zip(&mut operations) {
+        for (index, operation) in (0..).zip(&mut operations) {
             let late = if draw.chance(25) { draw.below(late_max + 1) } else { 0 };
-            operation.at_us = duration_us / (count + late_max) * ((place + late) / at_once * at_once);
+            // The requests are spread over the run in groups of `at_once`. A late one moves `late` places back.
+            operation.at_us = duration_us / (count + late_max) * ((index + late) / at_once * at_once);
             operation.customer = draw.below(customers.into()) as u32;
         }
         operations.sort_by_key(|operation| operation.at_us);
@@ -119,7 +120,7 @@ impl Scenario for Recorded {
         false
     }
 
-    /// Those of the scenario are demands on its own workload.
+    /// Returns none, since the scenario's situations are demands on its own workload.
     fn situations(&self) -> Vec<&'static str> {
         Vec::new()
     }
@@ -132,7 +133,7 @@ impl Scenario for Recorded {
         vec!["*".to_owned()]
     }
 
-    /// A new one would not know the past.
+    /// Returns none, since a new judge would not know the recorded log.
     fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
         Vec::new()
     }

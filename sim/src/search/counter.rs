@@ -9,7 +9,7 @@ const ROUTE: Route = Route { method: Method::Post, path: "/count/{key}" };
 /// What a request emits.
 pub(super) const COUNTED: &str = "Counted";
 
-/// Counts the requests of each key, and tallies them all on one.
+/// Counts the requests of each key, and tallies all of them on the key `tally`.
 #[derive(Debug, Clone)]
 pub(super) struct Counter;
 

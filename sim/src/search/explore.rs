@@ -1,5 +1,5 @@
-//! Walks over all states: breadth first, so that the first violation has a shortest path; when there are too many
-//! states to keep, depth first from there.
+//! Explores all states. It goes breadth first, so that the first violation has a shortest path. When there are too many states
+//! to store, it continues depth first from there.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -17,24 +17,24 @@ use super::{
     world::{Outcomes, World},
 };
 
-/// States that are kept whole at once. Beyond it the walk goes on depth first, which keeps one path only.
+/// The most states that the frontier may hold. Beyond that, the search continues depth first, which stores only one path.
 const FRONTIER_MAX: usize = 20_000;
 
-/// Steps between two looks at whether to go on.
-const LOOK_EVERY: u64 = 4_096;
+/// The number of transitions between two checks of whether to continue.
+const CHECK_EVERY: u64 = 4_096;
 
-/// How a search stands.
+/// The progress of a search.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// Different states.
+    /// Distinct states.
     pub states: u64,
-    /// Choices taken from them, each with all that may come of it.
+    /// Choices taken from them, each with all its outcomes.
     pub transitions: u64,
     /// The longest path to a state when it was first seen.
     pub deepest: usize,
     /// The path length up to which every state was seen on a shortest path.
     pub breadth: usize,
-    /// Quiet states from which everything was let heal.
+    /// Runs in which the faults ended at a quiet state, to check that all work completes.
     pub healed: u64,
 }
 
@@ -43,15 +43,15 @@ pub struct Standing {
 pub enum SearchEnd {
     /// Every state within the scope was seen.
     Complete,
-    /// So many states were seen, and there are more.
+    /// This many states were seen, and there are more.
     Bounded(u64),
-    /// Whoever started it asked it to end.
+    /// The caller asked it to end.
     Interrupted,
-    /// A promise was broken.
+    /// A property was violated.
     Found(Box<Finding>),
 }
 
-/// A broken promise, and the way to it.
+/// A violation, and the path to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// What is broken.
@@ -64,16 +64,16 @@ pub struct Finding {
     pub shortest: bool,
 }
 
-/// What a search saw.
+/// The result of a search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// How far it came.
+    /// How far it got.
     pub standing: Standing,
     /// How it ended.
     pub ended: SearchEnd,
 }
 
-/// The way to a state: from which, by which of its outcomes.
+/// How a state was reached: its parent's index, and the indices of the choice and of that choice's outcome.
 #[derive(Clone, Copy)]
 struct Origin {
     parent: u32,
@@ -84,24 +84,24 @@ struct Origin {
 struct Search<'a> {
     scope: Arc<Scope>,
     seen: BTreeSet<u64>,
-    /// Of the states that were seen breadth first, in order; the first is the beginning.
+    /// The origin of each state that was seen breadth first, by its index. The first is the initial state.
     origins: Vec<Origin>,
     standing: Standing,
-    go_on: &'a mut dyn FnMut(&Standing) -> bool,
+    should_continue: &'a mut dyn FnMut(&Standing) -> bool,
 }
 
-/// Why a walk ends early.
+/// Why a search ends early. With `Found`, `below` is the path from the state with the index `state` to the violation.
 enum Stop {
     Bounded,
     Interrupted,
     Found { state: u32, below: Vec<Taken>, violation: Box<Violation> },
 }
 
-/// Looks at every state within the scope. `go_on` is asked now and then.
-pub fn search(scope: Scope, go_on: &mut dyn FnMut(&Standing) -> bool) -> Report {
+/// Explores every state within the scope. It calls `should_continue` now and then, and ends if that returns false.
+pub fn search(scope: Scope, should_continue: &mut dyn FnMut(&Standing) -> bool) -> Report {
     let scope = Arc::new(scope);
     let origins = Vec::new();
-    let mut search = Search { scope, seen: BTreeSet::new(), origins, standing: Standing::default(), go_on };
+    let mut search = Search { scope, seen: BTreeSet::new(), origins, standing: Standing::default(), should_continue };
     let ended = match search.walk() {
         Ok(()) => SearchEnd::Complete,
         Err(Stop::Bounded) => SearchEnd::Bounded(search.standing.states),
@@ -136,7 +136,7 @@ impl Search<'_> {
             }
             self.standing.breadth = depth;
         }
-        // What is kept here grows no more: from each of these, one path at a time.
+        // The frontier is too large to grow further, so each of its states is explored depth first.
         while let Some((state, world)) = frontier.pop_front() {
             self.descend(state, world, depth)?;
         }
@@ -152,13 +152,13 @@ impl Search<'_> {
         frontier: &mut VecDeque<(u32, World)>,
     ) -> Result<(), Stop> {
         for (choice, step) in world.choices().iter().enumerate() {
-            for (outcome, (taken, next)) in self.take(world, step)?.into_iter().enumerate() {
+            for (outcome, (taken, next)) in self.outcomes_of(world, step)?.into_iter().enumerate() {
                 let found = |violation| Stop::Found { state, below: vec![taken.clone()], violation };
                 let next = next.map_err(found)?;
                 if !self.is_new(&next, depth)? {
                     continue;
                 }
-                self.judge_healed(&next).map_err(found)?;
+                self.check_liveness(&next).map_err(found)?;
                 let origin = Origin { parent: state, choice: choice as u16, outcome: outcome as u16 };
                 self.origins.push(origin);
                 frontier.push_back((self.origins.len() as u32 - 1, next));
@@ -181,7 +181,7 @@ impl Search<'_> {
         while let Some(top) = levels.last_mut() {
             let Some((taken, next)) = top.outcomes.next() else {
                 if let Some(step) = top.steps.next() {
-                    top.outcomes = self.take(&top.world, &step)?.into_iter();
+                    top.outcomes = self.outcomes_of(&top.world, &step)?.into_iter();
                 } else {
                     levels.pop();
                     below.pop();
@@ -192,7 +192,7 @@ impl Search<'_> {
             let found = |below: &Vec<Taken>, violation| Stop::Found { state, below: below.clone(), violation };
             let next = next.map_err(|violation| found(&below, violation))?;
             if self.is_new(&next, depth + below.len())? {
-                self.judge_healed(&next).map_err(|violation| found(&below, violation))?;
+                self.check_liveness(&next).map_err(|violation| found(&below, violation))?;
                 levels.push(level(next));
             } else {
                 below.pop();
@@ -201,16 +201,16 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// All that may come of a step. A panic of the machine is a broken promise too.
-    fn take(&mut self, world: &World, step: &Step) -> Result<Outcomes, Stop> {
+    /// Returns all outcomes of a step. A panic of the machine counts as a violation.
+    fn outcomes_of(&mut self, world: &World, step: &Step) -> Result<Outcomes, Stop> {
         self.standing.transitions += 1;
-        if self.standing.transitions.is_multiple_of(LOOK_EVERY) && !(self.go_on)(&self.standing) {
+        if self.standing.transitions.is_multiple_of(CHECK_EVERY) && !(self.should_continue)(&self.standing) {
             return Err(Stop::Interrupted);
         }
         let taken = catch_unwind(AssertUnwindSafe(|| world.take(step)));
         Ok(taken.unwrap_or_else(|panic| {
             let taken = Taken { step: step.clone(), crash_after: None };
-            vec![(taken, Err(Box::new(world.last_line(&words(&*panic)))))]
+            vec![(taken, Err(Box::new(world.last_line_violation(&panic_text(&*panic)))))]
         }))
     }
 
@@ -226,14 +226,14 @@ impl Search<'_> {
         Ok(true)
     }
 
-    /// From a quiet state everything must come to its end, whoever hangs.
-    fn judge_healed(&mut self, world: &World) -> Result<(), Box<Violation>> {
+    /// Checks that from a quiet state all work completes once the faults end, even if an instance hangs.
+    fn check_liveness(&mut self, world: &World) -> Result<(), Box<Violation>> {
         let Some(hung) = ways_to_heal(world) else { return Ok(()) };
         for hung in hung {
             self.standing.healed += 1;
             let mut world = world.clone();
             let healed = catch_unwind(AssertUnwindSafe(|| heal(&mut world, hung)));
-            healed.unwrap_or_else(|panic| Err(Box::new(world.last_line(&words(&*panic)))))?;
+            healed.unwrap_or_else(|panic| Err(Box::new(world.last_line_violation(&panic_text(&*panic)))))?;
         }
         Ok(())
     }
@@ -259,17 +259,17 @@ impl Search<'_> {
         path
     }
 
-    /// The path in words, with what the bus said.
+    /// Describes the path in words, with the bus's outputs.
     fn describe(&self, path: &[Taken]) -> Vec<PathStep> {
         let Ok(mut world) = self.begin() else { return Vec::new() };
-        world.story.listen();
+        world.story.start_recording();
         for taken in path {
-            let mut ended = world.story.clone();
-            ended.begin(&taken.step);
-            match catch_unwind(AssertUnwindSafe(|| world.retake(taken))) {
+            let mut story_so_far = world.story.clone();
+            story_so_far.begin(&taken.step);
+            match catch_unwind(AssertUnwindSafe(|| world.replay(taken))) {
                 Ok((next, Ok(()))) => world = next,
                 Ok((next, Err(_))) => return next.story.into_steps(),
-                Err(_) => return ended.into_steps(),
+                Err(_) => return story_so_far.into_steps(),
             }
         }
         if let Some(ways) = ways_to_heal(&world) {
@@ -285,7 +285,7 @@ impl Search<'_> {
     }
 }
 
-/// Who may hang while all others heal; none if the state is not one from which healing is looked at.
+/// The healings to try from this state: each names the instance that hangs meanwhile, if any. `None` if there is none to try.
 fn ways_to_heal(world: &World) -> Option<Vec<Option<usize>>> {
     if !world.is_quiet() {
         return None;
@@ -299,7 +299,7 @@ fn ways_to_heal(world: &World) -> Option<Vec<Option<usize>>> {
     }
 }
 
-fn words(panic: &(dyn std::any::Any + Send)) -> String {
+fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().cloned();
     text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
 }

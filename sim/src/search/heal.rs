@@ -16,7 +16,7 @@ use super::{
     world::World,
 };
 
-/// Inputs after which a closing run is taken to go round in circles; none needs a tenth of it.
+/// After this many steps, a healing is assumed to be in an endless loop. None needs a tenth of them.
 const STEPS_MAX: usize = 10_000;
 
 const IDLE: Promise = Promise {
@@ -31,16 +31,16 @@ const COUNT: Promise = Promise {
     source: "ARCHITECTURE.md, the rules of services",
 };
 
-/// Lets everything heal. An instance that is `hung` stays connected and never answers again.
+/// Ends all faults, and runs until all work is done. The instance `hung` stays connected, but never answers again.
 pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
     world.left = super::scope::Budget::default();
-    world.story.chapter(|| match hung {
+    world.story.add_heading(|| match hung {
         None => "from here on there are no faults".to_owned(),
         Some(index) => format!("from here on there are no faults, except that {} hangs", peers::instance_name(index)),
     });
     world.checks.observe(world.now, What::Healed { bound_us: super::scope::HORIZON.as_micros() as u64 })?;
     for _ in 0..STEPS_MAX {
-        if let Some(step) = world.duty(hung) {
+        if let Some(step) = world.next_required_step(hung) {
             world.act(&step)?;
             continue;
         }
@@ -56,13 +56,13 @@ pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
     IDLE.broken_at_end("the bus goes round in circles: after 10,000 steps it still waits for something", &[])
 }
 
-/// What the customers were told is what the log says.
+/// Checks that the customers' responses agree with the log.
 fn requests_count_once(world: &World) -> Verdict {
     let counted = world.checks.known.log().entries().iter().filter(|entry| entry.event.event_type.as_str() == COUNTED);
-    let asked = world.customers.iter().filter(|customer| customer.attempts > 0).count();
+    let requests = world.customers.iter().filter(|customer| customer.attempts > 0).count();
     let counted = counted.count();
-    if counted != asked {
-        let message = format!("{asked} customers asked, each for one event, and {counted} events are in the log");
+    if counted != requests {
+        let message = format!("{requests} customers asked, each for one event, and {counted} events are in the log");
         return COUNT.broken_at_end(message, &[]);
     }
     let mut answers = BTreeSet::new();
@@ -76,16 +76,16 @@ fn requests_count_once(world: &World) -> Verdict {
     Ok(())
 }
 
-/// Everybody is there, has answered everything and could take more: what is undone and has not failed is with somebody.
+/// Checks that no event is left undelivered while all instances are connected and idle, unless its lane has failed.
 fn nothing_lies_idle(world: &World) -> Verdict {
     let log = world.checks.known.log();
     let Some(service) = log.service(&service_name()) else { return Ok(()) };
-    let lies = log.entries().iter().find(|entry| {
+    let undelivered = log.entries().iter().find(|entry| {
         let event = &entry.event;
         let waits = service.behind(&event.key).is_some_and(|it| it.record.failures > 0 || it.record.parked.is_some());
         service.takes(event) && service.done(event.position).is_none() && !waits
     });
-    let Some(entry) = lies else { return Ok(()) };
+    let Some(entry) = undelivered else { return Ok(()) };
     let event = &entry.event;
     let message = format!(
         "version {} of {} (position {}) is delivered to nobody, although every instance is there and has nothing to do, \

@@ -1,7 +1,7 @@
 //! Real instances of a service, connected to the bus, with the frames in transit in both directions.
 //!
-//! The digest of an instance is the digest of everything that it was told and when, since its state follows from that.
-//! So two branches are equal only if the instance was told the same.
+//! The digest of an instance is the digest of all its inputs and their times, since its state follows from those. So two
+//! branches are equal only if the instance got the same inputs.
 
 use std::{
     collections::VecDeque,
@@ -23,34 +23,45 @@ use super::{
     scope::{Scope, limits},
 };
 
-/// An instance, and what it has to do with the world.
+/// A real instance, with its connection to the bus.
 pub(super) struct Node {
     index: usize,
     machine: Box<dyn Machine>,
-    /// The digest of all that it was told in this incarnation.
+    /// The digest of all its inputs in this incarnation.
     history: u64,
     pub(super) conn: Option<ConnId>,
     pub(super) connections: u64,
     incarnation: u64,
-    /// It asked for a connection.
+    /// Whether it has asked for a connection.
     pub(super) wants: bool,
-    /// It closed its end: the bus learns that when it has heard the rest.
+    /// Whether it has closed its end. The bus learns that after it has received the remaining frames.
     pub(super) closing: bool,
     pub(super) to_bus: VecDeque<ToBus>,
     pub(super) from_bus: VecDeque<FromBus>,
 }
 
-/// What came of telling an instance something, besides frames.
+/// The outputs of an instance, apart from frames.
 #[derive(Default)]
 pub(super) struct NodeOutputs {
     pub(super) records: Vec<What>,
-    /// By the number of the request.
+    /// The responses, each with the number of its request.
     pub(super) answers: Vec<(u64, Response)>,
 }
 
 impl Clone for Node {
     fn clone(&self) -> Self {
-        let Self { index, machine, history, conn, connections, incarnation, wants, closing, to_bus, from_bus } = self;
+        let Self {
+            index,
+            machine,
+            history,
+            conn,
+            connections,
+            incarnation,
+            wants: wants_to_connect,
+            closing,
+            to_bus,
+            from_bus,
+        } = self;
         Self {
             index: *index,
             machine: machine.boxed_clone(),
@@ -58,7 +69,7 @@ impl Clone for Node {
             conn: *conn,
             connections: *connections,
             incarnation: *incarnation,
-            wants: *wants,
+            wants: *wants_to_connect,
             closing: *closing,
             to_bus: to_bus.clone(),
             from_bus: from_bus.clone(),
@@ -95,7 +106,7 @@ impl Node {
         (node, outputs)
     }
 
-    /// The node of its records.
+    /// The node name in its records.
     pub(super) fn name(&self) -> NodeName {
         NodeName::of(peers::instance_name(self.index).as_str().to_owned())
     }
@@ -105,7 +116,7 @@ impl Node {
         self.incarnation
     }
 
-    /// Tells it something.
+    /// Gives the instance an input, and collects its outputs.
     pub(super) fn feed(&mut self, now: Now, input: Input) -> NodeOutputs {
         let mut hasher = StableHasher::new(self.history);
         now.monotonic.hash(&mut hasher);
@@ -133,7 +144,7 @@ impl Node {
         outputs
     }
 
-    /// A connection of its own: its number does not tell in which order others came.
+    /// Opens a connection. Its id depends only on this instance, so it does not reveal the order in which others connected.
     pub(super) fn connect(&mut self) -> ConnId {
         self.connections += 1;
         let conn = ConnId((self.index as u64 + 1) * 100 + self.connections);
@@ -142,7 +153,7 @@ impl Node {
         conn
     }
 
-    /// The connection is gone, with all that was on its way.
+    /// Drops the connection, with all frames in flight.
     pub(super) fn cut(&mut self) {
         self.conn = None;
         self.closing = false;
@@ -150,7 +161,7 @@ impl Node {
         self.from_bus.clear();
     }
 
-    /// Another bus: connections are counted anew.
+    /// Drops the connection, and restarts the count of connections for the new bus.
     pub(super) fn bus_restarted(&mut self) {
         self.cut();
         self.connections = 0;
@@ -163,8 +174,18 @@ impl Node {
 
     /// Adds it to a digest.
     pub(super) fn digest(&self, to: &mut StableHasher) {
-        let Self { index, machine: _, history, conn, connections, incarnation, wants, closing, to_bus, from_bus } =
-            self;
-        (index, history, conn, connections, incarnation, wants, closing, to_bus, from_bus).hash(to);
+        let Self {
+            index,
+            machine: _,
+            history,
+            conn,
+            connections,
+            incarnation,
+            wants: wants_to_connect,
+            closing,
+            to_bus,
+            from_bus,
+        } = self;
+        (index, history, conn, connections, incarnation, wants_to_connect, closing, to_bus, from_bus).hash(to);
     }
 }

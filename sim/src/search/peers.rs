@@ -14,7 +14,7 @@ use super::scope::Scope;
 
 /// The publisher's connection.
 pub(super) const PUBLISHER: ConnId = ConnId(1);
-/// The connection of whoever lets the log be played.
+/// The connection of the client that rebuilds from the log.
 pub(super) const READER: ConnId = ConnId(2);
 
 /// The one service.
@@ -32,7 +32,7 @@ pub(super) fn key(scope: &Scope, index: usize) -> Key {
     Key::of(format!("k{}", index % scope.keys.max(1) + 1))
 }
 
-/// The n-th event of the publisher. The first of a key may come to any head, the later ones follow their forerunners.
+/// The n-th event of the publisher. The first of a key expects any version, and each later one that of its predecessor.
 pub(super) fn event(scope: &Scope, index: usize) -> NewEvent {
     let before = index / scope.keys.max(1);
     NewEvent::new(EventId::of(format!("e{}", index + 1)), EventType::of("Noted"), key(scope, index), &index)
@@ -47,12 +47,12 @@ pub(super) struct HeldDelivery {
     pub(super) key: Key,
     pub(super) version: Version,
     pub(super) token: Token,
-    /// It was answered, or taken back: to answer it is late.
+    /// Whether it was answered or taken back, so that an answer to it would be late.
     pub(super) stale: bool,
 }
 
 impl HeldDelivery {
-    /// The completion: it produces one event, which nobody takes.
+    /// The completion. It produces one event, to which no service subscribes.
     pub(super) fn complete(&self) -> Complete {
         let event = NewEvent::new(
             EventId::of(format!("of-{}", self.position)),
@@ -68,12 +68,12 @@ impl HeldDelivery {
     }
 }
 
-/// An instance.
+/// A scripted instance.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
     index: usize,
     pub(super) conn: Option<ConnId>,
-    /// Connections that it had to this bus.
+    /// The number of connections that it has had to this bus.
     connections: u64,
     incarnation: u64,
     pub(super) welcomed: bool,
@@ -86,7 +86,7 @@ impl Peer {
         Self { index, conn: None, connections: 0, incarnation: 1, welcomed: false, ready: false, held: Vec::new() }
     }
 
-    /// Opens a connection: its number is the instance's own, so that it does not tell in which order others came.
+    /// Opens a connection. Its id depends only on this instance, so it does not reveal the order in which others connected.
     pub(super) fn connect(&mut self) -> ConnId {
         self.connections += 1;
         let conn = ConnId((self.index as u64 + 1) * 100 + self.connections);
@@ -106,7 +106,7 @@ impl Peer {
         }
     }
 
-    /// The connection has ended: what it holds is no longer its own, and it does not know.
+    /// Handles the end of the connection. Its deliveries become stale, although it may still answer them.
     pub(super) fn disconnected(&mut self) {
         self.conn = None;
         self.welcomed = false;
@@ -114,20 +114,20 @@ impl Peer {
         self.held.iter_mut().for_each(|held| held.stale = true);
     }
 
-    /// It loses its memory, and comes back as another.
+    /// Restarts it as a new incarnation, without its deliveries.
     pub(super) fn die(&mut self) {
         self.disconnected();
         self.incarnation += 1;
         self.held.clear();
     }
 
-    /// Another bus: connections are counted anew.
+    /// Drops the connection, and restarts the count of connections for the new bus.
     pub(super) fn bus_restarted(&mut self) {
         self.disconnected();
         self.connections = 0;
     }
 
-    /// A frame of the bus.
+    /// Handles a frame of the bus.
     pub(super) fn receive(&mut self, frame: &FromBus) {
         match frame {
             FromBus::Welcome(_) => self.welcomed = true,
@@ -142,14 +142,14 @@ impl Peer {
                     stale: false,
                 });
             }
-            FromBus::Fenced(fenced) => self.mark(fenced.position, fenced.token, true),
-            FromBus::Conflict(conflict) => self.mark(conflict.position, conflict.token, false),
-            FromBus::Rejected(rejected) => self.mark(rejected.position, rejected.token, false),
+            FromBus::Fenced(fenced) => self.set_stale(fenced.position, fenced.token, true),
+            FromBus::Conflict(conflict) => self.set_stale(conflict.position, conflict.token, false),
+            FromBus::Rejected(rejected) => self.set_stale(rejected.position, rejected.token, false),
             _ => {}
         }
     }
 
-    pub(super) fn mark(&mut self, position: Position, token: Token, stale: bool) {
+    pub(super) fn set_stale(&mut self, position: Position, token: Token, stale: bool) {
         let same = |held: &&mut HeldDelivery| held.position == position && held.token == token;
         self.held.iter_mut().filter(same).for_each(|held| held.stale = stale);
     }

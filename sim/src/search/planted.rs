@@ -4,16 +4,16 @@ use dacapo_core::planted::{Bug, Planted};
 
 use super::scope::{Budget, Scope};
 
-/// How a search comes to a planted bug.
+/// Whether a search can find a planted bug.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reach {
-    /// It shows in this scope.
+    /// A search of this scope finds it.
     Within(Scope),
-    /// It cannot, for this reason.
+    /// No search can find it, for this reason.
     Beyond(&'static str),
 }
 
-/// Where a planted bug shows: in a scope that has what its story needs, and little more.
+/// Returns a scope in which a planted bug shows. It has what the bug needs, and little more.
 pub fn reach(bug: Bug) -> Reach {
     let scope = |events, keys, instances, budget| Scope {
         events,

@@ -34,12 +34,12 @@ impl PropertyChecks {
         Self { known: Known::default(), observers: bus_observers(limits), bus: crate::cast::bus(), step: 0 }
     }
 
-    /// Looks at something that happened at the bus.
+    /// Checks something that has happened at the bus.
     pub(super) fn observe(&mut self, at: Timestamp, what: What) -> Verdict {
         self.observe_at(&self.bus.clone(), at, what)
     }
 
-    /// Looks at something that happened.
+    /// Checks something that has happened at this node.
     pub(super) fn observe_at(&mut self, node: &NodeName, at: Timestamp, what: What) -> Verdict {
         self.step += 1;
         let record = Record { step: self.step, at, node: node.clone(), what };
@@ -48,7 +48,7 @@ impl PropertyChecks {
         self.observers.iter_mut().try_for_each(|observer| observer.observe(known, &record))
     }
 
-    /// Looks back at the end.
+    /// Runs the checks that need the whole path.
     pub(super) fn finish(&mut self) -> Verdict {
         let known = &self.known;
         self.observers.iter_mut().try_for_each(|observer| observer.finish(known))
@@ -59,8 +59,8 @@ impl PropertyChecks {
         self.step
     }
 
-    /// Adds all that it may yet judge by to a digest.
-    pub(super) fn memory(&self, now: Timestamp, to: &mut StableHasher) {
+    /// Adds to a digest everything that later verdicts may depend on.
+    pub(super) fn hash_memory(&self, now: Timestamp, to: &mut StableHasher) {
         self.known.memory(now, to);
         for (index, observer) in self.observers.iter().enumerate() {
             index.hash(to);

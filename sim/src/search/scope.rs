@@ -4,18 +4,17 @@ use std::time::Duration;
 
 use dacapo_core::{Limits, planted::Planted};
 
-/// The bounds of a search. Everything that may happen, happens at most so often; within these bounds all orders are
-/// tried.
+/// The bounds of a search. They limit how often each thing may happen. Within them, all orders are tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scope {
     /// Events that a publisher sends, one after the other, without waiting for receipts.
     pub events: usize,
-    /// Requests to a real service, which counts them; then its instances are the machines that are deployed, and what
-    /// is between them and the bus may be long on its way. 0: the instances are scripted, and do all that one might.
+    /// Requests to a real service, which counts them. Its instances are then the real state machines, and their frames may be
+    /// delayed. With 0, the instances are scripted, and try everything that an instance might do.
     pub requests: usize,
     /// Keys that events and requests are about, in turn.
     pub keys: usize,
-    /// Instances of the one service that takes them.
+    /// Instances of the one service that handles them.
     pub instances: usize,
     /// Deliveries that may be open at each instance.
     pub credit: u32,
@@ -23,14 +22,14 @@ pub struct Scope {
     pub budget: Budget,
     /// States after which the search gives up.
     pub states_max: u64,
-    /// A bug of the bus, for the search's own test.
+    /// A planted bug of the bus, to test the search itself.
     pub planted: Planted,
 }
 
-/// How often each thing may yet happen.
+/// How often each thing may still happen.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Budget {
-    /// The bus crashes, between any two of the things that it does.
+    /// The bus crashes, between any two of its outputs.
     pub crashes: u8,
     /// A handler fails.
     pub nacks: u8,
@@ -46,7 +45,7 @@ pub struct Budget {
     pub failed_commits: u8,
     /// An administrator retries or skips a parked lane.
     pub retries: u8,
-    /// The log is played to somebody, and followed.
+    /// A client rebuilds from the log, and then follows it.
     pub rebuilds: u8,
 }
 
@@ -66,11 +65,11 @@ impl Default for Scope {
     }
 }
 
-/// Later than every time-out that a search lets pass: the heartbeats of a connection and the check of the term lie
-/// behind it, so that a search is about lanes and not about pings.
+/// Later than every timeout that a search lets pass. The heartbeats of connections and the check of the term come after it,
+/// so that a search explores lanes and not pings.
 pub(super) const HORIZON: Duration = Duration::from_secs(15 * 60);
 
-/// The limits of the bus: small where a search should reach them.
+/// The limits of the bus. Those that a search should reach are small.
 pub(super) fn limits() -> Limits {
     Limits {
         heartbeat_deadline: HORIZON * 4,

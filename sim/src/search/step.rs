@@ -1,4 +1,4 @@
-//! One transition of a search, with a sentence for people.
+//! One transition of a search, and its description for people.
 
 use std::fmt;
 
@@ -11,19 +11,19 @@ pub enum Step {
     Join(usize),
     /// A welcomed instance says that it is ready.
     Ready(usize),
-    /// A customer asks a real instance.
+    /// A customer sends a request to a real instance.
     Ask(usize),
-    /// The bus hears the next frame of a real instance, or that it has closed its end.
+    /// The bus receives the next frame of a real instance, or learns that it has closed its end.
     BusHears(usize),
-    /// A real instance hears the next frame of the bus.
+    /// A real instance receives the next frame of the bus.
     NodeHears(usize),
     /// The publisher sends its next event.
     Publish,
     /// The publisher sends the n-th event again.
     Repeat(usize),
-    /// An instance completes a delivery, the n-th that it knows of.
+    /// An instance completes a delivery. The numbers are the instance's index, and the delivery's among those that it holds.
     Complete(usize, usize),
-    /// An instance's handler failed on a delivery, the n-th that it knows of.
+    /// An instance's handler fails on a delivery. The numbers are as for `Complete`.
     Nack(usize, usize),
     /// An instance's connection breaks.
     Drop(usize),
@@ -46,32 +46,32 @@ pub enum Step {
     Retry(Key),
     /// An administrator skips the first event of a parked lane.
     Skip(Key),
-    /// Somebody lets the log be played and follows it.
+    /// A client rebuilds from the log, and then follows it.
     Rebuild,
     /// The bus crashes, and another begins from the store.
     Crash {
-        /// Whether the commit under way is durable.
+        /// Whether the commit in flight is durable.
         applied: bool,
     },
 }
 
-/// As of when the store answers.
+/// Which state of the store a reply shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum When {
-    /// As of when it was asked.
+    /// The state when the store was asked.
     Asked,
-    /// As of now.
+    /// The current state.
     Now,
-    /// As of now, with the commit under way, which the bus has not been told of.
+    /// The current state with the commit in flight, of whose success the bus has not been told.
     Committed,
 }
 
-/// A step, and whether the bus crashed before it had done all that it wanted done.
+/// A step, and whether the bus crashed before all its outputs were handled.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Taken {
     /// The step.
     pub step: Step,
-    /// The bus crashes after so many of its outputs.
+    /// The bus crashes after this many of its outputs.
     pub crash_after: Option<usize>,
 }
 

@@ -1,4 +1,4 @@
-//! A path as text: the transitions, what the bus was told, and what it answered.
+//! A path as text: the transitions, the bus's inputs, and its outputs.
 
 use dacapo_core::{
     EventId, Key, Receipt,
@@ -21,55 +21,54 @@ pub struct PathStep {
     pub then: Vec<String>,
 }
 
-/// Listens, if it was asked to.
+/// The description of a path. It is `None`, and costs nothing, until recording starts.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Story(Option<Vec<PathStep>>);
 
 impl Story {
-    /// Listens from here on.
-    pub(super) fn listen(&mut self) {
+    pub(super) fn start_recording(&mut self) {
         self.0 = Some(Vec::new());
     }
 
-    /// What was heard.
+    /// The steps that were recorded.
     pub(super) fn into_steps(self) -> Vec<PathStep> {
         self.0.unwrap_or_default()
     }
 
-    /// A step begins.
+    /// Begins the description of a step.
     pub(super) fn begin(&mut self, step: &Step) {
         if let Some(steps) = &mut self.0 {
             steps.push(PathStep { sentence: step.to_string(), then: Vec::new() });
         }
     }
 
-    pub(super) fn say(&mut self, line: impl FnOnce() -> String) {
+    pub(super) fn add_line(&mut self, line: impl FnOnce() -> String) {
         if let Some(last) = self.0.as_mut().and_then(|steps| steps.last_mut()) {
             last.then.push(line());
         }
     }
 
-    /// A sentence that stands by itself.
-    pub(super) fn chapter(&mut self, sentence: impl FnOnce() -> String) {
+    /// Adds a sentence that belongs to no step.
+    pub(super) fn add_heading(&mut self, sentence: impl FnOnce() -> String) {
         if let Some(steps) = &mut self.0 {
             steps.push(PathStep { sentence: sentence(), then: Vec::new() });
         }
     }
 
     pub(super) fn durable(&mut self, commit: &Commit) {
-        self.say(|| format!("durable: {}", contents(commit)));
+        self.add_line(|| format!("durable: {}", describe_commit(commit)));
     }
 
     pub(super) fn output(&mut self, output: &Output) {
-        self.say(|| match output {
-            Output::Send { conn, frame } => format!("the bus to {}: {}", who(*conn), describe_frame(frame)),
+        self.add_line(|| match output {
+            Output::Send { conn, frame } => format!("the bus to {}: {}", peer_name(*conn), describe_frame(frame)),
             Output::Answer { answer, .. } => match answer {
                 AdminAnswer::Done(position) => format!("the bus to the administrator: done, at position {position}"),
                 AdminAnswer::Error(error) => format!("the bus to the administrator: {}", error.message),
                 _ => "the bus responds to the administrator".to_owned(),
             },
-            Output::Close { conn } => format!("the bus closes the connection of {}", who(*conn)),
-            Output::Commit(commit) => format!("the bus sends a commit to the store: {}", contents(commit)),
+            Output::Close { conn } => format!("the bus closes the connection of {}", peer_name(*conn)),
+            Output::Commit(commit) => format!("the bus sends a commit to the store: {}", describe_commit(commit)),
             Output::LookUp { look_up, .. } => {
                 let keys: Vec<&str> = look_up.heads.iter().map(Key::as_str).collect();
                 let ids: Vec<&str> = look_up.ids.iter().map(EventId::as_str).collect();
@@ -83,7 +82,7 @@ impl Story {
     }
 }
 
-fn who(conn: ConnId) -> String {
+fn peer_name(conn: ConnId) -> String {
     match conn {
         PUBLISHER => "the publisher".to_owned(),
         READER => "the reader of the log".to_owned(),
@@ -91,7 +90,7 @@ fn who(conn: ConnId) -> String {
     }
 }
 
-fn contents(commit: &Commit) -> String {
+fn describe_commit(commit: &Commit) -> String {
     let mut parts: Vec<String> = commit
         .events
         .iter()

@@ -28,7 +28,7 @@ use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::{Service, invariants::Declarations};
 
-use self::scenario::{ComposedScenario, StandIns, Words};
+use self::scenario::{ComposedScenario, MockFactories, Words};
 use crate::{engine::Engine, plan::Plan, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
@@ -39,7 +39,7 @@ pub fn service<S: Service>(service: S, instances: usize) -> ServiceSpec {
 /// The full stack is much slower than the event engine, and tests a service in the same way.
 const FULL_STACK_EVERY: u64 = 10;
 
-/// One check at a time in a process: the random numbers of the embedded store belong to the whole of it.
+/// Allows one check at a time in a process, because the random numbers of the embedded store are global to it.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 type LimitsChange = Arc<dyn Fn(&mut Limits) + Send + Sync>;
@@ -51,12 +51,12 @@ type FailureRule = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
 pub struct Simulation {
     definition: Definition,
     services: Vec<ServiceSpec>,
-    former: Vec<ServiceSpec>,
+    previous_releases: Vec<ServiceSpec>,
     limits: Vec<LimitsChange>,
-    failing: Option<FailureRule>,
+    failure_rule: Option<FailureRule>,
     untested: Vec<String>,
     words: Words,
-    stand_ins: StandIns,
+    mocks: MockFactories,
     engine: Option<Engine>,
 }
 
@@ -66,12 +66,12 @@ impl Simulation {
         Self {
             definition: Definition::named("simulation"),
             services: services.into_iter().collect(),
-            former: Vec::new(),
+            previous_releases: Vec::new(),
             limits: Vec::new(),
-            failing: None,
+            failure_rule: None,
             untested: Vec::new(),
             words: Words::default(),
-            stand_ins: StandIns::new(),
+            mocks: MockFactories::new(),
             engine: None,
         }
     }
@@ -109,7 +109,7 @@ impl Simulation {
     /// Another system that the services call, made by [`outside`]. Faults make it slow, fail, lose answers and get
     /// requests twice. [`Promise::outside`] judges its state.
     pub fn outside<S: Clone + Send + Sync + 'static>(mut self, outside: Outside<S>) -> Self {
-        self.stand_ins.insert(outside.name().clone(), Arc::new(move || outside.mock()));
+        self.mocks.insert(outside.name().clone(), Arc::new(move || outside.mock()));
         self
     }
 
@@ -154,8 +154,8 @@ impl Simulation {
         let known = present.sample().known_types();
         let dropped = known.dropped_since(&former.known_types(), &name);
         assert!(!known.is_strict() || dropped.is_empty(), "{}", dropped.join("\n"));
-        self.former.retain(|other| other.name != name);
-        self.former.push(service(former, 1));
+        self.previous_releases.retain(|other| other.name != name);
+        self.previous_releases.push(service(former, 1));
         self
     }
 
@@ -176,7 +176,7 @@ impl Simulation {
     /// event and the number of the attempt, from 1, and must depend on nothing else. An event that always fails is
     /// parked.
     pub fn failing(mut self, fails: impl Fn(&Event, u32) -> Option<String> + Send + Sync + 'static) -> Self {
-        self.failing = Some(Arc::new(fails));
+        self.failure_rule = Some(Arc::new(fails));
         self
     }
 
@@ -316,9 +316,9 @@ impl Simulation {
     /// Like [`check`](Self::check), but returns the error.
     pub fn try_check(&self, which: Which) -> Result<Checked, CheckError> {
         let environment = Environment::read()?;
-        // A check that panicked has left nothing behind that the next one could stumble over.
-        let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-        let scenario = self.composed()?;
+        // Poisoning is ignored: a check that panicked leaves no state that could disturb the next one.
+        let _guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+        let scenario = self.build_scenario()?;
         let simulator = Simulator(&scenario);
         let check = Check {
             change: &|plan: &mut Plan| {
@@ -336,30 +336,30 @@ impl Simulation {
 
     /// The engine for a plan of this seed.
     fn engine_of(&self, seed: u64) -> Engine {
-        let whole = seed.is_multiple_of(FULL_STACK_EVERY);
-        self.engine.unwrap_or(if whole { Engine::Stack } else { Engine::Event })
+        let is_full_stack = seed.is_multiple_of(FULL_STACK_EVERY);
+        self.engine.unwrap_or(if is_full_stack { Engine::Stack } else { Engine::Event })
     }
 
-    /// The scenario for an engine. It checks everything that can be wrong before a plan is generated.
-    fn composed(&self) -> Result<ComposedScenario, SetupError> {
-        let cast: Vec<_> = self.services.iter().map(|spec| (&spec.name, spec.instances)).collect();
-        self.definition.validate(&cast, dacapo_properties::PROMISES.iter().map(|promise| promise.name).collect())?;
+    /// Builds the scenario for an engine, after validating everything that can be checked before a plan is generated.
+    fn build_scenario(&self) -> Result<ComposedScenario, SetupError> {
+        let counts: Vec<_> = self.services.iter().map(|spec| (&spec.name, spec.instances)).collect();
+        self.definition.validate(&counts, dacapo_properties::PROMISES.iter().map(|promise| promise.name).collect())?;
         Ok(ComposedScenario {
             definition: self.definition.clone(),
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             untested: self.untested.clone(),
-            former: self.former.iter().map(|spec| self.with_failures(spec)).collect(),
+            previous_releases: self.previous_releases.iter().map(|spec| self.with_failures(spec)).collect(),
             words: self.words.clone(),
-            calls: crate::outside::calls(&[&self.services[..], &self.former].concat()),
-            stand_ins: self.stand_ins.clone(),
+            calls: crate::outside::calls(&[&self.services[..], &self.previous_releases].concat()),
+            mocks: self.mocks.clone(),
             has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
             has_read_models: self.services.iter().any(|spec| spec.sample().has_read_models()),
         })
     }
 
-    /// The service, with the test's own fault in its instances.
+    /// Returns the service with the test's own failure rule, if there is one, installed in its instances.
     fn with_failures(&self, spec: &ServiceSpec) -> ServiceSpec {
-        let Some(failing) = self.failing.clone() else { return spec.clone() };
+        let Some(failing) = self.failure_rule.clone() else { return spec.clone() };
         spec.clone().failing(move |event, attempt| failing(event, attempt))
     }
 }

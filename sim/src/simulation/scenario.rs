@@ -12,13 +12,13 @@ use dacapo_service::invariants::Declarations;
 
 use crate::outside;
 
-/// What makes each outside for a run.
-pub(super) type StandIns = BTreeMap<ServiceName, Arc<dyn Fn() -> Mock + Send + Sync>>;
+/// For each external service, a function that creates its mock for one run.
+pub(super) type MockFactories = BTreeMap<ServiceName, Arc<dyn Fn() -> Mock + Send + Sync>>;
 
 type EventWords = Arc<dyn Fn(&Event) -> Option<String> + Send + Sync>;
 type StateWords = Arc<dyn Fn(&Key, &[&Event]) -> Option<String> + Send + Sync>;
 
-/// The words of the domain.
+/// The test's functions that describe events and states in the words of its domain, for stories.
 #[derive(Clone, Default)]
 pub(super) struct Words {
     pub(super) event: Option<EventWords>,
@@ -30,11 +30,11 @@ pub(super) struct Words {
 pub(super) struct ComposedScenario {
     pub(super) definition: Definition,
     pub(super) services: Vec<ServiceSpec>,
-    pub(super) former: Vec<ServiceSpec>,
+    pub(super) previous_releases: Vec<ServiceSpec>,
     pub(super) untested: Vec<String>,
     pub(super) words: Words,
     pub(super) calls: Vec<(ServiceName, ServiceName)>,
-    pub(super) stand_ins: StandIns,
+    pub(super) mocks: MockFactories,
     pub(super) has_timers: bool,
     pub(super) has_read_models: bool,
 }
@@ -62,7 +62,7 @@ impl Scenario for ComposedScenario {
     }
 
     fn mock(&self, outside: &ServiceName) -> Option<Mock> {
-        self.stand_ins.get(outside).map(|make| make())
+        self.mocks.get(outside).map(|make| make())
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
@@ -85,7 +85,7 @@ impl Scenario for ComposedScenario {
     }
 
     fn former_releases(&self) -> Vec<ServiceSpec> {
-        self.former.clone()
+        self.previous_releases.clone()
     }
 
     fn demands_baseline_endings(&self) -> bool {

@@ -1,7 +1,7 @@
-//! Crash runs of forking: the process dies, a sync fails or the power goes at any point of it.
+//! Crash runs that fork a store. At any point of that, the process dies, a sync fails or the power is cut.
 //!
-//! A file with the fork's name is whole: it has the original's events up to the moment, and nothing to deliver unless
-//! that was asked for. A fork that was reported as made exists. The original's bytes do not change.
+//! A file with the fork's name must be complete: it has the original's events up to the chosen position, and nothing to deliver
+//! unless that was asked for. A fork that was reported as done must exist. The original's bytes must not change.
 
 use std::path::Path;
 
@@ -20,10 +20,10 @@ use crate::disk::{Cut, FILE, Omissions, Trouble, restored};
 
 const FORK: &str = "fork.db";
 
-/// Carries a run out. [`CrashOutcome::backups`] counts the forks.
+/// Executes a crash run that forks. [`CrashOutcome::backups`] counts the forks.
 pub fn fork_run(seed: u64, medium: Medium) -> CrashOutcome {
     let mut run = Run::new(seed, medium, Omissions::default());
-    let verdict = match run.forks() {
+    let verdict = match run.run_forks() {
         Ok(()) => Verdict::Kept,
         Err(Difference::Wrong(how) | Difference::Shorter(how)) => Verdict::Broken(how),
         Err(Difference::Refused(error)) => Verdict::Broken(error.to_string()),
@@ -32,11 +32,11 @@ pub fn fork_run(seed: u64, medium: Medium) -> CrashOutcome {
 }
 
 impl Run {
-    fn forks(&mut self) -> Result<(), Difference> {
+    fn run_forks(&mut self) -> Result<(), Difference> {
         let mut store = self.open()?;
         let term = self.recover(&mut store)?.term;
         while self.outcome.events < 30 {
-            let commit = self.commit(term);
+            let commit = self.draw_commit(term);
             store.commit(&commit)?;
             self.acknowledge(&commit);
         }
@@ -45,12 +45,12 @@ impl Run {
         let original = self.disk.store_files();
         while self.outcome.cuts < CUTS {
             let (at, redeliver) = (Position(self.draw.between(1, self.expected.end().0)), self.draw.chance(300));
-            let said =
+            let is_reported =
                 self.fork_and_crash(&ForkOptions { at: Moment::Position(at), redeliver, ..ForkOptions::default() })?;
-            self.outcome.note(&(at, said));
+            self.outcome.add_to_fingerprint(&(at, is_reported));
             match self.disk.file(FORK) {
                 Some(file) => self.compare_fork(&file, at, redeliver)?,
-                None if said => {
+                None if is_reported => {
                     return Err(Difference::Wrong("a fork that was reported as made is missing".to_owned()));
                 }
                 None => {}
@@ -63,27 +63,27 @@ impl Run {
         Ok(())
     }
 
-    /// Whether the fork was reported as made.
+    /// Forks the store, and then crashes. Returns whether the fork was reported as done.
     fn fork_and_crash(&mut self, how: &ForkOptions) -> Result<bool, Difference> {
         self.outcome.lives += 1;
-        let standing = self.standing();
-        let trouble = if self.draw.chance(700) { self.deadly(&standing, 250, 16) } else { standing.clone() };
+        let lasting = self.draw_lasting_faults();
+        let trouble = if self.draw.chance(700) { self.with_crash(&lasting, 250, 16) } else { lasting.clone() };
         let options = self.disk.options(&self.options);
         let mut source =
             Source { reader: SqliteReader::open_read_only_with(FILE, &options)?.into(), name: FILE.to_owned() };
-        self.trouble(trouble);
-        let said =
+        self.set_faults(trouble);
+        let is_reported =
             match fork(&mut source, &Target { path: Path::new(FORK), options, now: WallTime(0), go_on: &|| true }, how)
             {
                 Ok(_) => true,
                 Err(_) if self.disk.is_frozen() => false,
-                Err(StoreError::Io(_)) if standing.syncs_fail_permille > 0 => false,
+                Err(StoreError::Io(_)) if lasting.syncs_fail_permille > 0 => false,
                 Err(error) => return Err(error.into()),
             };
         let ending = if self.draw.chance(750) { super::Ending::Power } else { super::Ending::Kill };
-        self.end(None, ending);
-        self.trouble(Trouble::default());
-        Ok(said)
+        self.end_incarnation(None, ending);
+        self.set_faults(Trouble::default());
+        Ok(is_reported)
     }
 
     fn compare_fork(&mut self, file: &[u8], at: Position, redelivers: bool) -> Result<(), Difference> {
@@ -97,15 +97,16 @@ impl Run {
         for (service, event) in
             self.expected.services.values().flat_map(|it| events.iter().map(move |event| (it, event)))
         {
-            let takes = service.types.iter().any(|it| it.event_type == event.event_type && it.since < event.position);
+            let handles = service.types.iter().any(|it| it.event_type == event.event_type && it.since < event.position);
             let original = self.expected.completions.get(&(service.name.clone(), event.position));
+            // The original's completion counts only if all events that it has produced are in the fork.
             let original = original.filter(|it| it.produced.iter().all(|produced| *produced <= at));
             let forked = fork.completions.iter().find(|it| it.service == service.name && it.position == event.position);
             let frontier = fork.recovered.services.iter().find(|it| it.name == service.name).map(|it| it.frontier);
             let is_right = match forked {
                 _ if original.is_some_and(|it| !it.produced.is_empty()) => forked == original,
-                Some(it) => forked == original || (takes && !redelivers && it.ended == Ended::Skipped),
-                None => !takes || (redelivers && frontier.is_some_and(|it| it < event.position)),
+                Some(it) => forked == original || (handles && !redelivers && it.ended == Ended::Skipped),
+                None => !handles || (redelivers && frontier.is_some_and(|it| it < event.position)),
             };
             if !is_right {
                 return wrong(&format!(

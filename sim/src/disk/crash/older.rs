@@ -10,44 +10,44 @@ use crate::{
     engine::chance::Chance,
 };
 
-/// One run in so many begins with a file of a former schema, in thousandths.
+/// The share of runs that begin with a file of an older schema, in thousandths.
 const OLDER_PERMILLE: u32 = 150;
 
 impl Run {
-    /// Before the first incarnation, in some runs.
+    /// In some runs, replaces the store by one of an older schema. Call it before the first incarnation.
     pub(super) fn begin_with_older_file(&mut self, chance: &Chance, omissions: Omissions) {
-        if !self.aside.chance(OLDER_PERMILLE) {
+        if !self.side_draw.chance(OLDER_PERMILLE) {
             return;
         }
-        let schema = self.aside.between(1, older::NEWEST as u64) as i32;
+        let schema = self.side_draw.between(1, older::NEWEST as u64) as i32;
         self.disk = Disk::with_older_store(chance, omissions, schema);
         let commit = older::content(Term(1));
         self.term = commit.term;
         self.acknowledge(&commit);
-        // Its bus kept no marker.
+        // The older store has no marker, so its commit is not counted.
         self.commits = 0;
         self.outcome.migrations = 1;
     }
 
-    /// The incarnation that finds the older file may die at any write or sync of the steps.
+    /// Lets the first incarnations, which migrate the older file, die at any write or sync of the migration.
     pub(super) fn cut_migration_short(&mut self, trouble: &mut Trouble) {
-        if self.outcome.migrations == 0 || self.outcome.lives > 2 || !self.aside.chance(700) {
+        if self.outcome.migrations == 0 || self.outcome.lives > 2 || !self.side_draw.chance(700) {
             return;
         }
-        if self.aside.chance(700) {
-            trouble.dies_at_write = Some(self.aside.between(1, 60));
+        if self.side_draw.chance(700) {
+            trouble.dies_at_write = Some(self.side_draw.between(1, 60));
         } else {
-            trouble.dies_at_sync = Some(self.aside.between(1, 10));
+            trouble.dies_at_sync = Some(self.side_draw.between(1, 10));
         }
     }
 
-    /// At the end: a file that a later build wrote is refused.
-    pub(super) fn refuse_a_newer_file(&mut self, store: SqliteStore) -> Result<(), Difference> {
+    /// Checks, at the end of a run, that a file of a later build is refused and left unchanged.
+    pub(super) fn check_newer_file_is_refused(&mut self, store: SqliteStore) -> Result<(), Difference> {
         if self.outcome.migrations == 0 {
             return Ok(());
         }
         drop(store);
-        self.disk.make_newer().map_err(StoreError::Io)?;
+        self.disk.mark_as_newer().map_err(StoreError::Io)?;
         let before = self.disk.store_files();
         let refused = self.disk.open(&self.options);
         match refused {

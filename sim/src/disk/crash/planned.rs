@@ -1,4 +1,4 @@
-//! Crash runs with planned faults, for what random runs reach once in hundreds.
+//! Crash runs with planned faults, for situations that only one random run in hundreds reaches.
 
 use super::*;
 
@@ -7,30 +7,30 @@ use super::*;
 fn cut_in_the_opening_after_a_failed_sync(seed: u64, nth: u64, with_spare: bool) -> Result<(), Difference> {
     let mut run = Run::new(seed, Medium::Failing, Omissions::default());
     run.options = Options { ids_kib: 1, ..Options::default() };
-    run.trouble(Trouble::default());
+    run.set_faults(Trouble::default());
     let mut store = run.open()?;
     let term = run.recover(&mut store)?.term;
-    run.work(&mut store, term, 6, Death::Quiet, &Trouble::default())?;
+    run.run_commits(&mut store, term, 6, Death::Quiet, &Trouble::default())?;
     // The next log is then short, and cannot repair pages of the file by chance.
-    run.end(Some(store), Ending::Close);
+    run.end_incarnation(Some(store), Ending::Close);
 
-    run.trouble(Trouble::default());
+    run.set_faults(Trouble::default());
     let mut store = run.open()?;
     let term = run.recover(&mut store)?.term;
-    run.trouble(Trouble { syncs_fail_permille: 1_000, ..Trouble::default() });
-    let commit = run.commit(term);
+    run.set_faults(Trouble { syncs_fail_permille: 1_000, ..Trouble::default() });
+    let commit = run.draw_commit(term);
     assert!(matches!(store.commit(&commit), Err(StoreError::Io(_))), "the sync fails");
     run.doubtful = Some(commit);
-    run.end(Some(store), Ending::Kill);
+    run.end_incarnation(Some(store), Ending::Kill);
 
-    run.trouble(Trouble { dies_at_write: Some(nth), ..Trouble::default() });
+    run.set_faults(Trouble { dies_at_write: Some(nth), ..Trouble::default() });
     let store = run.open().ok();
-    run.end(store, Ending::Power);
+    run.end_incarnation(store, Ending::Power);
     if !with_spare {
         run.disk.remove("store.db-spare-whole");
     }
 
-    run.trouble(Trouble::default());
+    run.set_faults(Trouble::default());
     let mut store = run.open()?;
     run.recover(&mut store)?;
     run.expected.check_all(&mut store)?;
@@ -41,8 +41,8 @@ fn cut_in_the_opening_after_a_failed_sync(seed: u64, nth: u64, with_spare: bool)
 fn the_spare_saves_a_store_whose_opening_after_a_failed_sync_is_cut_short() {
     let cases = || (1..=4).flat_map(|seed| (1..=30).map(move |nth| (seed, nth)));
     for (seed, nth) in cases() {
-        let kept = cut_in_the_opening_after_a_failed_sync(seed, nth, true);
-        assert!(kept.is_ok(), "seed {seed}, write {nth}: {kept:?}");
+        let result = cut_in_the_opening_after_a_failed_sync(seed, nth, true);
+        assert!(result.is_ok(), "seed {seed}, write {nth}: {result:?}");
     }
     let needs_it = |(seed, nth)| cut_in_the_opening_after_a_failed_sync(seed, nth, false).is_err();
     assert!(cases().any(needs_it), "none of these loses anything without the spare, so they do not test it");

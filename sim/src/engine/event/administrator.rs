@@ -1,5 +1,5 @@
-//! The administrator: pauses services and forgets persons as the faults want. After the faults have ended, retries the lanes that were
-//! parked, or skips their first event.
+//! The simulated administrator. It pauses services and forgets persons when a fault says so. After the faults have ended, it
+//! retries the lanes that were parked, or skips their first event.
 
 use std::collections::VecDeque;
 
@@ -13,26 +13,26 @@ use super::{
 };
 use crate::engine::{asking, setup};
 
-/// How often the administrator looks.
-const LOOK_AGAIN_US: u64 = 200_000;
+/// How often the administrator checks whether there is something to do.
+const CHECK_EVERY_US: u64 = 200_000;
 
 /// An incarnation of the administrator's host.
 pub(super) struct AdministratorProcess {
     host: HostId,
     requests: VecDeque<Admin>,
-    /// What is asked now, and until when its answer is waited for.
-    asking: Option<(ConnectionId, u64)>,
-    asked: u64,
-    looks_at_us: u64,
+    /// The connection of the request in flight, and the deadline for its response.
+    in_flight: Option<(ConnectionId, u64)>,
+    requests_sent: u64,
+    next_check_us: u64,
 }
 
 impl AdministratorProcess {
     pub(super) fn start(host: HostId) -> Self {
-        Self { host, requests: VecDeque::new(), asking: None, asked: 0, looks_at_us: 0 }
+        Self { host, requests: VecDeque::new(), in_flight: None, requests_sent: 0, next_check_us: 0 }
     }
 
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
-        if self.asking.is_none_or(|(asking, _)| asking != connection) {
+        if self.in_flight.is_none_or(|(current, _)| current != connection) {
             return;
         }
         match (event, self.requests.front()) {
@@ -40,41 +40,41 @@ impl AdministratorProcess {
                 let admin = admin.clone();
                 run_state.request(connection, HttpRequest::Bus(admin));
             }
-            // Whatever the answer is, the log will tell whether the lane is still parked.
-            _ => self.next(run_state),
+            // Whatever the response is, the log will show whether the lane is still parked.
+            _ => self.finish_request(run_state),
         }
     }
 
-    fn next(&mut self, run_state: &mut RunState) {
-        if let Some((connection, _)) = self.asking.take() {
+    fn finish_request(&mut self, run_state: &mut RunState) {
+        if let Some((connection, _)) = self.in_flight.take() {
             run_state.close(connection, self.host);
             self.requests.pop_front();
         }
     }
 
     pub(super) fn run(&mut self, run_state: &mut RunState) {
-        if self.asking.is_some_and(|(_, until_us)| until_us <= run_state.now_us) {
-            self.next(run_state);
+        if self.in_flight.is_some_and(|(_, until_us)| until_us <= run_state.now_us) {
+            self.finish_request(run_state);
         }
-        if self.asking.is_none() && self.requests.is_empty() {
-            if self.looks_at_us > run_state.now_us {
-                run_state.wake_at(self.host, self.looks_at_us);
+        if self.in_flight.is_none() && self.requests.is_empty() {
+            if self.next_check_us > run_state.now_us {
+                run_state.wake_at(self.host, self.next_check_us);
                 return;
             }
             self.requests = asking::administering(&run_state.chance, &run_state.faults, &run_state.progress).into();
-            self.looks_at_us = run_state.now_us + LOOK_AGAIN_US;
+            self.next_check_us = run_state.now_us + CHECK_EVERY_US;
         }
-        if self.asking.is_none() && !self.requests.is_empty() {
-            self.asked += 1;
+        if self.in_flight.is_none() && !self.requests.is_empty() {
+            self.requests_sent += 1;
             let incarnation = run_state.incarnations[self.host].number;
-            let identity = network::identity(&("administrator", incarnation, self.asked));
+            let identity = network::identity(&("administrator", incarnation, self.requests_sent));
             let connection = run_state.connect(self.host, BUS, Protocol::Http, identity);
             if run_state.plan.settings.guarded {
-                run_state.network.show(connection, Some(setup::secret(setup::ADMINISTRATOR)));
+                run_state.network.set_token(connection, Some(setup::secret(setup::ADMINISTRATOR)));
             }
-            self.asking = Some((connection, run_state.now_us + run_state.plan.settings.attempt_deadline_us));
+            self.in_flight = Some((connection, run_state.now_us + run_state.plan.settings.attempt_deadline_us));
         }
-        let wake_us = self.asking.map_or(self.looks_at_us, |(_, until_us)| until_us);
+        let wake_us = self.in_flight.map_or(self.next_check_us, |(_, until_us)| until_us);
         run_state.wake_at(self.host, wake_us);
     }
 }

@@ -1,10 +1,10 @@
-//! The process of a bus: what the server does around the state machine, without tasks and sockets.
+//! The simulated process of a bus: what the real server does around the state machine, without tasks and sockets.
 //!
-//! It handles one input, then all outputs in order; faults can strike before each. A bus that cannot continue is
+//! It handles one input, then all outputs in order; a fault can occur before each. A bus that cannot continue is
 //! dropped with all its connections, and recovered from the store after a back-off. When it is shut down, it accepts
 //! nothing new, waits for running commits, and sends `closing` to every client.
 //!
-//! Admission, rights and queue overflow are not modelled: they are the server's own [`Connections`].
+//! Admission, rights and queue overflow are not modelled here: they use the server's own [`Connections`].
 
 mod clients;
 mod full_disk;
@@ -39,38 +39,38 @@ use crate::{engine::setup, marks};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// It is to ask the store what to begin with.
-    Begins,
-    /// The store has been asked.
-    Recovers,
-    /// It recovers again at this time.
-    Waits { until_us: u64 },
+    /// The process is about to ask the store to recover.
+    Starting,
+    /// It waits for the store's recovery.
+    Recovering,
+    /// It backs off, and recovers again at this time.
+    BackingOff { until_us: u64 },
     /// The machine runs.
-    Runs,
-    /// The machine runs, and delivers nothing more; it closes at this time at the latest.
-    Drains { until_us: u64 },
-    /// It takes nothing new, and ends at this time at the latest.
-    Closes { until_us: u64 },
+    Running,
+    /// The machine runs, but delivers nothing more. It begins to close at this time at the latest.
+    Draining { until_us: u64 },
+    /// It accepts nothing new, and ends at this time at the latest.
+    Closing { until_us: u64 },
 }
 
-/// What waits at the door, which a process that stands still does not open.
+/// A request that has arrived and is not yet accepted. A paused process accepts none.
 enum WaitingRequest {
     Upgrade(ConnectionId),
-    Ask(ConnectionId, Admin),
+    Admin(ConnectionId, Admin),
     Read(ConnectionId),
 }
 
-/// Why the machine does not go on.
+/// Why the machine cannot continue.
 enum BusExit {
     Stopped(String),
     TakenOver(StoreError),
     Died,
 }
 
-/// How far carrying out has come.
+/// How far the machine's outputs have been handled.
 enum DrainProgress {
     All,
-    /// What is next waits until then.
+    /// The next output is delayed until this time.
     Until(u64),
 }
 
@@ -82,14 +82,14 @@ pub(super) struct BusProcess {
     bus: Option<Bus>,
     began_us: u64,
     back_off: Duration,
-    /// Which of the buses of this incarnation runs.
-    number: u64,
+    /// Counts the buses that this incarnation has recovered, so that replies to an earlier one are ignored.
+    bus_number: u64,
     access: Arc<Access>,
     connections: Connections<ConnectionId>,
     clients: Clients,
-    door: VecDeque<WaitingRequest>,
-    answers: VecDeque<StoreReply>,
-    answers_due: u64,
+    backlog: VecDeque<WaitingRequest>,
+    store_replies: VecDeque<StoreReply>,
+    replies_pending: u64,
     /// The commit that the store has not answered yet.
     committing: Option<Arc<Commit>>,
     delayed: Option<(u64, Output)>,
@@ -98,8 +98,8 @@ pub(super) struct BusProcess {
     is_full: bool,
     asked_to_end: bool,
     turns: u64,
-    /// The machine is asked after this turn whether it broke a rule of its own.
-    looks: bool,
+    /// Whether the machine checks its own invariants after this turn.
+    checks_invariants: bool,
 }
 
 impl BusProcess {
@@ -116,20 +116,20 @@ impl BusProcess {
             clients: Clients::new(host, config.limits.send_queue_bytes_max),
             access,
             config,
-            state: State::Begins,
+            state: State::Starting,
             bus: None,
             began_us: 0,
-            number: 0,
-            door: VecDeque::new(),
-            answers: VecDeque::new(),
-            answers_due: 0,
+            bus_number: 0,
+            backlog: VecDeque::new(),
+            store_replies: VecDeque::new(),
+            replies_pending: 0,
             committing: None,
             delayed: None,
             stop_cause: StopCause::new(Term::default()),
             is_full: false,
             asked_to_end: false,
             turns: 0,
-            looks: false,
+            checks_invariants: false,
         }
     }
 
@@ -137,39 +137,38 @@ impl BusProcess {
         self.asked_to_end = true;
     }
 
-    /// Whether the machine runs.
-    pub(super) fn is_at_work(&self) -> bool {
-        self.bus.is_some() && matches!(self.state, State::Runs | State::Drains { .. })
+    pub(super) fn is_running(&self) -> bool {
+        self.bus.is_some() && matches!(self.state, State::Running | State::Draining { .. })
     }
 
     fn id(&self) -> BusId {
-        BusId { host: self.host, bus: self.number }
+        BusId { host: self.host, bus: self.bus_number }
     }
 
-    /// Takes in what came on a connection.
+    /// Queues what has arrived on a connection.
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
         match event {
-            SocketEvent::Upgrade => self.door.push_back(WaitingRequest::Upgrade(connection)),
-            SocketEvent::Request(asked) => match *asked {
-                HttpRequest::Bus(admin) => self.door.push_back(WaitingRequest::Ask(connection, admin)),
-                HttpRequest::Log => self.door.push_back(WaitingRequest::Read(connection)),
+            SocketEvent::Upgrade => self.backlog.push_back(WaitingRequest::Upgrade(connection)),
+            SocketEvent::Request(request) => match *request {
+                HttpRequest::Bus(admin) => self.backlog.push_back(WaitingRequest::Admin(connection, admin)),
+                HttpRequest::Log => self.backlog.push_back(WaitingRequest::Read(connection)),
                 HttpRequest::Service { .. } => {}
             },
             SocketEvent::ToBus(frame) => self.clients.receive(run_state, connection, frame),
-            SocketEvent::Ended => self.clients.ended(connection),
+            SocketEvent::Ended => self.clients.disconnect(connection),
             SocketEvent::Opened | SocketEvent::Refused(_) | SocketEvent::FromBus(..) | SocketEvent::Response(_) => {}
         }
     }
 
-    /// Takes in an answer of the store, unless a former bus of this incarnation asked.
-    pub(super) fn answered(&mut self, bus: u64, answer: StoreReply) {
-        if bus == self.number {
-            self.answers_due -= 1;
-            self.answers.push_back(answer);
+    /// Queues a reply of the store, unless it is for an earlier bus of this incarnation.
+    pub(super) fn receive_reply(&mut self, bus: u64, answer: StoreReply) {
+        if bus == self.bus_number {
+            self.replies_pending -= 1;
+            self.store_replies.push_back(answer);
         }
     }
 
-    /// Goes on as far as it can; how the process ended, if it did.
+    /// Runs as far as possible at the current time. Returns how the process has ended, if it has.
     pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         loop {
             if self.bus.is_some() {
@@ -197,39 +196,41 @@ impl BusProcess {
                 run_state.wake_at(self.host, until_us);
                 return None;
             }
-            if !self.open_door(run_state) {
+            if !self.accept_requests(run_state) {
                 return Some(ProcessExit::Died);
             }
-            self.clients.expire_questions(run_state);
+            self.clients.expire_admin_requests(run_state);
             if self.is_full {
                 self.answer_while_full(run_state);
             }
             let input = match self.state {
-                State::Begins => {
+                State::Starting => {
                     let point = Point { name: "bus recover", identity: Identity::None };
-                    if run_state.before(self.host, None, point) == Verdict::Die {
+                    if run_state.verdict_at(self.host, None, point) == Verdict::Die {
                         return Some(ProcessExit::Died);
                     }
-                    self.answers_due += 1;
-                    if !run_state.store_recovers(self.id()) {
+                    self.replies_pending += 1;
+                    if !run_state.recover_store(self.id()) {
                         return Some(ProcessExit::Died);
                     }
-                    self.state = State::Recovers;
+                    self.state = State::Recovering;
                     continue;
                 }
-                State::Recovers | State::Waits { .. } if self.asked_to_end => return Some(self.end(run_state, None)),
-                State::Recovers => match self.answers.pop_front() {
+                State::Recovering | State::BackingOff { .. } if self.asked_to_end => {
+                    return Some(self.end(run_state, None));
+                }
+                State::Recovering => match self.store_replies.pop_front() {
                     Some(StoreReply::Recovered(recovered)) => match *recovered {
                         Ok(recovered) => {
                             self.leave_full_disk(run_state);
-                            self.begin(run_state, recovered);
+                            self.start_machine(run_state, recovered);
                             continue;
                         }
                         Err(error @ (StoreError::Io(_) | StoreError::Full(_))) => {
                             if matches!(error, StoreError::Full(_)) {
-                                self.fill_up(run_state);
+                                self.enter_full_disk(run_state);
                             }
-                            self.wait(run_state);
+                            self.begin_back_off(run_state);
                             continue;
                         }
                         Err(error) => {
@@ -240,26 +241,26 @@ impl BusProcess {
                     Some(StoreReply::Input(_)) => continue,
                     None => return None,
                 },
-                State::Waits { until_us } if until_us <= run_state.now_us => {
-                    self.state = State::Begins;
+                State::BackingOff { until_us } if until_us <= run_state.now_us => {
+                    self.state = State::Starting;
                     continue;
                 }
-                State::Waits { until_us } => {
+                State::BackingOff { until_us } => {
                     run_state.wake_at(self.host, until_us);
                     return None;
                 }
-                State::Runs if self.asked_to_end => {
-                    let patience_us = self.config.drain_deadline.as_micros() as u64;
-                    self.state = State::Drains { until_us: run_state.now_us + patience_us };
+                State::Running if self.asked_to_end => {
+                    let timeout_us = self.config.drain_deadline.as_micros() as u64;
+                    self.state = State::Draining { until_us: run_state.now_us + timeout_us };
                     run_state.record(self.host, What::Draining {});
                     Input::Drain
                 }
-                State::Drains { until_us } if until_us <= run_state.now_us || self.nothing_is_open() => {
-                    let patience_us = self.config.shutdown_deadline.as_micros() as u64;
-                    self.state = State::Closes { until_us: run_state.now_us + patience_us };
+                State::Draining { until_us } if until_us <= run_state.now_us || self.nothing_is_open() => {
+                    let timeout_us = self.config.shutdown_deadline.as_micros() as u64;
+                    self.state = State::Closing { until_us: run_state.now_us + timeout_us };
                     continue;
                 }
-                State::Drains { until_us } => {
+                State::Draining { until_us } => {
                     let Some(input) = self.next_input(run_state) else {
                         self.wake_when_due(run_state);
                         run_state.wake_at(self.host, until_us);
@@ -267,16 +268,16 @@ impl BusProcess {
                     };
                     input
                 }
-                State::Runs => {
+                State::Running => {
                     let Some(input) = self.next_input(run_state) else {
                         self.wake_when_due(run_state);
                         return None;
                     };
                     input
                 }
-                State::Closes { until_us } => match self.answers.pop_front() {
-                    Some(answered) => self.take_reply(run_state, answered)?,
-                    None if self.answers_due == 0 || until_us <= run_state.now_us => {
+                State::Closing { until_us } => match self.store_replies.pop_front() {
+                    Some(reply) => self.take_reply(run_state, reply)?,
+                    None if self.replies_pending == 0 || until_us <= run_state.now_us => {
                         return Some(match self.close_all(run_state, "the bus is shutting down") {
                             Ok(()) => self.end(run_state, None),
                             Err(_) => ProcessExit::Died,
@@ -292,7 +293,7 @@ impl BusProcess {
             let Some(bus) = &mut self.bus else { return None };
             bus.handle_input(now, input);
             self.turns += 1;
-            self.looks = self.turns.is_multiple_of(INVARIANTS_EVERY);
+            self.checks_invariants = self.turns.is_multiple_of(INVARIANTS_EVERY);
             run_state.count_turn();
         }
     }
@@ -301,7 +302,7 @@ impl BusProcess {
         self.bus.as_ref().is_none_or(|bus| bus.open_deliveries() == 0)
     }
 
-    fn begin(&mut self, run_state: &mut RunState, recovered: Recovered) {
+    fn start_machine(&mut self, run_state: &mut RunState, recovered: Recovered) {
         run_state.record(self.host, What::Recovered { recovered: Box::new(recovered.clone()) });
         self.stop_cause = StopCause::new(recovered.term);
         self.connections = Connections::new(&self.access, &self.config.limits, Mode::Leading);
@@ -314,51 +315,51 @@ impl BusProcess {
         let bus = if behaviour.survives_waits { bus } else { bus.without_call_history() };
         let bus = if behaviour.bus_routines { bus } else { bus.without_routines() };
         self.bus = Some(if behaviour.least_commit_wait { bus } else { bus.without_least_commit_wait() });
-        self.state = State::Runs;
+        self.state = State::Running;
     }
 
-    /// The bus can go no further: another one is recovered after a while.
+    /// Drops a bus that cannot continue. Another one is recovered after a back-off.
     fn stop(&mut self, run_state: &mut RunState, reason: &str) -> Result<(), BusExit> {
         self.close_all(run_state, &format!("the bus recovers from its store: {reason}"))?;
         self.bus = None;
-        self.number += 1;
-        self.answers.clear();
-        self.answers_due = 0;
+        self.bus_number += 1;
+        self.store_replies.clear();
+        self.replies_pending = 0;
         if self.stop_cause.is_full_disk() {
-            self.fill_up(run_state);
+            self.enter_full_disk(run_state);
         }
         if run_state.now_us - self.began_us > self.config.restart_max.as_micros() as u64 {
             self.back_off = self.config.restart_first;
         }
-        self.wait(run_state);
+        self.begin_back_off(run_state);
         Ok(())
     }
 
-    fn wait(&mut self, run_state: &RunState) {
-        self.state = State::Waits { until_us: run_state.now_us + self.back_off.as_micros() as u64 };
+    fn begin_back_off(&mut self, run_state: &RunState) {
+        self.state = State::BackingOff { until_us: run_state.now_us + self.back_off.as_micros() as u64 };
         self.back_off = (self.back_off * 2).min(self.config.restart_max);
     }
 
     fn end(&mut self, run_state: &mut RunState, reason: Option<String>) -> ProcessExit {
         self.leave_full_disk(run_state);
-        let returned = if reason.is_some() { ProcessExit::Because } else { ProcessExit::Quietly };
-        let said = reason.unwrap_or_else(|| "it was asked to".to_owned());
-        run_state.record(self.host, What::Stopped { reason: said });
-        returned
+        let exit = if reason.is_some() { ProcessExit::Failed } else { ProcessExit::Clean };
+        let text = reason.unwrap_or_else(|| "it was asked to".to_owned());
+        run_state.record(self.host, What::Stopped { reason: text });
+        exit
     }
 
-    /// Lets in who waits at the door, while the bus runs; whether the process lives on.
-    fn open_door(&mut self, run_state: &mut RunState) -> bool {
-        while let Some(knock) = self.door.pop_front() {
-            let runs = matches!(self.state, State::Runs | State::Drains { .. }) || self.is_full;
+    /// Accepts the waiting requests, or refuses them if the bus is not running. Returns false if the process has died.
+    fn accept_requests(&mut self, run_state: &mut RunState) -> bool {
+        while let Some(request) = self.backlog.pop_front() {
+            let runs = matches!(self.state, State::Running | State::Draining { .. }) || self.is_full;
             let (WaitingRequest::Upgrade(connection)
-            | WaitingRequest::Ask(connection, _)
-            | WaitingRequest::Read(connection)) = knock;
-            let speaker = runs.then(|| self.speaker(run_state, connection, &knock));
-            match (knock, speaker) {
+            | WaitingRequest::Admin(connection, _)
+            | WaitingRequest::Read(connection)) = request;
+            let speaker = runs.then(|| self.authorise(run_state, connection, &request));
+            match (request, speaker) {
                 (WaitingRequest::Upgrade(_), Some(Ok(speaker))) => {
                     run_state.admit(connection, true);
-                    self.clients.let_in(connection, speaker);
+                    self.clients.accept(connection, speaker);
                 }
                 (WaitingRequest::Upgrade(_), refused) => {
                     if refused.is_some() {
@@ -371,15 +372,15 @@ impl BusProcess {
                     let error = denied.to_frame(None);
                     run_state.respond(connection, Response::error(status_of(error.code), &error.message));
                 }
-                (WaitingRequest::Ask(_, mut admin), Some(Ok(speaker))) => {
+                (WaitingRequest::Admin(_, mut admin), Some(Ok(speaker))) => {
                     if let Admin::Forget { persons, affected } = &mut admin {
                         *affected = run_state.progress.keys_about(persons);
                     }
                     let until_us = run_state.now_us + self.config.request_deadline.as_micros() as u64;
-                    self.clients.ask(connection, speaker, admin, until_us);
+                    self.clients.accept_admin(connection, speaker, admin, until_us);
                 }
                 (WaitingRequest::Read(_), Some(Ok(_))) => {
-                    if !self.read_for(run_state, connection) {
+                    if !self.serve_read(run_state, connection) {
                         return false;
                     }
                 }
@@ -388,35 +389,35 @@ impl BusProcess {
         true
     }
 
-    /// Who it is that knocks, if its token has the right that the server's route needs.
-    fn speaker(
+    /// Identifies the client, and checks that its token has the right that the request needs.
+    fn authorise(
         &self,
         run_state: &mut RunState,
         connection: ConnectionId,
-        knock: &WaitingRequest,
+        request: &WaitingRequest,
     ) -> Result<Speaker, Denied> {
         let now = run_state.clock(self.host).wall;
-        let speaker = self.access.speaker(run_state.network.shown(connection), now)?;
-        match knock {
-            // Frames are judged one by one, and the token may still come with the hello.
+        let speaker = self.access.speaker(run_state.network.token(connection), now)?;
+        match request {
+            // Frames are authorised one by one, and the token may still come with the `hello`.
             WaitingRequest::Upgrade(_) => {}
-            WaitingRequest::Ask(..) => speaker.may_administer(now)?,
+            WaitingRequest::Admin(..) => speaker.may_administer(now)?,
             WaitingRequest::Read(_) => speaker.may_read(now)?,
         }
         Ok(speaker)
     }
 
     fn next_input(&mut self, run_state: &mut RunState) -> Option<Input> {
-        self.connections.resume_reads(&mut self.clients.on(run_state));
+        self.connections.resume_reads(&mut self.clients.with(run_state));
         if let Some(input) = self.connections.poll_caused() {
             return Some(input);
         }
-        if let Some(answered) = self.answers.pop_front() {
-            return self.take_reply(run_state, answered);
+        if let Some(reply) = self.store_replies.pop_front() {
+            return self.take_reply(run_state, reply);
         }
         let now = run_state.clock(self.host).monotonic;
         if self.bus.as_ref().and_then(Bus::poll_timeout).is_some_and(|due| due <= now) {
-            // Before the inbox, or a busy one would put off every deadline.
+            // Timeouts come before the inbox, since a busy inbox would postpone every deadline.
             return Some(Input::Timeout);
         }
         while let Some(arrival) = self.clients.inbox.pop_front() {
@@ -440,7 +441,7 @@ impl BusProcess {
     }
 
     fn arrive(&mut self, run_state: &mut RunState, arrival: Arrival) -> Option<Input> {
-        let (connections, sockets) = (&mut self.connections, &mut self.clients.on(run_state));
+        let (connections, sockets) = (&mut self.connections, &mut self.clients.with(run_state));
         let bus = self.bus.as_ref()?;
         match arrival {
             Arrival::Connected(conn, socket, speaker) => Some(connections.connect(sockets, conn, socket, speaker)),
@@ -450,14 +451,14 @@ impl BusProcess {
         }
     }
 
-    /// Takes note of an answer of the store on its way to the machine.
-    fn take_reply(&mut self, run_state: &mut RunState, answered: StoreReply) -> Option<Input> {
-        let StoreReply::Input(input) = answered else { return None };
+    /// Does the server's bookkeeping for a reply of the store, and returns the input for the machine.
+    fn take_reply(&mut self, run_state: &mut RunState, reply: StoreReply) -> Option<Input> {
+        let StoreReply::Input(input) = reply else { return None };
         if matches!(*input, Input::Committed { .. })
             && let Some(commit) = self.committing.take()
             && let Some(last) = commit.events.last()
         {
-            self.connections.committed(&mut self.clients.on(run_state), &commit.events);
+            self.connections.committed(&mut self.clients.with(run_state), &commit.events);
             self.clients.durable = last.position;
         }
         self.stop_cause.note(&input);
@@ -470,12 +471,12 @@ impl BusProcess {
                 self.delayed = Some((until_us, output));
                 return Ok(DrainProgress::Until(until_us));
             }
-            Some((_, output)) => self.carry_out(run_state, output)?,
+            Some((_, output)) => self.handle_output(run_state, output)?,
             None => {}
         }
         while let Some(output) = self.bus.as_mut().and_then(Bus::poll_output) {
             if let Some(point) = points::of(&output) {
-                match run_state.before(self.host, None, point) {
+                match run_state.verdict_at(self.host, None, point) {
                     Verdict::Die => return Err(BusExit::Died),
                     Verdict::Lose if matches!(output, Output::Send { .. }) => continue,
                     Verdict::Delay(wait) => {
@@ -486,10 +487,10 @@ impl BusProcess {
                     Verdict::Go | Verdict::Lose | Verdict::Twice | Verdict::Fail(_) => {}
                 }
             }
-            self.carry_out(run_state, output)?;
+            self.handle_output(run_state, output)?;
         }
-        // With debug assertions the machine looks after every input by itself.
-        if std::mem::take(&mut self.looks)
+        // With debug assertions, the machine checks its invariants after every input by itself.
+        if std::mem::take(&mut self.checks_invariants)
             && !cfg!(debug_assertions)
             && let Some(bus) = &self.bus
         {
@@ -498,21 +499,21 @@ impl BusProcess {
         Ok(DrainProgress::All)
     }
 
-    fn carry_out(&mut self, run_state: &mut RunState, output: Output) -> Result<(), BusExit> {
+    fn handle_output(&mut self, run_state: &mut RunState, output: Output) -> Result<(), BusExit> {
         let bus = self.id();
         match output {
-            Output::Send { conn, frame } => self.connections.send(&mut self.clients.on(run_state), conn, frame, None),
-            Output::Answer { conn, answer } => self.connections.answer(&mut self.clients.on(run_state), conn, answer),
-            Output::Close { conn } => self.connections.close(&mut self.clients.on(run_state), conn, Ending::ByTheBus),
+            Output::Send { conn, frame } => self.connections.send(&mut self.clients.with(run_state), conn, frame, None),
+            Output::Answer { conn, answer } => self.connections.answer(&mut self.clients.with(run_state), conn, answer),
+            Output::Close { conn } => self.connections.close(&mut self.clients.with(run_state), conn, Ending::ByTheBus),
             Output::Commit(commit) => {
                 let (sequence, events, completions) = (commit.sequence, commit.events.len(), commit.completions.len());
                 run_state.record(self.host, What::CommitSubmitted { sequence, events, completions });
                 self.committing = Some(Arc::clone(&commit));
-                return self.called(run_state.store_commits(bus, commit));
+                return self.await_reply(run_state.commit_to_store(bus, commit));
             }
-            Output::LookUp { id, look_up } => return self.called(run_state.store_looks_up(bus, id, &look_up)),
-            Output::Read { id, read } => return self.called(run_state.store_reads(bus, id, &read)),
-            Output::CheckTerm => return self.called(run_state.check_term(bus)),
+            Output::LookUp { id, look_up } => return self.await_reply(run_state.look_up_in_store(bus, id, &look_up)),
+            Output::Read { id, read } => return self.await_reply(run_state.read_store(bus, id, &read)),
+            Output::CheckTerm => return self.await_reply(run_state.check_term(bus)),
             Output::Record(what) => run_state.record(self.host, what),
             Output::Stop { reason } => {
                 return Err(match self.stop_cause.taken_over() {
@@ -524,22 +525,22 @@ impl BusProcess {
         Ok(())
     }
 
-    /// The store was called: an answer will come, unless the call was the end of this incarnation.
-    fn called(&mut self, alive: bool) -> Result<(), BusExit> {
-        self.answers_due += u64::from(alive);
+    /// Counts a call to the store as pending. `alive` is false if the process has died in that call.
+    fn await_reply(&mut self, alive: bool) -> Result<(), BusExit> {
+        self.replies_pending += u64::from(alive);
         if alive { Ok(()) } else { Err(BusExit::Died) }
     }
 
-    /// Tells everyone why, and closes.
+    /// Sends the reason to every client, and closes its connection.
     fn close_all(&mut self, run_state: &mut RunState, reason: &str) -> Result<(), BusExit> {
         for conn in self.connections.open() {
             let frame = FromBus::from(Closing { reason: reason.to_owned() });
-            let closing = match run_state.before(self.host, None, points::of_frame(&frame)) {
+            let closing = match run_state.verdict_at(self.host, None, points::of_frame(&frame)) {
                 Verdict::Die => return Err(BusExit::Died),
                 Verdict::Lose => None,
                 Verdict::Go | Verdict::Delay(_) | Verdict::Twice | Verdict::Fail(_) => Some(frame),
             };
-            self.connections.dismiss(&mut self.clients.on(run_state), conn, closing);
+            self.connections.dismiss(&mut self.clients.with(run_state), conn, closing);
         }
         Ok(())
     }

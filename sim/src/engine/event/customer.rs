@@ -18,16 +18,16 @@ use crate::{
     marks,
 };
 
-/// An attempt under way.
+/// An attempt in flight.
 struct Attempt {
     operation: u64,
     number: u32,
     to: HostId,
     connection: ConnectionId,
     until_us: u64,
-    /// Until it is sent.
-    asked: Option<HttpRequest>,
-    /// Which log the instance went by when it was asked, if that was the present one.
+    /// The request, until it is sent.
+    request: Option<HttpRequest>,
+    /// The log that the instance followed when the request was sent. `None` if a restore had replaced that log.
     log: Option<usize>,
 }
 
@@ -36,11 +36,11 @@ pub(super) struct CustomerProcess {
     host: HostId,
     number: u32,
     attempt: Option<Attempt>,
-    /// Requests that a fault sends a second time; nobody waits for their answers.
-    twice: Vec<(ConnectionId, HttpRequest)>,
+    /// Requests that a fault sends a second time. Nobody waits for their responses.
+    duplicates: Vec<(ConnectionId, HttpRequest)>,
     inbox: VecDeque<(ConnectionId, SocketEvent)>,
-    /// It does nothing before this time.
-    rests_until_us: u64,
+    /// The end of the back-off after a failed attempt.
+    retry_at_us: u64,
 }
 
 impl CustomerProcess {
@@ -52,15 +52,15 @@ impl CustomerProcess {
             let error = "the customer crashed".to_owned();
             run_state.record(host, What::OperationUnknown { operation, attempt, error });
         }
-        Self { host, number, attempt: None, twice: Vec::new(), inbox: VecDeque::new(), rests_until_us: 0 }
+        Self { host, number, attempt: None, duplicates: Vec::new(), inbox: VecDeque::new(), retry_at_us: 0 }
     }
 
-    /// Takes in what came on a connection.
+    /// Queues what has arrived on a connection.
     pub(super) fn receive(&mut self, connection: ConnectionId, event: SocketEvent) {
         self.inbox.push_back((connection, event));
     }
 
-    /// Goes on as far as it can; how the process ended, if it did.
+    /// Runs as far as possible at the current time. Returns how the process has ended, if it has.
     pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         loop {
             if let Some(until_us) = run_state.paused_until_us(self.host) {
@@ -68,7 +68,7 @@ impl CustomerProcess {
                 return None;
             }
             while let Some((connection, event)) = self.inbox.pop_front() {
-                self.listen(run_state, connection, event);
+                self.handle_event(run_state, connection, event);
             }
             if let Some(attempt) = &self.attempt {
                 let until_us = attempt.until_us;
@@ -76,16 +76,16 @@ impl CustomerProcess {
                     run_state.wake_at(self.host, until_us);
                     return None;
                 }
-                self.learn_nothing(run_state, "gave no answer in time");
+                self.fail_attempt(run_state, "gave no answer in time");
             }
-            if self.rests_until_us > run_state.now_us {
-                run_state.wake_at(self.host, self.rests_until_us);
+            if self.retry_at_us > run_state.now_us {
+                run_state.wake_at(self.host, self.retry_at_us);
                 return None;
             }
             match run_state.pending.next(self.number, run_state.now_us) {
-                Next::Finished => return Some(ProcessExit::Quietly),
+                Next::Finished => return Some(ProcessExit::Clean),
                 Next::Wait => {
-                    // What an operation of another customer lets begin is told by the run.
+                    // If it waits for another customer's operation instead, the run loop wakes it.
                     if let Some(at_us) = run_state.pending.next_due_us(self.number, run_state.now_us) {
                         run_state.wake_at(self.host, at_us);
                     }
@@ -96,15 +96,15 @@ impl CustomerProcess {
                     (run_state.progressed, run_state.customers_have_news) = (true, true);
                     run_state.record(self.host, What::OperationSkipped { operation, because });
                 }
-                Next::Do(operation) => self.begin(run_state, operation),
+                Next::Do(operation) => self.begin_attempt(run_state, operation),
             }
         }
     }
 
-    fn begin(&mut self, run_state: &mut RunState, mut operation: Operation) {
+    fn begin_attempt(&mut self, run_state: &mut RunState, mut operation: Operation) {
         let number = run_state.pending.begin(operation.id);
-        let among = run_state.instances_of(&operation.service);
-        let to = asking::instance(&run_state.chance, &operation, number, among);
+        let instances = run_state.instances_of(&operation.service);
+        let to = asking::instance(&run_state.chance, &operation, number, instances);
         let to = run_state.id(&to).unwrap_or(self.host);
         let at_least = run_state.inspecting.then(|| run_state.progress.position());
         let method = run_state.pending.method(operation.id);
@@ -118,7 +118,7 @@ impl CustomerProcess {
         };
         run_state.faults.observe_request(&run_state.names[self.host], &sent);
         run_state.record(self.host, sent);
-        let asked = HttpRequest::Service {
+        let request = HttpRequest::Service {
             method,
             path: std::mem::take(&mut operation.path),
             body: std::mem::take(&mut operation.body),
@@ -129,31 +129,31 @@ impl CustomerProcess {
         let identity = network::identity(&("operation", operation.id, number));
         let connection = run_state.connect(self.host, to, Protocol::Http, identity);
         if run_state.faults.duplicates(operation.id, number) {
-            self.ask_twice(run_state, &operation, number, asked.clone());
+            self.send_duplicate(run_state, &operation, number, request.clone());
         }
         let until_us = run_state.now_us + run_state.plan.settings.attempt_deadline_us;
         let log = run_state.recorder.log_of(&run_state.names[to]);
         self.attempt =
-            Some(Attempt { operation: operation.id, number, to, connection, until_us, asked: Some(asked), log });
+            Some(Attempt { operation: operation.id, number, to, connection, until_us, request: Some(request), log });
     }
 
-    fn ask_twice(&mut self, run_state: &mut RunState, operation: &Operation, number: u32, asked: HttpRequest) {
-        let among = run_state.instances_of(&operation.service);
-        let to = asking::second_instance(&run_state.chance, operation, number, among);
+    fn send_duplicate(&mut self, run_state: &mut RunState, operation: &Operation, number: u32, request: HttpRequest) {
+        let instances = run_state.instances_of(&operation.service);
+        let to = asking::second_instance(&run_state.chance, operation, number, instances);
         if let Some(to) = run_state.id(&to) {
             let identity = network::identity(&("operation twice", operation.id, number));
             let connection = run_state.connect(self.host, to, Protocol::Http, identity);
-            self.twice.push((connection, asked));
+            self.duplicates.push((connection, request));
         }
     }
 
-    fn listen(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
-        if let Some(index) = self.twice.iter().position(|(twice, _)| *twice == connection) {
+    fn handle_event(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
+        if let Some(index) = self.duplicates.iter().position(|(twice, _)| *twice == connection) {
             if matches!(event, SocketEvent::Opened) {
-                run_state.request(connection, self.twice[index].1.clone());
+                run_state.request(connection, self.duplicates[index].1.clone());
                 run_state.mark(self.host, marks::ATTEMPT_TWICE);
             } else {
-                self.twice.swap_remove(index);
+                self.duplicates.swap_remove(index);
                 run_state.close(connection, self.host);
             }
             return;
@@ -161,26 +161,26 @@ impl CustomerProcess {
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.connection == connection) else { return };
         match event {
             SocketEvent::Opened => {
-                run_state.request(connection, attempt.asked.take().expect("a connection opens once"));
+                run_state.request(connection, attempt.request.take().expect("a connection opens once"));
             }
-            // What rests on a log that a backup has replaced says nothing about the present one.
+            // A response from a log that a restore has replaced says nothing about the current log.
             SocketEvent::Response(_)
                 if attempt.log.is_none() || attempt.log != run_state.recorder.log_of(&run_state.names[attempt.to]) =>
             {
-                self.learn_nothing(run_state, "answered by a log that was replaced");
+                self.fail_attempt(run_state, "answered by a log that was replaced");
             }
-            SocketEvent::Response(response) if asking::is_known(response.status) => self.learn(run_state, *response),
+            SocketEvent::Response(response) if asking::is_known(response.status) => self.complete(run_state, *response),
             SocketEvent::Response(response) => {
                 let error = asking::unsettled(&run_state.names[attempt.to], response.status, &response.body);
                 self.give_up(run_state, error);
             }
-            SocketEvent::Refused(why) => self.learn_nothing(run_state, why),
-            SocketEvent::Ended => self.learn_nothing(run_state, "broke the connection off"),
+            SocketEvent::Refused(why) => self.fail_attempt(run_state, why),
+            SocketEvent::Ended => self.fail_attempt(run_state, "broke the connection off"),
             SocketEvent::Upgrade | SocketEvent::ToBus(_) | SocketEvent::FromBus(..) | SocketEvent::Request(_) => {}
         }
     }
 
-    fn learn(&mut self, run_state: &mut RunState, response: Response) {
+    fn complete(&mut self, run_state: &mut RunState, response: Response) {
         let Some(Attempt { operation, number, .. }) = self.attempt.take() else { return };
         let Response { status, body, .. } = response;
         run_state.pending.heard(operation, &body);
@@ -189,7 +189,7 @@ impl CustomerProcess {
         run_state.record(self.host, What::OperationAnswered { operation, attempt: number, status, body });
     }
 
-    fn learn_nothing(&mut self, run_state: &mut RunState, why: &str) {
+    fn fail_attempt(&mut self, run_state: &mut RunState, why: &str) {
         let Some(attempt) = &self.attempt else { return };
         let error = format!("{}, {why}", run_state.names[attempt.to]);
         self.give_up(run_state, error);
@@ -201,6 +201,6 @@ impl CustomerProcess {
         run_state.pending.unknown(operation);
         run_state.record(self.host, What::OperationUnknown { operation, attempt: number, error });
         let wait_us = asking::back_off_us(&run_state.plan.settings, &run_state.chance, operation, number);
-        self.rests_until_us = run_state.now_us + wait_us;
+        self.retry_at_us = run_state.now_us + wait_us;
     }
 }

@@ -13,22 +13,22 @@ use super::{
 };
 use crate::engine::hostile::Visit;
 
-/// Between two visits.
+/// The shortest and the longest pause between two connections.
 const PAUSE_MS: (u64, u64) = (5, 120);
 /// How many connections it holds open.
 const OPEN_MAX: usize = 24;
 
-/// An incarnation of the stranger's host.
+/// An incarnation of the hostile client, whose host is called the *stranger*.
 pub(super) struct StrangerProcess {
     host: HostId,
     visits: u64,
     open: VecDeque<(ConnectionId, Visit)>,
-    comes_us: u64,
+    next_visit_us: u64,
 }
 
 impl StrangerProcess {
     pub(super) fn start(host: HostId) -> Self {
-        Self { host, visits: 0, open: VecDeque::new(), comes_us: 0 }
+        Self { host, visits: 0, open: VecDeque::new(), next_visit_us: 0 }
     }
 
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
@@ -37,15 +37,15 @@ impl StrangerProcess {
             SocketEvent::Opened => {
                 let guarded = run_state.plan.settings.guarded;
                 let (_, visit) = &mut self.open[index];
-                if guarded && visit.shows.is_refused_at_the_door() {
+                if guarded && visit.token.is_refused_on_connect() {
                     let sentence = "an unknown or revoked token admits no client";
                     run_state.accuse(
                         "tokens_are_obeyed",
                         sentence,
-                        format!("the hostile client was admitted with one: {:?}", visit.shows),
+                        format!("the hostile client was admitted with one: {:?}", visit.token),
                     );
                 }
-                for frame in std::mem::take(&mut visit.says) {
+                for frame in std::mem::take(&mut visit.frames) {
                     run_state.send_to_bus(connection, Hashed::new(frame));
                 }
             }
@@ -61,17 +61,17 @@ impl StrangerProcess {
     }
 
     pub(super) fn run(&mut self, run_state: &mut RunState) {
-        if self.comes_us <= run_state.now_us {
+        if self.next_visit_us <= run_state.now_us {
             self.visits += 1;
             let identity = (run_state.incarnations[self.host].number, self.visits);
             let pause_ms = run_state.chance.between("stranger pauses", &identity, PAUSE_MS);
-            self.comes_us = run_state.now_us + pause_ms * 1_000;
+            self.next_visit_us = run_state.now_us + pause_ms * 1_000;
             let drawn = run_state.chance.number("stranger visits", &identity);
-            let visit = Visit::of(drawn, self.visits, run_state.plan.settings.guarded);
+            let visit = Visit::draw(drawn, self.visits, run_state.plan.settings.guarded);
             let connection =
                 run_state.connect(self.host, BUS, Protocol::Frames, network::identity(&("stranger", identity)));
             if run_state.plan.settings.guarded {
-                run_state.network.show(connection, visit.shows.secret());
+                run_state.network.set_token(connection, visit.token.secret());
             }
             self.open.push_back((connection, visit));
             if self.open.len() > OPEN_MAX
@@ -80,6 +80,6 @@ impl StrangerProcess {
                 run_state.close(connection, self.host);
             }
         }
-        run_state.wake_at(self.host, self.comes_us);
+        run_state.wake_at(self.host, self.next_visit_us);
     }
 }

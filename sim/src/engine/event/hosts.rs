@@ -24,18 +24,24 @@ use crate::engine::{
     wanted_state::{self, Kind},
 };
 
-/// Machines are asked whether they broke a rule of their own once in so many turns, and after every turn in builds with
-/// debug assertions.
+/// Machines check their own invariants once in this many turns. With debug assertions, they do so after every turn.
 pub(super) const INVARIANTS_EVERY: u64 = if cfg!(debug_assertions) { 1 } else { 16 };
 
-/// The bus's place among the hosts: it is the first that is added.
+/// The bus's id among the hosts: it is the first that is added.
 pub(super) const BUS: HostId = 0;
 
 /// What a host is for.
 pub(super) enum Role {
     Bus,
-    Instance { service: ServiceSpec, extra: bool, first: bool },
-    Customer { number: u32 },
+    /// An `extra` instance is one that the plan adds. `first` marks the first regular instance of a service.
+    Instance {
+        service: ServiceSpec,
+        extra: bool,
+        first: bool,
+    },
+    Customer {
+        number: u32,
+    },
     Administrator,
     Stranger,
     Operator,
@@ -57,10 +63,10 @@ impl Role {
 /// How a process ended by itself.
 #[derive(Debug)]
 pub(super) enum ProcessExit {
-    /// It was asked to, or had done its work.
-    Quietly,
-    /// It could not go on, and has said why.
-    Because,
+    /// It was asked to end, or had done its work.
+    Clean,
+    /// It could not continue, and has recorded the reason.
+    Failed,
     /// It died at a point of the plan.
     Died,
 }
@@ -104,7 +110,7 @@ impl Process {
     }
 }
 
-/// Where a host is.
+/// Whether a host is running.
 enum HostState {
     Up {
         process: Process,
@@ -121,7 +127,7 @@ enum HostState {
 struct Host {
     role: Role,
     state: HostState,
-    /// Its next incarnation plays the past.
+    /// Whether its next incarnation rebuilds its states from the log.
     rebuild: bool,
 }
 
@@ -132,12 +138,12 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
-    /// Adds a host, which is down until [`tend`](Self::tend) starts it.
+    /// Adds a host, which is down until `reconcile` starts it.
     pub(super) fn add(&mut self, role: Role) {
         self.hosts.push(Host { role, state: HostState::Down { restart_us: 0 }, rebuild: false });
     }
 
-    /// Starts the customers again that had done their work, since there is more.
+    /// Restarts the customers that had finished, since there is more work.
     pub(super) fn wake_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             if matches!(self.hosts[id].state, HostState::Finished) {
@@ -147,7 +153,7 @@ impl Hosts {
         }
     }
 
-    /// Lets customers look again: what they have waited for may have come.
+    /// Runs the customers again, since what they wait for may have happened.
     pub(super) fn poll_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             if matches!(self.hosts[id].role, Role::Customer { .. }) {
@@ -156,7 +162,7 @@ impl Hosts {
         }
     }
 
-    /// Brings every host to where it is wanted, and lets each look how it stands.
+    /// Brings every host into its wanted state, and lets each process run.
     pub(super) fn reconcile_all(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             self.reconcile(run_state, id);
@@ -164,7 +170,7 @@ impl Hosts {
         }
     }
 
-    /// A host hears something.
+    /// Passes a socket event to a host, if it is up.
     pub(super) fn receive(
         &mut self,
         run_state: &mut RunState,
@@ -185,29 +191,29 @@ impl Hosts {
         }
     }
 
-    /// The store answers.
-    pub(super) fn answer(&mut self, run_state: &mut RunState, slot: usize) {
+    /// Passes the store's reply in this slot to the bus, unless that has restarted since it asked.
+    pub(super) fn deliver_reply(&mut self, run_state: &mut RunState, slot: usize) {
         let Some(answer) = run_state.answers.take(slot) else { return };
         let id = answer.host;
         if run_state.incarnations[id].number == answer.incarnation
             && let HostState::Up { process: Process::Bus(process), .. } = &mut self.hosts[id].state
         {
-            process.answered(answer.bus, answer.what);
+            process.receive_reply(answer.bus, answer.reply);
             self.run(run_state, id);
         }
     }
 
-    /// Lets a process go on.
+    /// Lets a host's process run, and handles its exit.
     pub(super) fn run(&mut self, run_state: &mut RunState, id: HostId) {
         let HostState::Up { process, leaving } = &mut self.hosts[id].state else { return };
-        let Some(returned) = process.run(run_state) else { return };
+        let Some(exit) = process.run(run_state) else { return };
         let leaving = *leaving;
-        match returned {
+        match exit {
             ProcessExit::Died => {
                 let silent = run_state.incarnations[id].died == Some(Down::Silent);
                 self.take_down(run_state, id, silent, "died at a point of the plan");
             }
-            ProcessExit::Quietly | ProcessExit::Because => {
+            ProcessExit::Clean | ProcessExit::Failed => {
                 let is_customer = matches!(self.hosts[id].role, Role::Customer { .. });
                 let incarnation = run_state.incarnations[id].number;
                 let restart_us = if leaving || is_customer {
@@ -223,47 +229,47 @@ impl Hosts {
                 };
                 run_state.abandon(id, false);
                 if id == BUS {
-                    let quietly = matches!(returned, ProcessExit::Quietly);
-                    run_state.end_store(if quietly { Ending::Orderly } else { Ending::Process });
+                    let is_clean = matches!(exit, ProcessExit::Clean);
+                    run_state.end_store(if is_clean { Ending::Orderly } else { Ending::Process });
                 }
                 run_state.incarnations[id].reachable = Reachability::Refuses;
                 self.hosts[id].state = if is_customer { HostState::Finished } else { HostState::Down { restart_us } };
-                run_state.queue.put(restart_us, Event::Start(id));
+                run_state.queue.push(restart_us, Event::Start(id));
             }
         }
     }
 
-    /// Somebody makes a backup, if the bus is at work.
+    /// Makes a backup, if the bus is running.
     pub(super) fn back_up(&mut self, run_state: &mut RunState) {
         let HostState::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].state else { return };
-        if process.is_at_work() && !run_state.store_backs_up(BUS) {
+        if process.is_running() && !run_state.back_up_store(BUS) {
             let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
             self.take_down(run_state, BUS, silent, "died at a point of the plan");
         }
     }
 
-    /// Somebody makes the backups that will take the store's place, if the bus is at work.
-    pub(super) fn keep_backups(&mut self, run_state: &mut RunState) {
+    /// Makes the backups that faults will restore later, if the bus is running.
+    pub(super) fn make_snapshots(&mut self, run_state: &mut RunState) {
         for fault in run_state.faults.will_restore() {
             let HostState::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].state else { return };
-            if process.is_at_work() && !run_state.backups.has(fault) && !run_state.store_keeps(BUS, fault) {
+            if process.is_running() && !run_state.backups.has(fault) && !run_state.snapshot_store(BUS, fault) {
                 let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
                 self.take_down(run_state, BUS, silent, "died at a point of the plan");
             }
         }
     }
 
-    /// The backup that was made for this fault, if there is one, takes the store's place.
-    pub(super) fn put_backup_in_place(&mut self, run_state: &mut RunState, fault: u32) {
-        let Some(kept) = run_state.backups.take(fault) else { return };
+    /// Restores the backup that was made for this fault, if there is one.
+    pub(super) fn restore_backup(&mut self, run_state: &mut RunState, fault: u32) {
+        let Some(backup) = run_state.backups.take(fault) else { return };
         if matches!(self.hosts[BUS].state, HostState::Up { .. }) {
             self.take_down(run_state, BUS, false, "killed, since a backup takes the store's place");
         }
-        run_state.replace_log(kept);
+        run_state.replace_log(backup);
         self.wake_customers(run_state);
     }
 
-    /// Brings a host to where it is wanted.
+    /// Starts, stops or kills a host, so that it is in the state that the active faults want.
     pub(super) fn reconcile(&mut self, run_state: &mut RunState, id: HostId) {
         let host = &mut self.hosts[id];
         let survivors = run_state.plan.settings.survivors;
@@ -282,7 +288,7 @@ impl Hosts {
                 process.ask_to_end();
                 self.run(run_state, id);
             }
-            // Its time to end in peace is over.
+            // Its time for a graceful shutdown is over.
             (HostState::Up { leaving: true, .. }, None) => {
                 self.take_down(run_state, id, false, "killed, since it did not end");
             }
@@ -291,6 +297,7 @@ impl Hosts {
         }
     }
 
+    /// Kills a host's process. If `silent`, it is a power cut, so peers are not told that their connections have ended.
     fn take_down(&mut self, run_state: &mut RunState, id: HostId, silent: bool, reason: &str) {
         self.hosts[id].state = HostState::Down { restart_us: run_state.now_us };
         run_state.abandon(id, silent);
@@ -302,7 +309,7 @@ impl Hosts {
         if run_state.faults.destroys_state(&run_state.names[id]) {
             self.hosts[id].rebuild = true;
         }
-        run_state.queue.put(run_state.now_us, Event::Start(id));
+        run_state.queue.push(run_state.now_us, Event::Start(id));
     }
 
     fn start(&mut self, run_state: &mut RunState, id: HostId) {

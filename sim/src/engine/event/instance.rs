@@ -1,4 +1,4 @@
-//! The process of an instance: what the service's driver does around the state machine, without tasks and sockets.
+//! The simulated process of an instance: what the real driver does around the state machine, without tasks and sockets.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,20 +23,20 @@ use super::{
 };
 use crate::engine::setup;
 
-/// What the socket says, in order.
+/// An event on the connection to the bus.
 enum BusSocketEvent {
     Opened(ConnectionId),
     Frame(ConnectionId, Hashed<FromBus>, usize),
     Ended(ConnectionId),
 }
 
-/// What callers say, in order.
+/// An event of an HTTP client.
 enum CallerEvent {
     Request { id: u64, connection: ConnectionId, request: Request },
     Gone { id: u64 },
 }
 
-/// An open request of HTTP.
+/// An HTTP request that has no response yet.
 struct OpenRequest {
     connection: ConnectionId,
     identity: Identity,
@@ -50,13 +50,13 @@ pub(super) struct InstanceProcess {
     machine: Box<dyn Machine>,
     routes: Vec<Route>,
     socket: Option<ConnectionId>,
-    /// The attempt under way, and when it is given up.
+    /// The connection attempt in flight, and when it times out.
     connecting: Option<(ConnectionId, u64)>,
     attempts: u64,
-    /// Connections opened so far; the last is the number of the socket.
+    /// The number of connections opened so far, which is also the current socket's number in the trace.
     connections: u64,
-    said: VecDeque<BusSocketEvent>,
-    called: VecDeque<CallerEvent>,
+    bus_events: VecDeque<BusSocketEvent>,
+    http_events: VecDeque<CallerEvent>,
     requests: u64,
     open: BTreeMap<u64, OpenRequest>,
     started: bool,
@@ -65,8 +65,8 @@ pub(super) struct InstanceProcess {
     exit: bool,
     delayed: Option<(u64, Output)>,
     turns: u64,
-    /// The machine is asked after this turn whether it broke a rule of its own.
-    looks: bool,
+    /// Whether the machine checks its own invariants after this turn.
+    checks_invariants: bool,
 }
 
 /// The simulated process died at a point.
@@ -85,8 +85,8 @@ impl InstanceProcess {
             faults,
         );
         let machine = run_state.releases.make(service, config, run_state.now_us);
-        let mut machine = crate::engine::holding::behind(run_state.faults.hold(), &service.name, machine);
-        // The others stand for clients of older releases.
+        let mut machine = crate::engine::holding::with_hold(run_state.faults.hold(), &service.name, machine);
+        // Instances without early deliveries represent clients of older releases.
         if run_state.chance.happens("early deliveries", &run_state.names[host], 750) {
             machine.allow_early_deliveries();
         }
@@ -103,8 +103,8 @@ impl InstanceProcess {
             connecting: None,
             attempts: 0,
             connections: 0,
-            said: VecDeque::new(),
-            called: VecDeque::new(),
+            bus_events: VecDeque::new(),
+            http_events: VecDeque::new(),
             requests: 0,
             open: BTreeMap::new(),
             started: false,
@@ -113,7 +113,7 @@ impl InstanceProcess {
             exit: false,
             delayed: None,
             turns: 0,
-            looks: false,
+            checks_invariants: false,
         }
     }
 
@@ -121,31 +121,33 @@ impl InstanceProcess {
         self.asked_to_end = true;
     }
 
-    /// Takes in what came on a connection.
+    /// Queues what has arrived on a connection.
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: SocketEvent) {
         match event {
-            SocketEvent::Opened => self.said.push_back(BusSocketEvent::Opened(connection)),
-            SocketEvent::Refused(_) => self.said.push_back(BusSocketEvent::Ended(connection)),
-            SocketEvent::FromBus(frame, bytes) => self.said.push_back(BusSocketEvent::Frame(connection, frame, bytes)),
-            SocketEvent::Request(asked) => self.called(run_state, connection, *asked),
+            SocketEvent::Opened => self.bus_events.push_back(BusSocketEvent::Opened(connection)),
+            SocketEvent::Refused(_) => self.bus_events.push_back(BusSocketEvent::Ended(connection)),
+            SocketEvent::FromBus(frame, bytes) => {
+                self.bus_events.push_back(BusSocketEvent::Frame(connection, frame, bytes));
+            }
+            SocketEvent::Request(request) => self.route_request(run_state, connection, *request),
             SocketEvent::Ended => {
-                let waiting = self.called.iter().find_map(|called| match called {
+                let waiting = self.http_events.iter().find_map(|event| match event {
                     CallerEvent::Request { id, connection: of, .. } if *of == connection => Some(*id),
                     _ => None,
                 });
                 let open = || self.open.iter().find(|(_, open)| open.connection == connection).map(|(id, _)| *id);
                 match waiting.or_else(open) {
-                    Some(id) => self.called.push_back(CallerEvent::Gone { id }),
-                    None => self.said.push_back(BusSocketEvent::Ended(connection)),
+                    Some(id) => self.http_events.push_back(CallerEvent::Gone { id }),
+                    None => self.bus_events.push_back(BusSocketEvent::Ended(connection)),
                 }
             }
             SocketEvent::Upgrade | SocketEvent::ToBus(_) | SocketEvent::Response(_) => {}
         }
     }
 
-    /// Finds the route, as HTTP does before the machine is asked.
-    fn called(&mut self, run_state: &mut RunState, connection: ConnectionId, asked: HttpRequest) {
-        let HttpRequest::Service { method, path, body, idempotency_key, caller, at_least } = asked else { return };
+    /// Routes a request and queues it, as the HTTP server does before it passes a request to the machine.
+    fn route_request(&mut self, run_state: &mut RunState, connection: ConnectionId, incoming: HttpRequest) {
+        let HttpRequest::Service { method, path, body, idempotency_key, caller, at_least } = incoming else { return };
         let (path, query) = path.split_once('?').unwrap_or((&path, ""));
         match find(&self.routes, &method, path, query) {
             Ok((route, parameters)) => {
@@ -153,13 +155,13 @@ impl InstanceProcess {
                 let (idempotency_key, caller) = (Some(idempotency_key), Some(caller));
                 let (method, route) = (route.method, route.path);
                 let request = Request { method, route, parameters, idempotency_key, caller, at_least, body };
-                self.called.push_back(CallerEvent::Request { id: self.requests, connection, request });
+                self.http_events.push_back(CallerEvent::Request { id: self.requests, connection, request });
             }
             Err(unrouted) => run_state.respond(connection, unrouted.response),
         }
     }
 
-    /// Goes on as far as it can; how the process ended, if it did.
+    /// Runs as far as possible at the current time. Returns how the process has ended, if it has.
     pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<ProcessExit> {
         loop {
             match self.drain(run_state) {
@@ -175,7 +177,7 @@ impl InstanceProcess {
                     run_state.close(socket, self.host);
                 }
                 run_state.record(self.host, What::Stopped { reason: "it was asked to end".to_owned() });
-                return Some(ProcessExit::Quietly);
+                return Some(ProcessExit::Clean);
             }
             if let Some(until_us) = run_state.paused_until_us(self.host) {
                 run_state.wake_at(self.host, until_us);
@@ -185,12 +187,12 @@ impl InstanceProcess {
             let now = run_state.clock(self.host);
             self.machine.handle_input(now, input);
             self.turns += 1;
-            self.looks = self.turns.is_multiple_of(INVARIANTS_EVERY);
+            self.checks_invariants = self.turns.is_multiple_of(INVARIANTS_EVERY);
             run_state.count_turn();
         }
     }
 
-    /// The bus before HTTP before timers: what lies in the socket may show that a deadline was kept.
+    /// Frames of the bus come first, then HTTP, then timers: a frame in the socket may show that a deadline was met.
     fn next_input(&mut self, run_state: &mut RunState) -> Option<Input> {
         if !std::mem::replace(&mut self.started, true) {
             return Some(Input::Started);
@@ -198,10 +200,10 @@ impl InstanceProcess {
         if self.asked_to_end && !std::mem::replace(&mut self.has_forwarded_end, true) {
             return Some(Input::Shutdown);
         }
-        while run_state.view(self.host).reads
-            && let Some(said) = self.said.pop_front()
+        while run_state.host_faults(self.host).reads
+            && let Some(event) = self.bus_events.pop_front()
         {
-            if let Some(input) = self.listen(run_state, said) {
+            if let Some(input) = self.handle_bus_event(run_state, event) {
                 return Some(input);
             }
         }
@@ -212,7 +214,7 @@ impl InstanceProcess {
             run_state.close(connection, self.host);
             return Some(Input::Disconnected);
         }
-        Some(match self.called.pop_front()? {
+        Some(match self.http_events.pop_front()? {
             CallerEvent::Request { id, connection, request } => {
                 self.open.insert(id, OpenRequest { connection, identity: identity_of_request(&request) });
                 Input::Request { id, request }
@@ -224,7 +226,7 @@ impl InstanceProcess {
         })
     }
 
-    /// The time-out, if one is due. Otherwise the process is woken for the next.
+    /// Returns `Input::Timeout` if one is due. Otherwise schedules a wake-up for the next.
     fn time_out_or_wait(&self, run_state: &mut RunState) -> Option<Input> {
         let now = run_state.clock(self.host).monotonic;
         match self.machine.poll_timeout() {
@@ -238,11 +240,11 @@ impl InstanceProcess {
         None
     }
 
-    fn listen(&mut self, run_state: &mut RunState, said: BusSocketEvent) -> Option<Input> {
+    fn handle_bus_event(&mut self, run_state: &mut RunState, event: BusSocketEvent) -> Option<Input> {
         let is_attempt = |connecting: Option<(ConnectionId, u64)>, connection: ConnectionId| {
             connecting.is_some_and(|(attempt, _)| attempt == connection)
         };
-        match said {
+        match event {
             BusSocketEvent::Opened(connection) if is_attempt(self.connecting, connection) => {
                 self.connecting = None;
                 self.connections += 1;
@@ -275,20 +277,20 @@ impl InstanceProcess {
         }
     }
 
-    /// Carries out what the machine wants done; until when the next thing waits, if it does.
+    /// Handles the machine's outputs. If a fault delays the next one, returns until when.
     fn drain(&mut self, run_state: &mut RunState) -> Result<Option<u64>, ProcessDeath> {
         match self.delayed.take() {
             Some((until_us, output)) if until_us > run_state.now_us => {
                 self.delayed = Some((until_us, output));
                 return Ok(Some(until_us));
             }
-            Some((_, output)) => self.carry_out(run_state, output),
+            Some((_, output)) => self.handle_output(run_state, output),
             None => {}
         }
         while let Some(output) = self.machine.poll_output() {
             let identity = |id| self.open.get(&id).map_or(Identity::None, |open| open.identity);
             if let Some(point) = point_of(&output, identity) {
-                match run_state.before(self.host, Some(&self.service), point) {
+                match run_state.verdict_at(self.host, Some(&self.service), point) {
                     Verdict::Go | Verdict::Fail(_) => {}
                     Verdict::Twice => {
                         if let Output::Send(frame) = &output {
@@ -307,27 +309,27 @@ impl InstanceProcess {
                     Verdict::Die => return Err(ProcessDeath),
                 }
             }
-            self.carry_out(run_state, output);
+            self.handle_output(run_state, output);
         }
-        if std::mem::take(&mut self.looks) {
+        if std::mem::take(&mut self.checks_invariants) {
             self.machine.check_invariants();
         }
         Ok(None)
     }
 
-    /// The caller of a lost answer goes on waiting; of a lost attempt to connect one hears as of a refused one.
+    /// Drops an output. The client of a lost response keeps waiting. A lost connection attempt is reported like a refused one.
     fn lose(&mut self, output: &Output) {
         match output {
             Output::Respond { id, .. } => drop(self.open.remove(id)),
             Output::Connect => {
                 self.connecting = Some((ConnectionId::MAX, u64::MAX));
-                self.said.push_back(BusSocketEvent::Ended(ConnectionId::MAX));
+                self.bus_events.push_back(BusSocketEvent::Ended(ConnectionId::MAX));
             }
             _ => {}
         }
     }
 
-    fn carry_out(&mut self, run_state: &mut RunState, output: Output) {
+    fn handle_output(&mut self, run_state: &mut RunState, output: Output) {
         match output {
             Output::Connect => {
                 self.attempts += 1;

@@ -62,7 +62,7 @@ use crate::{
     run::RunOptions,
 };
 
-/// Carries a plan out.
+/// Runs a plan.
 pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Carried {
     let watch = Watch::begin();
     let judge = phases::judge(scenario, plan);
@@ -70,7 +70,7 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
         .tapped_by(options.tap.clone())
         .judging_declarations(scenario, plan);
     let mut run = RunLoop::new(scenario, plan, recorder, options);
-    let finished = catch_unwind(AssertUnwindSafe(|| run.go(scenario)));
+    let finished = catch_unwind(AssertUnwindSafe(|| run.run(scenario)));
     if finished.is_err() {
         run.panicked = true;
         let message = watch.first().unwrap_or_else(|| "a process panicked".to_owned());
@@ -95,7 +95,7 @@ struct RunLoop {
     hosts: Hosts,
     services: Vec<ServiceName>,
     phase: Phase,
-    /// When the faults are looked at next.
+    /// When the faults change next.
     change_us: Option<u64>,
     panicked: bool,
     stuck: bool,
@@ -107,7 +107,7 @@ impl RunLoop {
         let mut names: Vec<NodeName> = vec![cast::bus()];
         hosts.add(Role::Bus);
         let services = scenario.services();
-        let mut standing = std::collections::BTreeMap::new();
+        let mut regular_instances = std::collections::BTreeMap::new();
         for service in &services {
             let mut of_service: Vec<HostId> = Vec::new();
             for n in 0..service.instances {
@@ -115,7 +115,7 @@ impl RunLoop {
                 names.push(cast::instance(&service.name, n));
                 hosts.add(Role::Instance { service: service.clone(), extra: false, first: n == 0 });
             }
-            standing.insert(service.name.clone(), of_service);
+            regular_instances.insert(service.name.clone(), of_service);
         }
         for number in 0..plan.settings.customers {
             names.push(cast::customer(number));
@@ -142,35 +142,35 @@ impl RunLoop {
             hosts.add(Role::Operator);
         }
         let chance = Chance::new(plan.seed, options.branch);
-        let mut run_state = RunState::new(Arc::new(plan.clone()), chance, recorder, names, standing);
+        let mut run_state = RunState::new(Arc::new(plan.clone()), chance, recorder, names, regular_instances);
         run_state.releases = Releases::of(scenario, plan);
         run_state.progress = run_state.releases.progress(scenario);
         let services = services.into_iter().map(|service| service.name).collect();
         Self { run_state, hosts, services, phase: Phase::Faults, change_us: None, panicked: false, stuck: false }
     }
 
-    fn go(&mut self, scenario: &dyn Scenario) {
+    fn run(&mut self, scenario: &dyn Scenario) {
         let past = scenario.past().inspect(|past| self.run_state.store.begin_with(past));
         if let Some(commit) = past.or_else(|| older::content_of(&self.run_state.plan)) {
-            self.run_state.found(commit);
+            self.run_state.record_found(commit);
         }
-        self.run_state.queue.put(0, Event::Faults);
-        self.run_state.queue.put(self.run_state.plan.settings.duration_us, Event::Phase);
+        self.run_state.queue.push(0, Event::Faults);
+        self.run_state.queue.push(self.run_state.plan.settings.duration_us, Event::Phase);
         while !self.run_state.recorder.is_closed() {
-            let Some((at_us, event)) = self.run_state.queue.take() else {
-                // Machines have heartbeats, so this is the end of a run that nobody lives in.
+            let Some((at_us, event)) = self.run_state.queue.pop() else {
+                // Machines have heartbeats, so an empty queue means that no process is running.
                 return self.give_up();
             };
             self.run_state.set_now(at_us);
-            self.happen(scenario, event);
-            while std::mem::take(&mut self.run_state.faults_stirred) {
+            self.handle_event(scenario, event);
+            while std::mem::take(&mut self.run_state.faults_changed) {
                 self.change_faults();
             }
             while std::mem::take(&mut self.run_state.progressed) {
                 if std::mem::take(&mut self.run_state.customers_have_news) {
                     self.hosts.poll_customers(&mut self.run_state);
                 }
-                self.look_whether_done();
+                self.advance_if_done();
             }
             if self.run_state.faults.watches_deadlines() {
                 self.pass_deadlines();
@@ -183,19 +183,19 @@ impl RunLoop {
         let changes = faults.changes();
         let records = faults.pass_deadlines(progress.timers(), *now_us);
         if faults.changes() != changes {
-            queue.put(*now_us, Event::Faults);
+            queue.push(*now_us, Event::Faults);
         }
         for what in records {
             self.run_state.record_own(what);
         }
     }
 
-    fn happen(&mut self, scenario: &dyn Scenario, event: Event) {
+    fn handle_event(&mut self, scenario: &dyn Scenario, event: Event) {
         let Self { run_state, hosts, .. } = self;
         match event {
             Event::Faults => self.change_faults(),
             Event::Wake(host) => {
-                if run_state.is_due(host) {
+                if run_state.take_wake_up(host) {
                     hosts.run(run_state, host);
                 }
             }
@@ -205,12 +205,12 @@ impl RunLoop {
                     hosts.receive(run_state, host, connection, event);
                 }
             }
-            Event::Answer(slot) => hosts.answer(run_state, slot),
+            Event::Answer(slot) => hosts.deliver_reply(run_state, slot),
             Event::Phase => self.end_phase(scenario),
         }
     }
 
-    /// Faults begin, end, and change within, by the time.
+    /// Begins and ends the faults that are due, schedules their next change, and adjusts links and hosts to them.
     fn change_faults(&mut self) {
         let now_us = self.run_state.now_us;
         let begun = self.run_state.faults.begin_due(now_us);
@@ -219,34 +219,34 @@ impl RunLoop {
             self.run_state.record_own(What::FaultBegun { fault });
             self.begin_fault(fault);
         }
-        self.hosts.keep_backups(&mut self.run_state);
+        self.hosts.make_snapshots(&mut self.run_state);
         for fault in ended {
             self.run_state.record_own(What::FaultEnded { fault });
-            self.hosts.put_backup_in_place(&mut self.run_state, fault);
+            self.hosts.restore_backup(&mut self.run_state, fault);
         }
         if let Some(at_us) = self.run_state.faults.next_change_us(now_us)
             && self.change_us != Some(at_us)
         {
             self.change_us = Some(at_us);
-            self.run_state.queue.put(at_us, Event::Faults);
+            self.run_state.queue.push(at_us, Event::Faults);
         }
         self.run_state.resume_links();
         self.hosts.reconcile_all(&mut self.run_state);
     }
 
-    /// What a fault does when it begins, and not while it lasts.
+    /// Applies the one-off effect that a fault has when it begins.
     fn begin_fault(&mut self, fault: u32) {
         let what = self.run_state.faults.fault(fault).map(|fault| fault.what.clone());
         let affected = match what {
             Some(Harm::Reset { a, b }) => {
                 let (Some(a), Some(b)) = (self.run_state.id(&a), self.run_state.id(&b)) else { return };
-                self.run_state.break_off(a, b)
+                self.run_state.reset_between(a, b)
             }
             Some(Harm::HalfOpen { unaware, other }) => {
                 let (Some(unaware), Some(other)) = (self.run_state.id(&unaware), self.run_state.id(&other)) else {
                     return;
                 };
-                self.run_state.forget_at(other, unaware)
+                self.run_state.make_half_open(other, unaware)
             }
             Some(Harm::Backup { .. }) => return self.hosts.back_up(&mut self.run_state),
             _ => return,
@@ -256,7 +256,8 @@ impl RunLoop {
         }
     }
 
-    fn look_whether_done(&mut self) {
+    /// Ends the current phase early if all its work is done.
+    fn advance_if_done(&mut self) {
         let run_state = &mut self.run_state;
         match self.phase {
             Phase::Healed { .. } if phases::is_done(&run_state.pending, &run_state.progress, &self.services) => {
@@ -266,9 +267,9 @@ impl RunLoop {
                     run_state.record_own(what);
                 }
                 self.phase = phase;
-                run_state.queue.put(until_us, Event::Phase);
+                run_state.queue.push(until_us, Event::Phase);
             }
-            // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.
+            // A service with timers keeps emitting by itself. So a run ends between two of its events, not during one.
             Phase::Inspecting { .. } if phases::is_done(&run_state.pending, &run_state.progress, &self.services) => {
                 run_state.recorder.finish();
             }
@@ -282,18 +283,19 @@ impl RunLoop {
             Phase::Faults => {
                 let until_us = now_us + self.heal();
                 self.phase = Phase::Healed { until_us };
-                self.run_state.queue.put(until_us, Event::Phase);
+                self.run_state.queue.push(until_us, Event::Phase);
                 self.run_state.resume_links();
                 self.hosts.reconcile_all(&mut self.run_state);
-                self.look_whether_done();
+                self.advance_if_done();
             }
             Phase::Settling { until_us } if until_us <= now_us => self.end_settling(scenario),
-            Phase::Healed { until_us } | Phase::Inspecting { until_us } if until_us <= now_us => self.end_bound(),
-            // The end of an earlier phase that was over before.
+            Phase::Healed { until_us } | Phase::Inspecting { until_us } if until_us <= now_us => self.on_timeout(),
+            // This is the deadline of an earlier phase, which has ended early.
             Phase::Healed { .. } | Phase::Settling { .. } | Phase::Inspecting { .. } => {}
         }
     }
 
+    /// Ends all faults, and returns how long the remaining work may take.
     fn heal(&mut self) -> u64 {
         self.run_state.healed.store(true, Ordering::Relaxed);
         let mut records = Vec::new();
@@ -311,7 +313,7 @@ impl RunLoop {
         let Some(until_us) = phases::end_waits(&plan.settings, progress, pending, *now_us) else {
             return self.inspect(scenario);
         };
-        queue.put(until_us, Event::Phase);
+        queue.push(until_us, Event::Phase);
         self.phase = Phase::Healed { until_us };
         (self.run_state.progressed, self.run_state.customers_have_news) = (true, true);
     }
@@ -325,22 +327,23 @@ impl RunLoop {
         }
         run_state.inspecting = true;
         self.phase = Phase::Inspecting { until_us };
-        run_state.queue.put(until_us, Event::Phase);
+        run_state.queue.push(until_us, Event::Phase);
         self.hosts.wake_customers(run_state);
-        self.look_whether_done();
+        self.advance_if_done();
     }
 
-    fn end_bound(&mut self) {
+    /// The phase's time is up. Extends it to wait for probes, or after stopping the timers. Otherwise gives up.
+    fn on_timeout(&mut self) {
         let RunState { plan, now_us, faults, progress, pending, queue, .. } = &mut self.run_state;
         let Some(until_us) = phases::stop_timers(&plan.settings, faults, progress, pending, *now_us) else {
             return self.give_up();
         };
-        queue.put(until_us, Event::Phase);
+        queue.push(until_us, Event::Phase);
         self.phase = self.phase.until(until_us);
-        self.look_whether_done();
+        self.advance_if_done();
     }
 
-    /// The bound is over: the properties say what is missing, and if they see nothing, the engine does.
+    /// Ends a run that is stuck. The properties report what is missing, and if they find nothing, the engine does.
     fn give_up(&mut self) {
         self.stuck = true;
         let run_state = &mut self.run_state;

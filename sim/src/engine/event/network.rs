@@ -25,29 +25,29 @@ use crate::engine::{faults::LinkState, side::Side};
 
 /// The first wait before a lost packet is sent again; it doubles.
 const RESEND_FIRST_US: u64 = 200_000;
-/// The longest wait. TCP's own is two minutes; hardly anybody here would live to see that.
+/// The longest wait. TCP's own is two minutes, which hardly any simulated process would live to see.
 const RESEND_MAX_US: u64 = 1_000_000;
-/// One packet in so many travels along the slow tail.
+/// One packet in this many gets a much longer delay.
 const SLOW_TAIL_ONE_IN: u64 = 1_000;
-/// How much longer that takes at most.
+/// The most that such a packet is delayed.
 const SLOW_TAIL_US: u64 = 60_000;
-/// What the two systems hold for a peer that does not read: its receive buffer and the sender's send buffer. Little, so
-/// that the queue behind them fills with the little that a run sends.
+/// What the receive buffer and the send buffer together hold for a peer that does not read. It is small, so that the bus's
+/// own send queue fills even with the little that a run sends.
 pub(super) const WINDOW_BYTES: usize = 4 << 10;
 
-/// What is spoken on a connection.
+/// The protocol of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     /// Frames, between an instance and the bus.
     Frames,
-    /// One request and its answer.
+    /// One request and its response.
     Http,
 }
 
-/// A request of HTTP.
+/// An HTTP request.
 #[derive(Debug, Clone)]
 pub(super) enum HttpRequest {
-    /// Of a customer to a service.
+    /// From a customer to a service.
     Service {
         method: String,
         path: String,
@@ -56,19 +56,19 @@ pub(super) enum HttpRequest {
         caller: String,
         at_least: Option<dacapo_core::Position>,
     },
-    /// Of an administrator to the bus.
+    /// From an administrator to the bus.
     Bus(Admin),
-    /// Of whoever reads the log.
+    /// A read of the log from the bus.
     Log,
 }
 
-/// What travels.
+/// What travels on a connection.
 #[derive(Debug)]
 enum Packet {
     Open,
     Opened,
     Refused,
-    /// From HTTP to frames.
+    /// Asks to switch from HTTP to frames.
     Upgrade,
     Upgraded,
     Unavailable,
@@ -80,17 +80,17 @@ enum Packet {
     Reset,
 }
 
-/// What a process hears of a connection.
+/// What a process learns about a connection.
 #[derive(Debug)]
 pub(super) enum SocketEvent {
-    /// Somebody wants to speak frames.
+    /// A client asks to switch to frames.
     Upgrade,
-    /// The connection that it wanted is open.
+    /// The connection that this process has asked for is open.
     Opened,
-    /// There will be none, for this reason.
+    /// The connection is refused, for this reason.
     Refused(&'static str),
     ToBus(Hashed<ToBus>),
-    /// With its size.
+    /// A frame, with its size in bytes.
     FromBus(Hashed<FromBus>, usize),
     Request(Box<HttpRequest>),
     Response(Box<Response>),
@@ -101,26 +101,28 @@ pub(super) enum SocketEvent {
 #[derive(Debug)]
 struct End {
     host: HostId,
+    /// The incarnation of the host's process. It is 0 for a listener that has not accepted the connection yet.
     incarnation: u64,
     closed: bool,
 }
 
 #[derive(Debug, Default)]
 struct Direction {
-    travelling: VecDeque<(u64, Packet)>,
-    last_us: u64,
+    /// The packets in flight, each with its time of arrival.
+    in_flight: VecDeque<(u64, Packet)>,
+    last_arrival_us: u64,
     sent: u64,
-    /// Since when the first has been waiting for the link to open.
+    /// Since when the first packet has been waiting for the link to open.
     stalled_us: Option<u64>,
-    /// It did not only wait: it was lost.
+    /// Whether the link was cut rather than held, so that the packet was lost and must be sent again.
     was_cut: bool,
-    /// How often the first was sent again because nobody was there.
+    /// How often the first packet was sent again because the receiving machine was down.
     resent: u32,
     /// Bytes that the receiver has not read.
     unread: usize,
-    /// Nothing that is sent this way arrives, and nobody says so.
+    /// Whatever is sent in this direction is dropped silently.
     swallowed: bool,
-    /// Its sender is gone and sends nothing again.
+    /// The sender has lost power, and so resends nothing.
     orphaned: bool,
 }
 
@@ -128,13 +130,13 @@ struct Direction {
 struct Connection {
     protocol: Protocol,
     identity: u64,
-    /// The token that whoever opened it shows with its first words.
-    shown: Option<Secret>,
+    /// The token that the client presents with its first request.
+    token: Option<Secret>,
     ends: [End; 2],
     directions: [Direction; 2],
 }
 
-/// A sender and its receiver, as places in `ends`.
+/// The indices in `ends` of a sender and its receiver. The sender's index is also that of its direction.
 fn ends_of(sender: Side) -> (usize, usize) {
     match sender {
         Side::Caller => (0, 1),
@@ -144,8 +146,7 @@ fn ends_of(sender: Side) -> (usize, usize) {
 
 impl Connection {
     fn is_over(&self) -> bool {
-        self.ends.iter().all(|end| end.closed)
-            && self.directions.iter().all(|direction| direction.travelling.is_empty())
+        self.ends.iter().all(|end| end.closed) && self.directions.iter().all(|direction| direction.in_flight.is_empty())
     }
 }
 
@@ -153,7 +154,7 @@ impl Connection {
 #[derive(Debug, Default)]
 pub(super) struct Network {
     connections: Vec<Option<Box<Connection>>>,
-    /// The open connections of each host; some may be over.
+    /// The open connections of each host. Some may have ended.
     of_host: Vec<Vec<ConnectionId>>,
     stalled: Vec<(ConnectionId, Side)>,
 }
@@ -163,48 +164,47 @@ impl Network {
         Self { connections: Vec::new(), of_host: vec![Vec::new(); hosts], stalled: Vec::new() }
     }
 
-    fn get(&mut self, id: ConnectionId) -> Option<&mut Connection> {
+    fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
         self.connections.get_mut(id)?.as_deref_mut()
     }
 
-    fn look(&self, id: ConnectionId) -> Option<&Connection> {
+    fn get_ref(&self, id: ConnectionId) -> Option<&Connection> {
         self.connections.get(id)?.as_deref()
     }
 
-    fn settle(&mut self, id: ConnectionId) {
+    fn drop_if_over(&mut self, id: ConnectionId) {
         if self.connections[id].as_ref().is_some_and(|connection| connection.is_over()) {
             self.connections[id] = None;
         }
     }
 
-    /// Where in `ends` the host is.
+    /// The host's index in `ends`.
     fn end_of(&self, id: ConnectionId, host: HostId) -> Option<usize> {
-        let connection = self.look(id)?;
+        let connection = self.get_ref(id)?;
         (0..2).find(|end| connection.ends[*end].host == host)
     }
 
-    /// Whoever opens this connection shows this token.
-    pub(super) fn show(&mut self, id: ConnectionId, shown: Option<Secret>) {
-        if let Some(connection) = self.get(id) {
-            connection.shown = shown;
+    /// Sets the token that the client of this connection presents.
+    pub(super) fn set_token(&mut self, id: ConnectionId, token: Option<Secret>) {
+        if let Some(connection) = self.get_mut(id) {
+            connection.token = token;
         }
     }
 
-    /// The token that was shown with the connection's first words.
-    pub(super) fn shown(&self, id: ConnectionId) -> Option<&Secret> {
-        self.look(id)?.shown.as_ref()
+    pub(super) fn token(&self, id: ConnectionId) -> Option<&Secret> {
+        self.get_ref(id)?.token.as_ref()
     }
 
     /// The bytes that the host's peer has not read.
     pub(super) fn unread(&self, id: ConnectionId, host: HostId) -> usize {
         let Some(end) = self.end_of(id, host) else { return 0 };
-        self.look(id).map_or(0, |connection| connection.directions[end].unread)
+        self.get_ref(id).map_or(0, |connection| connection.directions[end].unread)
     }
 
-    /// The host has read this much.
+    /// Records that the host has read this many bytes.
     pub(super) fn read(&mut self, id: ConnectionId, host: HostId, bytes: usize) {
         let Some(end) = self.end_of(id, host) else { return };
-        if let Some(connection) = self.get(id) {
+        if let Some(connection) = self.get_mut(id) {
             let direction = &mut connection.directions[1 - end];
             direction.unread = direction.unread.saturating_sub(bytes);
         }
@@ -218,39 +218,39 @@ impl RunState {
         let incarnation = self.incarnations[from].number;
         let ends = [End { host: from, incarnation, closed: false }, End { host: to, incarnation: 0, closed: false }];
         let directions = [Direction::default(), Direction::default()];
-        self.network.connections.push(Some(Box::new(Connection { protocol, identity, shown: None, ends, directions })));
+        self.network.connections.push(Some(Box::new(Connection { protocol, identity, token: None, ends, directions })));
         self.network.of_host[from].push(id);
-        self.post(id, Side::Caller, Packet::Open);
+        self.send_packet(id, Side::Caller, Packet::Open);
         id
     }
 
-    /// The server lets somebody speak frames, or not.
+    /// The server accepts or refuses the upgrade to frames.
     pub(super) fn admit(&mut self, id: ConnectionId, admitted: bool) {
-        self.post(id, Side::Listener, if admitted { Packet::Upgraded } else { Packet::Unavailable });
-        if !admitted && let Some(connection) = self.network.get(id) {
+        self.send_packet(id, Side::Listener, if admitted { Packet::Upgraded } else { Packet::Unavailable });
+        if !admitted && let Some(connection) = self.network.get_mut(id) {
             connection.ends[1].closed = true;
         }
     }
 
     pub(super) fn send_to_bus(&mut self, id: ConnectionId, frame: Hashed<ToBus>) {
-        self.post(id, Side::Caller, Packet::ToBus(frame));
+        self.send_packet(id, Side::Caller, Packet::ToBus(frame));
     }
 
     pub(super) fn send_from_bus(&mut self, id: ConnectionId, frame: Hashed<FromBus>, bytes: usize) {
-        if let Some(connection) = self.network.get(id) {
+        if let Some(connection) = self.network.get_mut(id) {
             connection.directions[1].unread += bytes;
         }
-        self.post(id, Side::Listener, Packet::FromBus(frame, bytes));
+        self.send_packet(id, Side::Listener, Packet::FromBus(frame, bytes));
     }
 
-    pub(super) fn request(&mut self, id: ConnectionId, asked: HttpRequest) {
-        self.post(id, Side::Caller, Packet::Request(Box::new(asked)));
+    pub(super) fn request(&mut self, id: ConnectionId, request: HttpRequest) {
+        self.send_packet(id, Side::Caller, Packet::Request(Box::new(request)));
     }
 
     /// Answers a request, after which the server is done with the connection.
     pub(super) fn respond(&mut self, id: ConnectionId, response: Response) {
-        self.post(id, Side::Listener, Packet::Response(Box::new(response)));
-        if let Some(connection) = self.network.get(id) {
+        self.send_packet(id, Side::Listener, Packet::Response(Box::new(response)));
+        if let Some(connection) = self.network.get_mut(id) {
             connection.ends[1].closed = true;
         }
     }
@@ -262,58 +262,58 @@ impl RunState {
     }
 
     fn close_end(&mut self, id: ConnectionId, end: usize) {
-        let Some(connection) = self.network.get(id) else { return };
+        let Some(connection) = self.network.get_mut(id) else { return };
         if std::mem::replace(&mut connection.ends[end].closed, true) {
             return;
         }
         if !connection.ends[1 - end].closed {
-            self.post(id, if end == 0 { Side::Caller } else { Side::Listener }, Packet::End);
+            self.send_packet(id, if end == 0 { Side::Caller } else { Side::Listener }, Packet::End);
         }
-        self.network.settle(id);
+        self.network.drop_if_over(id);
     }
 
-    /// An incarnation is over. Its system closes its connections; if that is gone too, nobody hears a thing.
+    /// Closes the connections of an incarnation that has ended. If `silently`, as after a power cut, the peers are not told.
     pub(super) fn abandon(&mut self, host: HostId, silently: bool) {
         for id in std::mem::take(&mut self.network.of_host[host]) {
             let Some(end) = self.network.end_of(id, host) else { continue };
             if !silently {
                 self.close_end(id, end);
-            } else if let Some(connection) = self.network.get(id) {
+            } else if let Some(connection) = self.network.get_mut(id) {
                 connection.ends[end].closed = true;
                 connection.directions[end].orphaned = true;
-                self.network.settle(id);
+                self.network.drop_if_over(id);
             }
         }
     }
 
-    /// Breaks off all connections between two hosts: both ends hear of it at once, and what was under way is lost.
-    pub(super) fn break_off(&mut self, a: HostId, b: HostId) -> Vec<(HostId, ConnectionId)> {
+    /// Resets all connections between two hosts, and drops their packets. Returns the ends that must be told so at once.
+    pub(super) fn reset_between(&mut self, a: HostId, b: HostId) -> Vec<(HostId, ConnectionId)> {
         let mut affected = Vec::new();
         for id in self.between(a, b) {
-            let Some(connection) = self.network.get(id) else { continue };
+            let Some(connection) = self.network.get_mut(id) else { continue };
             for end in &mut connection.ends {
                 if !std::mem::replace(&mut end.closed, true) && end.incarnation > 0 {
                     affected.push((end.host, id));
                 }
             }
-            connection.directions.iter_mut().for_each(|direction| direction.travelling.clear());
-            self.network.settle(id);
+            connection.directions.iter_mut().for_each(|direction| direction.in_flight.clear());
+            self.network.drop_if_over(id);
         }
         affected
     }
 
-    /// All connections of a host with another end there. The other hears nothing of it, and what it sends is swallowed.
-    pub(super) fn forget_at(&mut self, host: HostId, unaware: HostId) -> Vec<(HostId, ConnectionId)> {
+    /// Makes the connections between two hosts half-open: they end at `host`, while `unaware` is not told, and what it sends is lost.
+    pub(super) fn make_half_open(&mut self, host: HostId, unaware: HostId) -> Vec<(HostId, ConnectionId)> {
         let mut affected = Vec::new();
         for id in self.between(host, unaware) {
             let Some(end) = self.network.end_of(id, host) else { continue };
-            let Some(connection) = self.network.get(id) else { continue };
+            let Some(connection) = self.network.get_mut(id) else { continue };
             if connection.ends[1].incarnation == 0 || connection.ends.iter().any(|end| end.closed) {
                 continue;
             }
             connection.ends[end].closed = true;
             connection.directions[1 - end].swallowed = true;
-            connection.directions.iter_mut().for_each(|direction| direction.travelling.clear());
+            connection.directions.iter_mut().for_each(|direction| direction.in_flight.clear());
             self.mark(unaware, crate::marks::HALF_OPEN);
             affected.push((host, id));
         }
@@ -326,7 +326,7 @@ impl RunState {
         found.sort_unstable();
         found.dedup();
         found.retain(|id| {
-            self.network.get(*id).is_some_and(|connection| {
+            self.network.get_mut(*id).is_some_and(|connection| {
                 let hosts = (connection.ends[0].host, connection.ends[1].host);
                 hosts == (a, b) || hosts == (b, a)
             })
@@ -334,9 +334,9 @@ impl RunState {
         found
     }
 
-    fn post(&mut self, id: ConnectionId, side: Side, packet: Packet) {
+    fn send_packet(&mut self, id: ConnectionId, side: Side, packet: Packet) {
         let now_us = self.now_us;
-        let Some(connection) = self.network.look(id) else { return };
+        let Some(connection) = self.network.get_ref(id) else { return };
         let (sender, receiver) = ends_of(side);
         let (from, to) = (connection.ends[sender].host, connection.ends[receiver].host);
         let (identity, number) = (connection.identity, connection.directions[sender].sent);
@@ -353,22 +353,22 @@ impl RunState {
         if resent > 0 {
             self.mark(from, crate::marks::PARCEL_LOST);
         }
-        let Some(connection) = self.network.get(id) else { return };
+        let Some(connection) = self.network.get_mut(id) else { return };
         let direction = &mut connection.directions[sender];
         direction.sent += 1;
         if direction.swallowed {
             return;
         }
-        at_us = at_us.max(direction.last_us);
-        direction.last_us = at_us;
-        direction.travelling.push_back((at_us, packet));
-        if direction.travelling.len() == 1 {
-            // Nothing is stalled that has nothing to wait with.
-            self.queue.put(at_us, Event::Arrive(id, side));
+        at_us = at_us.max(direction.last_arrival_us);
+        direction.last_arrival_us = at_us;
+        direction.in_flight.push_back((at_us, packet));
+        if direction.in_flight.len() == 1 {
+            // The queue was empty, so this direction cannot be stalled.
+            self.queue.push(at_us, Event::Arrive(id, side));
         }
     }
 
-    /// Up to a fifth of the standing latency, and now and then much more.
+    /// Draws a packet's extra delay: up to a fifth of the base latency, and now and then much more.
     fn jitter_us(&self, base_latency_us: u64, identity: &(u64, usize, u64)) -> u64 {
         let drawn = self.chance.number("parcel jitter", identity);
         if drawn.is_multiple_of(SLOW_TAIL_ONE_IN) {
@@ -377,70 +377,70 @@ impl RunState {
         (drawn >> 32) % (base_latency_us / 5 + 1)
     }
 
-    /// The first packet of a way has come to where it can be heard, or not. Who hears what.
+    /// Tries to deliver the first packet that `side` has sent. Returns the receiver and its event, if there is one.
     pub(super) fn arrive(&mut self, id: ConnectionId, side: Side) -> Option<(HostId, SocketEvent)> {
         let now_us = self.now_us;
         let (sender, receiver) = ends_of(side);
-        let connection = self.network.look(id)?;
+        let connection = self.network.get_ref(id)?;
         let direction = &connection.directions[sender];
-        if direction.stalled_us.is_some() || direction.travelling.front().is_none_or(|(at_us, _)| *at_us > now_us) {
+        if direction.stalled_us.is_some() || direction.in_flight.front().is_none_or(|(at_us, _)| *at_us > now_us) {
             return None;
         }
         let (from, to) = (connection.ends[sender].host, connection.ends[receiver].host);
         let state = self.link(from, to).state;
-        let passes = state == LinkState::Open;
-        let there = self.incarnations[to].reachable != Reachability::Gone;
-        let connection = self.network.get(id)?;
+        let is_open = state == LinkState::Open;
+        let is_up = self.incarnations[to].reachable != Reachability::Gone;
+        let connection = self.network.get_mut(id)?;
         let direction = &mut connection.directions[sender];
-        if (!passes || !there) && direction.orphaned {
-            direction.travelling.clear();
-            self.network.settle(id);
+        if (!is_open || !is_up) && direction.orphaned {
+            direction.in_flight.clear();
+            self.network.drop_if_over(id);
             return None;
         }
-        if !passes {
+        if !is_open {
             direction.stalled_us = Some(now_us);
             direction.was_cut = state == LinkState::Cut;
             self.network.stalled.push((id, side));
             return None;
         }
-        if !there {
+        if !is_up {
             if connection.ends[sender].closed {
-                direction.travelling.clear();
-                self.network.settle(id);
+                direction.in_flight.clear();
+                self.network.drop_if_over(id);
                 return None;
             }
             let wait_us = (RESEND_FIRST_US << direction.resent.min(8)).min(RESEND_MAX_US);
             direction.resent += 1;
-            if let Some((at_us, _)) = direction.travelling.front_mut() {
+            if let Some((at_us, _)) = direction.in_flight.front_mut() {
                 *at_us = now_us + wait_us;
-                direction.last_us = direction.last_us.max(*at_us);
+                direction.last_arrival_us = direction.last_arrival_us.max(*at_us);
             }
-            self.queue.put(now_us + wait_us, Event::Arrive(id, side));
+            self.queue.push(now_us + wait_us, Event::Arrive(id, side));
             return None;
         }
         direction.resent = 0;
-        let (_, packet) = direction.travelling.pop_front()?;
-        if let Some((at_us, _)) = direction.travelling.front() {
-            self.queue.put((*at_us).max(now_us), Event::Arrive(id, side));
+        let (_, packet) = direction.in_flight.pop_front()?;
+        if let Some((at_us, _)) = direction.in_flight.front() {
+            self.queue.push((*at_us).max(now_us), Event::Arrive(id, side));
         }
-        let event = self.unpack(id, side, to, packet);
-        self.network.settle(id);
+        let event = self.handle_packet(id, side, to, packet);
+        self.network.drop_if_over(id);
         event.map(|event| (to, event))
     }
 
-    fn unpack(&mut self, id: ConnectionId, side: Side, to: HostId, packet: Packet) -> Option<SocketEvent> {
+    fn handle_packet(&mut self, id: ConnectionId, side: Side, to: HostId, packet: Packet) -> Option<SocketEvent> {
         if matches!(packet, Packet::Open) {
-            self.greet(id, to);
+            self.handle_open(id, to);
             return None;
         }
         let (sender, receiver) = ends_of(side);
-        let connection = self.network.get(id)?;
+        let connection = self.network.get_mut(id)?;
         let end = &mut connection.ends[receiver];
         if end.closed {
-            // A machine that does not know the connection says so to whoever goes on talking.
+            // A machine that does not know the connection answers further packets with a reset.
             let is_last = matches!(packet, Packet::End | Packet::Reset | Packet::Refused | Packet::Unavailable);
             if !is_last && !connection.ends[sender].closed {
-                self.post(id, side.other(), Packet::Reset);
+                self.send_packet(id, side.other(), Packet::Reset);
             }
             return None;
         }
@@ -448,7 +448,7 @@ impl RunState {
             Packet::Open => return None,
             Packet::Opened if connection.protocol == Protocol::Http => SocketEvent::Opened,
             Packet::Opened => {
-                self.post(id, Side::Caller, Packet::Upgrade);
+                self.send_packet(id, Side::Caller, Packet::Upgrade);
                 return None;
             }
             Packet::Refused => {
@@ -464,9 +464,9 @@ impl RunState {
             Packet::Upgraded => SocketEvent::Opened,
             Packet::ToBus(frame) => SocketEvent::ToBus(frame),
             Packet::FromBus(frame, bytes) => SocketEvent::FromBus(frame, bytes),
-            Packet::Request(asked) => SocketEvent::Request(asked),
+            Packet::Request(request) => SocketEvent::Request(request),
             Packet::Response(response) => {
-                // The last that is said: the client closes.
+                // The response is the last packet, so the client closes.
                 end.closed = true;
                 SocketEvent::Response(response)
             }
@@ -477,30 +477,30 @@ impl RunState {
         })
     }
 
-    /// Somebody wants a connection.
-    fn greet(&mut self, id: ConnectionId, to: HostId) {
-        let (refuses, incarnation) = (self.view(to).refuses, self.incarnations[to].number);
+    /// Accepts, refuses or ignores a request to open a connection.
+    fn handle_open(&mut self, id: ConnectionId, to: HostId) {
+        let (refuses, incarnation) = (self.host_faults(to).refuses, self.incarnations[to].number);
         match (refuses, self.incarnations[to].reachable) {
             (Some(true), _) => {}
             (None, Reachability::Runs) => {
-                let Some(connection) = self.network.get(id) else { return };
+                let Some(connection) = self.network.get_mut(id) else { return };
                 connection.ends[1].incarnation = incarnation;
                 self.network.of_host[to].push(id);
-                self.post(id, Side::Listener, Packet::Opened);
+                self.send_packet(id, Side::Listener, Packet::Opened);
             }
-            _ => self.post(id, Side::Listener, Packet::Refused),
+            _ => self.send_packet(id, Side::Listener, Packet::Refused),
         }
     }
 
-    /// Lets go on what waited for a link that has opened.
+    /// Releases the packets that have waited for a link which is open again.
     pub(super) fn resume_links(&mut self) {
         let now_us = self.now_us;
         for (id, side) in std::mem::take(&mut self.network.stalled) {
-            let Some(connection) = self.network.look(id) else { continue };
+            let Some(connection) = self.network.get_ref(id) else { continue };
             let (sender, receiver) = ends_of(side);
             let (from, to) = (connection.ends[sender].host, connection.ends[receiver].host);
             let link = self.link(from, to);
-            let Some(connection) = self.network.get(id) else { continue };
+            let Some(connection) = self.network.get_mut(id) else { continue };
             let direction = &mut connection.directions[sender];
             let Some(since_us) = direction.stalled_us else { continue };
             if link.state != LinkState::Open {
@@ -514,16 +514,16 @@ impl RunState {
             } else {
                 now_us
             };
-            if let Some((first_us, _)) = direction.travelling.front_mut() {
+            if let Some((first_us, _)) = direction.in_flight.front_mut() {
                 *first_us = at_us;
-                direction.last_us = direction.last_us.max(at_us);
-                self.queue.put(at_us, Event::Arrive(id, side));
+                direction.last_arrival_us = direction.last_arrival_us.max(at_us);
+                self.queue.push(at_us, Event::Arrive(id, side));
             }
         }
     }
 }
 
-/// When what was lost at one time is sent again, not before another.
+/// The time of the first resend, at or after `not_before_us`, of a packet that was lost at `lost_us`.
 fn next_resend_us(lost_us: u64, not_before_us: u64) -> u64 {
     let (mut at_us, mut wait_us) = (lost_us, RESEND_FIRST_US);
     while at_us < not_before_us {
@@ -533,7 +533,7 @@ fn next_resend_us(lost_us: u64, not_before_us: u64) -> u64 {
     at_us
 }
 
-/// An identity of a connection for draws.
+/// Hashes a value into a connection's identity, on which its random draws depend.
 pub(super) fn identity<I: std::hash::Hash>(of: &I) -> u64 {
     digest_of(0, of)
 }

@@ -1,4 +1,4 @@
-//! The operator: while the disk is full, reads the log and publishes notes; `full_disk_is_answered` checks the answers.
+//! The simulated operator. While the disk is full, it reads the log and publishes notes. `full_disk_is_answered` checks the replies.
 //! The engine makes the operator's backups.
 
 use dacapo_core::{EventId, EventType, Key, NewEvent, Source, event::Data, hashed::Hashed, wire::Publish};
@@ -12,7 +12,7 @@ use super::{
 use crate::engine::setup;
 
 /// How often the operator acts.
-const COMES_AGAIN_US: u64 = 70_000;
+const VISIT_EVERY_US: u64 = 70_000;
 
 /// An incarnation of the operator's host.
 pub(super) struct OperatorProcess {
@@ -20,12 +20,12 @@ pub(super) struct OperatorProcess {
     visits: u64,
     /// Its connections for publishing and for reading.
     open: [Option<ConnectionId>; 2],
-    comes_us: u64,
+    next_visit_us: u64,
 }
 
 impl OperatorProcess {
     pub(super) fn start(host: HostId) -> Self {
-        Self { host, visits: 0, open: [None, None], comes_us: 0 }
+        Self { host, visits: 0, open: [None, None], next_visit_us: 0 }
     }
 
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, event: &SocketEvent) {
@@ -37,7 +37,7 @@ impl OperatorProcess {
             }
             SocketEvent::Opened => run_state.request(connection, HttpRequest::Log),
             SocketEvent::FromBus(_, bytes) => run_state.network.read(connection, self.host, *bytes),
-            _ => self.part(run_state, which),
+            _ => self.disconnect(run_state, which),
         }
     }
 
@@ -51,31 +51,31 @@ impl OperatorProcess {
         .with_source(Source::of("operator"))
     }
 
-    fn part(&mut self, run_state: &mut RunState, which: usize) {
+    fn disconnect(&mut self, run_state: &mut RunState, which: usize) {
         if let Some(connection) = self.open[which].take() {
             run_state.close(connection, self.host);
         }
     }
 
     pub(super) fn run(&mut self, run_state: &mut RunState) {
-        if self.comes_us <= run_state.now_us {
-            self.comes_us = run_state.now_us + COMES_AGAIN_US;
+        if self.next_visit_us <= run_state.now_us {
+            self.next_visit_us = run_state.now_us + VISIT_EVERY_US;
             if run_state.faults.fills_disk() {
                 self.visits += 1;
-                self.come(run_state);
+                self.visit(run_state);
             }
         }
-        run_state.wake_at(self.host, self.comes_us);
+        run_state.wake_at(self.host, self.next_visit_us);
     }
 
-    fn come(&mut self, run_state: &mut RunState) {
+    fn visit(&mut self, run_state: &mut RunState) {
         let incarnation = run_state.incarnations[self.host].number;
         for (which, protocol) in [Protocol::Frames, Protocol::Http].into_iter().enumerate() {
-            self.part(run_state, which);
+            self.disconnect(run_state, which);
             let identity = network::identity(&("operator", incarnation, self.visits, which));
             let connection = run_state.connect(self.host, BUS, protocol, identity);
             if run_state.plan.settings.guarded {
-                run_state.network.show(connection, Some(setup::secret(setup::OPERATOR)));
+                run_state.network.set_token(connection, Some(setup::secret(setup::OPERATOR)));
             }
             self.open[which] = Some(connection);
         }

@@ -38,40 +38,40 @@ use crate::{
     recorder::Recorder,
 };
 
-/// Turns at one time after which something goes in a circle.
+/// After this many turns at the same simulated time, the machines are assumed to be in an endless loop.
 const TURNS_MAX: u64 = 1_000_000;
 
-/// How a host is reached.
+/// How a host reacts to a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reachability {
     /// Its process runs.
     Runs,
-    /// Its process is gone, and the machine says so.
+    /// Its process is gone, so the machine refuses connections.
     Refuses,
-    /// The machine is gone.
+    /// The machine is down, and does not respond.
     Gone,
 }
 
-/// The present incarnation of a host.
+/// The current incarnation of a host.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Incarnation {
-    /// From 1; 0 before the first.
+    /// Counts from 1. It is 0 before the first incarnation.
     pub(super) number: u64,
     /// How it died at a point of the plan, until the host is taken down.
     pub(super) died: Option<Down>,
     pub(super) reachable: Reachability,
     /// When its process is woken next.
     wake_us: Option<u64>,
-    /// Numbers drawn by this incarnation.
+    /// How many random numbers this incarnation has drawn.
     drawn: u64,
-    /// What its monotonic clock showed last.
-    shown: Timestamp,
+    /// The last reading of its monotonic clock.
+    last_reading: Timestamp,
 }
 
-/// A directed link, from all that acts on it.
+/// One direction of a link, with the effects of all active faults.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Link {
-    /// The faults' count of changes that this was computed at.
+    /// The faults' count of changes when this was computed. If the count differs, it is computed again.
     changes: Option<u64>,
     /// One way, before any fault.
     pub(super) base_latency_us: u64,
@@ -81,19 +81,20 @@ pub(super) struct Link {
     pub(super) loss_permille: u32,
 }
 
-/// What the active faults mean to a host.
+/// The cached effects of the active faults on a host.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct View {
+pub(super) struct HostFaults {
     changes: Option<u64>,
     paused_until: Option<Timestamp>,
-    /// As of the time of the last change.
+    /// The offsets of its clocks at `at_us`, when this was computed.
     clocks: ClocksOff,
     at_us: u64,
-    /// It reads what is sent to it.
+    /// Whether it reads what is sent to it.
     pub(super) reads: bool,
+    /// `Some` if it accepts no connections: `true` if it ignores them silently, and `false` if it refuses them.
     pub(super) refuses: Option<bool>,
-    /// Some fault may strike what it completes.
-    completing: bool,
+    /// Whether some fault may affect its completions.
+    has_completion_faults: bool,
 }
 
 /// Shared by everything in a run.
@@ -118,12 +119,12 @@ pub(super) struct RunState {
     pub(super) incarnations: Vec<Incarnation>,
     ids: BTreeMap<NodeName, HostId>,
     links: Vec<Link>,
-    views: Vec<View>,
-    /// The standing instances of each service.
+    views: Vec<HostFaults>,
+    /// The regular instances of each service, without the extra ones of the plan.
     instances: BTreeMap<ServiceName, Vec<HostId>>,
-    /// A fault began at a point: hosts and links are to be looked at.
-    pub(super) faults_stirred: bool,
-    /// A commit or an answer came: the run may be done.
+    /// A fault has begun at a point, so hosts and links must be updated.
+    pub(super) faults_changed: bool,
+    /// A commit or a response has come, so the run may be done.
     pub(super) progressed: bool,
     /// An operation has ended, or an event has come that one may wait for.
     pub(super) customers_have_news: bool,
@@ -148,7 +149,7 @@ impl RunState {
             reachable: Reachability::Gone,
             wake_us: None,
             drawn: 0,
-            shown: Timestamp::ZERO,
+            last_reading: Timestamp::ZERO,
         };
         let settings = &plan.settings;
         let link = |from: &NodeName, to: &NodeName| {
@@ -166,7 +167,7 @@ impl RunState {
             queue: Queue::default(),
             recorder,
             faults: FaultTable::of_plan(chance.clone(), &plan, clock::EPOCH_US),
-            store: RunStore::drawing_from(&plan, &chance),
+            store: RunStore::with_chance(&plan, &chance),
             backups: Backups::default(),
             answers: StoreAnswers::default(),
             progress: LogProgress::default(),
@@ -175,10 +176,10 @@ impl RunState {
             incarnations: vec![incarnation; names.len()],
             ids: names.iter().enumerate().map(|(id, name)| (name.clone(), id)).collect(),
             links,
-            views: vec![View::default(); names.len()],
+            views: vec![HostFaults::default(); names.len()],
             instances,
             names,
-            faults_stirred: false,
+            faults_changed: false,
             progressed: false,
             customers_have_news: false,
             encodes: super::wire::encodes(&plan),
@@ -197,8 +198,7 @@ impl RunState {
         self.ids.get(name).copied()
     }
 
-    /// The standing instances of a service that a customer may ask: all, or, for those who only look at the end, the
-    /// ones that run.
+    /// The regular instances of a service that a customer may send to: all of them, or for the final reads only those that run.
     pub(super) fn instances_of(&self, service: &ServiceName) -> Vec<NodeName> {
         let hosts = self.instances.get(service).map_or(&[][..], Vec::as_slice);
         let runs = |host: &&HostId| !self.inspecting || self.incarnations[**host].reachable == Reachability::Runs;
@@ -235,20 +235,20 @@ impl RunState {
         }
     }
 
-    /// A machine takes a turn.
+    /// Counts a turn of a machine, and panics if simulated time has stopped advancing.
     pub(super) fn count_turn(&mut self) {
         self.turns += 1;
         assert!(self.turns < TURNS_MAX, "time stands still at {} us: machines go on and on", self.now_us);
     }
 
-    /// What the host's clocks show.
+    /// Reads the host's clocks.
     pub(super) fn clock(&mut self, host: HostId) -> Now {
         let off = self.clocks(host);
         let mut now = clock::now(self.now_us, off);
         // Rounding at a change of the rate must not let it go back.
-        let shown = &mut self.incarnations[host].shown;
-        now.monotonic = now.monotonic.max(*shown);
-        *shown = now.monotonic;
+        let last = &mut self.incarnations[host].last_reading;
+        now.monotonic = now.monotonic.max(*last);
+        *last = now.monotonic;
         now
     }
 
@@ -257,28 +257,28 @@ impl RunState {
         if self.faults.is_bus_time_stopped() {
             return self.faults.clocks(&self.names[host], now_us);
         }
-        let View { clocks, at_us, .. } = *self.view(host);
+        let HostFaults { clocks, at_us, .. } = *self.host_faults(host);
         let gained_us = ((now_us - at_us) as i64).saturating_mul(clocks.ppm) / 1_000_000;
         ClocksOff { monotonic_us: clocks.monotonic_us + gained_us, ..clocks }
     }
 
-    /// The host's process looks again at this time, or earlier.
+    /// Wakes the host's process at this time, unless an earlier wake-up is scheduled.
     pub(super) fn wake_at(&mut self, host: HostId, at_us: u64) {
         let incarnation = &mut self.incarnations[host];
         if incarnation.wake_us.is_none_or(|wake_us| at_us < wake_us) {
             incarnation.wake_us = Some(at_us);
-            self.queue.put(at_us, Event::Wake(host));
+            self.queue.push(at_us, Event::Wake(host));
         }
     }
 
-    /// The host's process looks again at this time of its own clock, or earlier.
+    /// As `wake_at`, for a time on the host's own clock.
     pub(super) fn wake_at_local(&mut self, host: HostId, due: Timestamp) {
         let off = self.clocks(host);
         self.wake_at(host, clock::run_us(due, self.now_us, off));
     }
 
-    /// Whether a wake-up counts: one that was put off earlier, or belongs to a former incarnation, does not.
-    pub(super) fn is_due(&mut self, host: HostId) -> bool {
+    /// Whether a wake-up is still valid, which uses it up. It is not if it was superseded, or is of an earlier incarnation.
+    pub(super) fn take_wake_up(&mut self, host: HostId) -> bool {
         let incarnation = &mut self.incarnations[host];
         let due = incarnation.wake_us == Some(self.now_us);
         if due {
@@ -287,7 +287,7 @@ impl RunState {
         due
     }
 
-    /// An incarnation begins.
+    /// Begins an incarnation, and returns its number.
     pub(super) fn begin_incarnation(&mut self, host: HostId) -> u64 {
         let incarnation = &mut self.incarnations[host];
         *incarnation = Incarnation {
@@ -296,12 +296,12 @@ impl RunState {
             reachable: Reachability::Runs,
             wake_us: None,
             drawn: 0,
-            shown: Timestamp::ZERO,
+            last_reading: Timestamp::ZERO,
         };
         incarnation.number
     }
 
-    /// A number that is the incarnation's own.
+    /// Draws a random number from the incarnation's own sequence.
     pub(super) fn entropy(&mut self, host: HostId) -> u64 {
         let incarnation = &mut self.incarnations[host];
         let identity = (self.names[host].as_str(), incarnation.number, incarnation.drawn);
@@ -312,27 +312,27 @@ impl RunState {
 
     // Faults.
 
-    /// What the active faults mean to the host.
+    /// The effects of the active faults on the host.
     #[inline]
-    pub(super) fn view(&mut self, host: HostId) -> &View {
+    pub(super) fn host_faults(&mut self, host: HostId) -> &HostFaults {
         if self.views[host].changes != Some(self.faults.changes()) {
-            self.look_again(host);
+            self.refresh_host_faults(host);
         }
         &self.views[host]
     }
 
-    /// The faults have changed since the host was looked at.
+    /// Recomputes those effects, since the faults have changed.
     #[cold]
-    fn look_again(&mut self, host: HostId) {
+    fn refresh_host_faults(&mut self, host: HostId) {
         let name = &self.names[host];
-        self.views[host] = View {
+        self.views[host] = HostFaults {
             changes: Some(self.faults.changes()),
             paused_until: self.faults.paused_until(name),
             clocks: self.faults.clocks(name, self.now_us),
             at_us: self.now_us,
             reads: self.faults.reads(name),
             refuses: self.faults.refuses(name),
-            completing: self.faults.may_strike_completions(),
+            has_completion_faults: self.faults.may_strike_completions(),
         };
     }
 
@@ -350,13 +350,13 @@ impl RunState {
         *link
     }
 
-    /// Until when the host stands still, if it does.
+    /// Until when the host is paused, if it is.
     pub(super) fn paused_until_us(&mut self, host: HostId) -> Option<u64> {
         let now_us = self.now_us;
-        self.view(host).paused_until.map(|until| until.0).filter(|until_us| *until_us > now_us)
+        self.host_faults(host).paused_until.map(|until| until.0).filter(|until_us| *until_us > now_us)
     }
 
-    /// An incarnation reaches a point. Faults that begin there begin; whether the incarnation goes on.
+    /// Records that a host has reached a fault point, and begins the faults that wait for it. Returns whether the host survives.
     pub(super) fn reach(&mut self, host: HostId, point: Point) -> bool {
         self.reach_times(host, point, 1)
     }
@@ -369,7 +369,7 @@ impl RunState {
         if begun.is_empty() {
             return true;
         }
-        self.faults_stirred = true;
+        self.faults_changed = true;
         for fault in begun {
             self.record_own(What::FaultBegun { fault });
         }
@@ -384,13 +384,13 @@ impl RunState {
         }
     }
 
-    /// What happens at a point of a process; `service` is set for instances.
-    pub(super) fn before(&mut self, host: HostId, service: Option<&ServiceName>, point: Point) -> Verdict {
+    /// Reaches a fault point, and returns what the faults do to the action that follows. `service` is set for instances.
+    pub(super) fn verdict_at(&mut self, host: HostId, service: Option<&ServiceName>, point: Point) -> Verdict {
         if !self.reach(host, point) {
             return Verdict::Die;
         }
         match service {
-            Some(service) if point.name == points::SEND_COMPLETE && self.view(host).completing => {
+            Some(service) if point.name == points::SEND_COMPLETE && self.host_faults(host).has_completion_faults => {
                 match self.faults.completing(&self.names[host], service, point.identity) {
                     Some(Completing::Lost) => Verdict::Lose,
                     Some(Completing::Twice) => Verdict::Twice,

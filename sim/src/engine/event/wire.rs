@@ -9,7 +9,7 @@ use dacapo_core::{
 use super::run_state::RunState;
 use crate::{draw::stateless, plan::Plan};
 
-/// One run in so many encodes.
+/// One run in this many encodes its frames.
 pub const ENCODED_ONE_IN: u64 = 8;
 
 /// Whether the frames of this plan's run go through their encoding.
@@ -26,7 +26,7 @@ impl RunState {
         let text = frame.encode();
         match ToBus::decode(&text) {
             Ok(mut frames) if frames.len() == 1 && frames[0] == *frame => Hashed::new(frames.swap_remove(0)),
-            other => self.changed(&text, &other, frame),
+            other => self.report_changed(&text, &other, frame),
         }
     }
 
@@ -38,11 +38,11 @@ impl RunState {
         let text = frame.encode();
         match FromBus::decode(&text) {
             Ok(mut frames) if frames.len() == 1 && frames[0] == *frame => Hashed::new(frames.swap_remove(0)),
-            other => self.changed(&text, &other, frame),
+            other => self.report_changed(&text, &other, frame),
         }
     }
 
-    fn changed<F, O: std::fmt::Debug>(&mut self, text: &str, other: &O, frame: F) -> F {
+    fn report_changed<F, O: std::fmt::Debug>(&mut self, text: &str, other: &O, frame: F) -> F {
         let sentence = "a frame that is encoded and decoded again is the same frame";
         self.accuse("frames_survive_the_wire", sentence, format!("{text} was decoded to {other:?}"));
         frame

@@ -1,5 +1,5 @@
-//! The administrator: pauses services and forgets persons as the faults want. After the faults have ended, retries the lanes that were
-//! parked, or skips their first event. Otherwise, requests that wait for a parked event would never be answered.
+//! The simulated administrator. It pauses services and forgets persons when a fault says so. After the faults have ended, it
+//! retries the lanes that were parked, or skips their first event. Otherwise requests that wait for them would never end.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,26 +18,26 @@ use crate::{
 };
 
 /// How long the administrator leaves a lane alone before retrying it once more.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 
-/// Retries what is parked, until the run is over.
+/// Sends the administrator's requests, until the run is over.
 pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>) {
     let deadline = Duration::from_micros(run_state.plan.settings.attempt_deadline_us);
     loop {
-        let mending = asking::administering(&run_state.chance, &run_state.faults(), &run_state.progress());
+        let requests = asking::administering(&run_state.chance, &run_state.faults(), &run_state.progress());
         let is_healed = run_state.faults().is_healed();
-        if mending.is_empty() && is_healed {
+        if requests.is_empty() && is_healed {
             run_state.work_changed().await;
             continue;
         }
-        for admin in &mending {
+        for admin in &requests {
             let (path, body) = match (admin, path(admin), forgettings::posted(admin)) {
                 (_, _, Some((path, body))) => (path.to_owned(), body),
                 (Admin::EditTypes { edit, .. }, Some(path), _) => (path, serde_json::json!(edit).to_string()),
                 (_, Some(path), _) => (path, String::new()),
                 (_, None, None) => continue,
             };
-            let asking = HttpRequest {
+            let request = HttpRequest {
                 to: &cast::bus(),
                 port: BUS_PORT,
                 method: "POST",
@@ -47,15 +47,15 @@ pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>)
                 at_least: None,
                 secret: run_state.plan.settings.guarded.then(|| setup::secret(setup::ADMINISTRATOR)),
             };
-            // Whatever the answer is, the log will tell whether the lane is still parked.
-            let _ = timeout(deadline, http::ask(&run_state, &incarnation, &asking)).await;
+            // Whatever the response is, the log will show whether the lane is still parked.
+            let _ = timeout(deadline, http::send(&run_state, &incarnation, &request)).await;
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(CHECK_EVERY).await;
     }
 }
 
 fn path(admin: &Admin) -> Option<String> {
-    let (service, key, what) = match admin {
+    let (service, key, action) = match admin {
         Admin::Retry { service, key } => (service, key, "retry"),
         Admin::Skip { service, key } => (service, key, "skip"),
         Admin::EditTypes { service, .. } => return Some(format!("/v1/services/{}/types", encoded(service.as_str()))),
@@ -63,7 +63,7 @@ fn path(admin: &Admin) -> Option<String> {
         Admin::Resume { service } => return Some(format!("/v1/services/{}/resume", encoded(service.as_str()))),
         _ => return None,
     };
-    Some(format!("/v1/services/{}/lanes/{}/{what}", encoded(service.as_str()), encoded(key.as_str())))
+    Some(format!("/v1/services/{}/lanes/{}/{action}", encoded(service.as_str()), encoded(key.as_str())))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! A customer: does its operations in order, and repeats each with the same idempotency key until its outcome is known.
 //!
-//! Its state is in the [`PendingOperations`](crate::engine::pending_operations::PendingOperations), outside the host, so that it continues after a crash.
+//! Its state is in the [`PendingOperations`](crate::engine::pending_operations::PendingOperations), outside the host, so that
+//! it continues after a crash.
 
 use std::{
     future::pending,
@@ -29,17 +30,17 @@ use crate::{
 pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>, customer: u32) {
     let node = incarnation.host.clone();
     run_state.record(&node, What::Started { incarnation: incarnation.number });
-    let left = run_state.pending().take_in_flight(customer);
-    for (operation, attempt) in left {
+    let interrupted = run_state.pending().take_in_flight(customer);
+    for (operation, attempt) in interrupted {
         let error = "the customer crashed".to_owned();
         run_state.record(&node, What::OperationUnknown { operation, attempt, error });
     }
-    // They end with this incarnation.
-    let mut seconds = JoinSet::new();
+    // The tasks that send duplicate requests. They end with this incarnation.
+    let mut duplicates = JoinSet::new();
     loop {
-        while seconds.try_join_next().is_some() {}
-        if let Some(until) = paused(&run_state, &node) {
-            sleep(until).await;
+        while duplicates.try_join_next().is_some() {}
+        if let Some(pause) = remaining_pause(&run_state, &node) {
+            sleep(pause).await;
             continue;
         }
         let now_us = run_state.now().0;
@@ -51,15 +52,15 @@ pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>,
             Next::Finished => return,
             Next::Wait => wait(&run_state, customer, due_us).await,
             Next::Skip { operation, because } => {
-                run_state.write(|pending| pending.skip(operation));
+                run_state.update_pending(|pending| pending.skip(operation));
                 run_state.record(&node, What::OperationSkipped { operation, because });
             }
-            Next::Do(operation) => attempt(&run_state, &incarnation, &operation, &mut seconds).await,
+            Next::Do(operation) => attempt(&run_state, &incarnation, &operation, &mut duplicates).await,
         }
     }
 }
 
-/// Until the next operation may begin, or another has ended.
+/// Waits until the next operation may begin, or until another operation has ended.
 async fn wait(run_state: &RunState, customer: u32, due_us: Option<u64>) {
     let due = async {
         match due_us {
@@ -69,32 +70,32 @@ async fn wait(run_state: &RunState, customer: u32, due_us: Option<u64>) {
     };
     tokio::select! {
         biased;
-        () = run_state.book_changed(customer) => {}
+        () = run_state.pending_changed(customer) => {}
         () = due => {}
     }
 }
 
-fn paused(run_state: &RunState, node: &NodeName) -> Option<Duration> {
+fn remaining_pause(run_state: &RunState, node: &NodeName) -> Option<Duration> {
     let until = run_state.faults().paused_until(node)?;
     Some(until.since(run_state.now())).filter(|left| !left.is_zero())
 }
 
-/// The request goes to a second instance too, and nobody waits for the answer.
-fn ask_twice(
+/// Sends the request to a second instance too. Nobody waits for that response.
+fn send_duplicate(
     run_state: &Arc<RunState>,
     incarnation: &Arc<Incarnation>,
     operation: &Operation,
     attempt: u32,
     deadline: Duration,
-    seconds: &mut JoinSet<()>,
+    duplicates: &mut JoinSet<()>,
 ) {
     let (run_state, incarnation, operation) = (Arc::clone(run_state), Arc::clone(incarnation), operation.clone());
     let to =
         asking::second_instance(&run_state.chance, &operation, attempt, run_state.instances_of(&operation.service));
     run_state.mark(&incarnation.host, marks::ATTEMPT_TWICE);
     let method = run_state.pending().method(operation.id);
-    seconds.spawn(async move {
-        let asking = HttpRequest {
+    duplicates.spawn(async move {
+        let request = HttpRequest {
             to: &to,
             port: SERVICE_PORT,
             method: &method,
@@ -104,7 +105,7 @@ fn ask_twice(
             at_least: None,
             secret: None,
         };
-        drop(timeout(deadline, http::ask(&run_state, &incarnation, &asking)).await);
+        drop(timeout(deadline, http::send(&run_state, &incarnation, &request)).await);
     });
 }
 
@@ -112,7 +113,7 @@ async fn attempt(
     run_state: &Arc<RunState>,
     incarnation: &Arc<Incarnation>,
     operation: &Operation,
-    seconds: &mut JoinSet<()>,
+    duplicates: &mut JoinSet<()>,
 ) {
     let node = &incarnation.host;
     let settings = &run_state.plan.settings;
@@ -131,8 +132,8 @@ async fn attempt(
     };
     run_state.faults().observe_request(node, &sent);
     run_state.record(node, sent);
-    run_state.attend_to_deadlines();
-    let asking = HttpRequest {
+    run_state.wake_for_deadlines();
+    let request = HttpRequest {
         to: &to,
         port: SERVICE_PORT,
         method: &method,
@@ -144,18 +145,18 @@ async fn attempt(
     };
     let deadline = Duration::from_micros(settings.attempt_deadline_us);
     if run_state.faults().duplicates(operation.id, attempt) {
-        ask_twice(run_state, incarnation, operation, attempt, deadline, seconds);
+        send_duplicate(run_state, incarnation, operation, attempt, deadline, duplicates);
     }
     let log = run_state.log_of(&to);
-    let answer = timeout(deadline, http::ask(run_state, incarnation, &asking)).await;
+    let answer = timeout(deadline, http::send(run_state, incarnation, &request)).await;
     let error = match answer {
-        // What rests on a log that a backup has replaced says nothing about the present one.
+        // A response from a log that a restore has replaced says nothing about the current log.
         Ok(Ok(_)) if log.is_none() || log != run_state.log_of(&to) => {
             format!("{to} answered by a log that was replaced")
         }
         Ok(Ok((status, body))) if asking::is_known(status) => {
             if !incarnation.is_dead() {
-                run_state.write(|pending| {
+                run_state.update_pending(|pending| {
                     pending.heard(operation.id, &body);
                     pending.answered(operation.id, status);
                 });

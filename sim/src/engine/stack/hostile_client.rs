@@ -27,18 +27,18 @@ use crate::{
     marks,
 };
 
-/// Between two tries.
+/// The shortest and the longest pause between two connections.
 const PAUSE_MS: (u64, u64) = (5, 120);
-/// How long it waits for an answer.
-const PATIENCE: Duration = Duration::from_millis(60);
+/// How long the client waits for a response.
+const TIMEOUT: Duration = Duration::from_millis(60);
 /// How long it holds a connection after an incomplete message: longer than any timeout of the bus.
-const DAWDLES: Duration = Duration::from_secs(3);
+const STALL_TIME: Duration = Duration::from_secs(3);
 /// How many idle connections it holds.
 const HELD_MAX: usize = 16;
-/// One of so many connections is held open.
+/// One connection in this many is held open.
 const HOLDS_ONE_IN: u64 = 5;
 
-/// Continuation, text, binary: of WebSocket, with and without the bit of the last fragment.
+/// The first bytes of WebSocket frames: an opcode, with or without the bit `LAST`, which marks a message's last fragment.
 const CONTINUATION: u8 = 0x00;
 const TEXT_BEGUN: u8 = 0x01;
 const TEXT: u8 = 0x81;
@@ -74,22 +74,22 @@ pub(crate) async fn run(run_state: Arc<RunState>, incarnation: Arc<Incarnation>)
     }
 }
 
-/// One connection; returns it if it is to be held open.
+/// Makes one connection, and returns it if it is to be held open.
 async fn visit(run_state: Arc<RunState>, incarnation: Arc<Incarnation>, number: u64) -> Option<SimStream> {
     let connecting = connect(Arc::clone(&run_state), Arc::clone(&incarnation), cast::bus(), BUS_PORT);
-    let mut stream = timeout(PATIENCE, connecting).await.ok()?.ok()?;
+    let mut stream = timeout(TIMEOUT, connecting).await.ok()?.ok()?;
     let drawn = run_state.chance.number("stranger tries", &(incarnation.number, number));
-    let attempt = Attempt::of(drawn, number, run_state.plan.settings.guarded);
+    let attempt = Attempt::draw(drawn, number, run_state.plan.settings.guarded);
     // The bus may close at any byte of it.
     stream.write_all(&attempt.opening).await.ok()?;
-    attempt.carry_out(&run_state, &incarnation, &mut stream).await;
+    attempt.perform(&run_state, &incarnation, &mut stream).await;
     number.is_multiple_of(HOLDS_ONE_IN).then_some(stream)
 }
 
-/// What arrives within the time limit; none if the bus has closed the connection.
-async fn listen(stream: &mut SimStream) -> Option<Vec<u8>> {
+/// Returns what arrives within the timeout, or `None` if the bus has closed the connection.
+async fn receive(stream: &mut SimStream) -> Option<Vec<u8>> {
     let mut received = vec![0; 4_096];
-    match timeout(PATIENCE, stream.read(&mut received)).await {
+    match timeout(TIMEOUT, stream.read(&mut received)).await {
         Ok(Ok(0) | Err(_)) => None,
         Ok(Ok(length)) => {
             received.truncate(length);
@@ -105,112 +105,112 @@ fn status(answer: &[u8]) -> Option<u16> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// What it sends: at once, and after the first answer.
+/// What the client sends on one connection: `opening` at once, and `payload` after the first response.
 #[derive(Clone)]
 struct Attempt {
     opening: Vec<u8>,
-    says: Vec<u8>,
-    /// It waits longer than any timeout of the bus.
-    dawdles: bool,
-    /// It reads answers.
+    payload: Vec<u8>,
+    /// Whether the client then stays silent for longer than any timeout of the bus.
+    stalls: bool,
+    /// Whether the client reads the responses.
     reads: bool,
-    /// The bus must refuse this.
+    /// Whether the bus must refuse this attempt.
     must_be_refused: bool,
 }
 
 impl Attempt {
-    fn of(drawn: u64, number: u64, guarded: bool) -> Self {
-        let visit = Visit::of(drawn, number, guarded);
-        let shows = if guarded { visit.shows } else { TokenChoice::Nothing };
-        let said = Self {
-            opening: request("GET /v1/bus", &upgrade_headers(shows), ""),
-            says: visit.says.iter().flat_map(|frame| text(&frame.encode())).collect(),
-            dawdles: drawn.is_multiple_of(17),
+    fn draw(drawn: u64, number: u64, guarded: bool) -> Self {
+        let visit = Visit::draw(drawn, number, guarded);
+        let token = if guarded { visit.token } else { TokenChoice::Nothing };
+        let well_formed = Self {
+            opening: request("GET /v1/bus", &upgrade_headers(token), ""),
+            payload: visit.frames.iter().flat_map(|frame| text(&frame.encode())).collect(),
+            stalls: drawn.is_multiple_of(17),
             reads: visit.reads,
-            must_be_refused: guarded && shows.is_refused_at_the_door(),
+            must_be_refused: guarded && token.is_refused_on_connect(),
         };
-        let bytes = |says: Vec<u8>| Self { says, reads: true, ..said.clone() };
-        let asks = |line: &str, body: &str| Self {
-            opening: request(line, &authorization(shows), body),
-            says: Vec::new(),
-            dawdles: false,
+        let raw = |payload: Vec<u8>| Self { payload, reads: true, ..well_formed.clone() };
+        let http = |line: &str, body: &str| Self {
+            opening: request(line, &authorization(token), body),
+            payload: Vec::new(),
+            stalls: false,
             reads: true,
             must_be_refused: guarded,
         };
-        let dawdling = |opening: &[u8]| Self {
+        let stalling = |opening: &[u8]| Self {
             opening: opening.to_vec(),
-            says: Vec::new(),
-            dawdles: true,
+            payload: Vec::new(),
+            stalls: true,
             reads: true,
             must_be_refused: false,
         };
-        let first = visit.says.first().map_or_else(String::new, ToBus::encode);
-        // The upper half, since the visit was drawn from the lower bits.
+        let first = visit.frames.first().map_or_else(String::new, ToBus::encode);
+        // Uses the upper bits, since the visit was drawn from the lower ones.
         match if number % 4 == 1 { u64::MAX } else { (drawn >> 48) % 40 } {
-            0 => bytes(text(&"[".repeat(2_000))),
-            1 => bytes(frame(TEXT, &[0xFF, 0xFE, 0x00, 0xC3])),
-            2 => bytes(frame(BINARY, b"none of this")),
+            0 => raw(text(&"[".repeat(2_000))),
+            1 => raw(frame(TEXT, &[0xFF, 0xFE, 0x00, 0xC3])),
+            2 => raw(frame(BINARY, b"none of this")),
             // The beginning of a message of a hundred megabytes.
-            3 => bytes([&[TEXT, 0xFF][..], &100_000_000_u64.to_be_bytes(), &[0; 4]].concat()),
-            4 => bytes(text("{\"kind\":\"hello\",\"service\":7}")),
+            3 => raw([&[TEXT, 0xFF][..], &100_000_000_u64.to_be_bytes(), &[0; 4]].concat()),
+            4 => raw(text("{\"kind\":\"hello\",\"service\":7}")),
             // In three pieces, with a ping between two of them.
-            5 => bytes(in_pieces(first.as_bytes())),
-            // What goes on with nothing that was begun.
-            6 => bytes(frame(CONTINUATION | LAST, first.as_bytes())),
-            // Two messages begun.
-            7 => bytes([frame(TEXT_BEGUN, b"{"), frame(TEXT_BEGUN, b"{")].concat()),
-            // Unmasked, as no client may; of a kind that does not exist.
-            8 => bytes(vec![TEXT, 2, b'{', b'}']),
-            9 => bytes(frame(0x83, b"?")),
+            5 => raw(in_pieces(first.as_bytes())),
+            // A continuation frame without a beginning.
+            6 => raw(frame(CONTINUATION | LAST, first.as_bytes())),
+            // Two messages that are begun at once.
+            7 => raw([frame(TEXT_BEGUN, b"{"), frame(TEXT_BEGUN, b"{")].concat()),
+            // An unmasked frame, which no client may send. The next one has an opcode that does not exist.
+            8 => raw(vec![TEXT, 2, b'{', b'}']),
+            9 => raw(frame(0x83, b"?")),
             // Half a message, and then nothing.
-            10 => Self { dawdles: true, ..bytes(half(frame(TEXT, b"{\"kind\":\"ping\",\"nonce\":1}"))) },
-            11 => bytes((0..200).flat_map(|n: u8| frame(PING, &[n])).collect()),
-            12 => bytes((0..40).flat_map(|_| text("nonsense")).collect()),
-            13 => Self { opening: drawn.to_le_bytes().repeat(50), says: Vec::new(), ..said.clone() },
-            14 => dawdling(b"GET /v1/events HTTP/1.1\r\nhost: b"),
-            15 => dawdling(b""),
+            10 => Self { stalls: true, ..raw(first_half(frame(TEXT, b"{\"kind\":\"ping\",\"nonce\":1}"))) },
+            11 => raw((0..200).flat_map(|n: u8| frame(PING, &[n])).collect()),
+            12 => raw((0..40).flat_map(|_| text("nonsense")).collect()),
+            13 => Self { opening: drawn.to_le_bytes().repeat(50), payload: Vec::new(), ..well_formed.clone() },
+            14 => stalling(b"GET /v1/events HTTP/1.1\r\nhost: b"),
+            15 => stalling(b""),
             16 => Self {
                 opening: request("GET /v1/bus", &format!("x: {}\r\n", "y".repeat(40_000)), ""),
-                says: Vec::new(),
-                ..said.clone()
+                payload: Vec::new(),
+                ..well_formed.clone()
             },
-            17 if guarded => asks("POST /v1/events", &published("Rumour", "acc-1", number, drawn)),
-            18 if guarded => asks("POST /v1/services/accounts/lanes/acc-1/skip", ""),
-            19 if guarded => asks("GET /v1/backup", ""),
-            20 if guarded => asks("GET /v1/events", ""),
-            21 if guarded => asks("DELETE /v1/tokens/instances", ""),
-            _ => said,
+            17 if guarded => http("POST /v1/events", &published("Rumour", "acc-1", number, drawn)),
+            18 if guarded => http("POST /v1/services/accounts/lanes/acc-1/skip", ""),
+            19 if guarded => http("GET /v1/backup", ""),
+            20 if guarded => http("GET /v1/events", ""),
+            21 if guarded => http("DELETE /v1/tokens/instances", ""),
+            _ => well_formed,
         }
     }
 
-    async fn carry_out(&self, run_state: &RunState, incarnation: &Incarnation, stream: &mut SimStream) {
+    async fn perform(&self, run_state: &RunState, incarnation: &Incarnation, stream: &mut SimStream) {
         let mut received = Some(Vec::new());
-        if !self.says.is_empty() {
-            received = listen(stream).await;
-            self.look_at(run_state, incarnation, received.as_deref());
-            let _ = stream.write_all(&self.says).await;
+        if !self.payload.is_empty() {
+            received = receive(stream).await;
+            self.check_response(run_state, incarnation, received.as_deref());
+            let _ = stream.write_all(&self.payload).await;
         }
         if !self.reads {
-            return sleep(PATIENCE * 4).await;
+            return sleep(TIMEOUT * 4).await;
         }
-        if self.dawdles {
+        if self.stalls {
             let mut byte = [0];
             let end = async { while let Ok(1..) = stream.read(&mut byte).await {} };
-            if timeout(DAWDLES, end).await.is_ok() {
+            if timeout(STALL_TIME, end).await.is_ok() {
                 run_state.mark(&incarnation.host, marks::DAWDLER_CUT);
             }
         }
         if received.is_some() {
-            let received = listen(stream).await;
-            self.look_at(run_state, incarnation, received.as_deref());
+            let received = receive(stream).await;
+            self.check_response(run_state, incarnation, received.as_deref());
         }
     }
 
-    /// Whoever may not be let in is told so.
-    fn look_at(&self, run_state: &RunState, incarnation: &Incarnation, received: Option<&[u8]>) {
+    /// Checks that a client which must be refused is not admitted, and marks refusals.
+    fn check_response(&self, run_state: &RunState, incarnation: &Incarnation, received: Option<&[u8]>) {
         let Some(received) = received else { return };
-        let holds = |code: &[u8]| received.windows(code.len()).any(|window| window == code);
-        if holds(b"\"malformed\"") || holds(b"\"too_large\"") || matches!(status(received), Some(400 | 413 | 431)) {
+        let has = |code: &[u8]| received.windows(code.len()).any(|window| window == code);
+        if has(b"\"malformed\"") || has(b"\"too_large\"") || matches!(status(received), Some(400 | 413 | 431)) {
             run_state.mark(&incarnation.host, marks::NONSENSE_REFUSED);
         }
         match status(received) {
@@ -241,21 +241,20 @@ fn request(line: &str, headers: &str, body: &str) -> Vec<u8> {
     format!("{line} HTTP/1.1\r\nhost: bus\r\n{headers}content-length: {}\r\n\r\n{body}", body.len()).into_bytes()
 }
 
-fn authorization(shows: TokenChoice) -> String {
+fn authorization(token: TokenChoice) -> String {
     let header = |secret: Secret| format!("authorization: Bearer {}\r\n", secret.reveal());
-    shows.secret().map(header).unwrap_or_default()
+    token.secret().map(header).unwrap_or_default()
 }
 
-fn upgrade_headers(shows: TokenChoice) -> String {
-    format!("{}{UPGRADE}", authorization(shows))
+fn upgrade_headers(token: TokenChoice) -> String {
+    format!("{}{UPGRADE}", authorization(token))
 }
 
 pub(super) fn text(text: &str) -> Vec<u8> {
     frame(TEXT, text.as_bytes())
 }
 
-/// The first half of something.
-fn half(mut whole: Vec<u8>) -> Vec<u8> {
+fn first_half(mut whole: Vec<u8>) -> Vec<u8> {
     whole.truncate(whole.len() / 2);
     whole
 }
@@ -269,7 +268,7 @@ fn in_pieces(text: &[u8]) -> Vec<u8> {
     pieces.concat()
 }
 
-/// A frame of WebSocket, masked with zeros, as clients must mask.
+/// A WebSocket frame. Clients must mask their frames, so it has a mask of zeros.
 fn frame(opcode: u8, payload: &[u8]) -> Vec<u8> {
     let mut bytes = vec![opcode];
     match u16::try_from(payload.len()) {

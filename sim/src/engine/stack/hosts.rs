@@ -28,10 +28,10 @@ use crate::engine::{
     wanted_state::{self, Kind},
 };
 
-/// How long a machine needs at least until it runs another incarnation.
+/// The least time between two incarnations on a machine.
 const RESTART_US: u64 = 1_000;
 
-/// What an engine does with hosts.
+/// How an engine runs hosts.
 pub(crate) trait Machines {
     /// Runs a process, with all that it spawns.
     fn start(&mut self, host: HostId, process: BoxFuture<'static, ()>);
@@ -51,28 +51,28 @@ pub(crate) enum Role {
     /// An instance of a service.
     Instance {
         service: ServiceSpec,
-        /// It is there only while a fault wants it.
+        /// Whether it runs only while a fault wants it.
         extra: bool,
-        /// The first of its service, which is left when only one is.
+        /// Whether it is the first of its service, which is the one that survives if only one does.
         first: bool,
     },
     /// A customer.
     Customer { number: u32 },
-    /// Comes when all is healed.
+    /// Retries parked lanes after the faults, and does the other administrative work.
     Administrator,
-    /// Tries what nobody may.
+    /// The hostile client.
     Stranger,
-    /// Wants a backup.
+    /// Makes backups, and acts while the disk is full.
     Operator,
-    /// One of several buses.
+    /// One of the buses of a cluster.
     Member,
-    /// Reads the log from each of them.
+    /// Reads the log from each bus of a cluster.
     Reader,
-    /// Lets them go on when their database has lost commits.
+    /// Lets the buses of a cluster continue after their database has lost commits.
     LossAcceptor,
 }
 
-/// Asks a process to end: bus and instance hear it each in their own way.
+/// Asks a process to shut down. Bus and instance each have their own channel for that.
 struct Trigger {
     bus: server::Trigger,
     instance: watch::Sender<bool>,
@@ -85,8 +85,8 @@ struct Shutdown {
 
 impl Trigger {
     fn new() -> (Self, Shutdown) {
-        let ((bus, bus_hears), (instance, instance_hears)) = (server::Trigger::new(), watch::channel(false));
-        (Self { bus, instance }, Shutdown { bus: bus_hears, instance: instance_hears })
+        let ((bus, bus_side), (instance, instance_side)) = (server::Trigger::new(), watch::channel(false));
+        (Self { bus, instance }, Shutdown { bus: bus_side, instance: instance_side })
     }
 
     fn pull(&self) {
@@ -98,21 +98,21 @@ impl Trigger {
 /// How a process ended by itself.
 #[derive(Debug)]
 enum ProcessExit {
-    /// It was asked to, or had done its work.
-    Quietly,
-    /// It could not go on.
-    Because(String),
+    /// It was asked to end, or had done its work.
+    Clean,
+    /// It could not continue, for this reason.
+    Failed(String),
 }
 
-/// An incarnation while it lasts.
+/// A running incarnation.
 struct Process {
     incarnation: Arc<Incarnation>,
     trigger: Trigger,
-    returned: Arc<OnceLock<ProcessExit>>,
+    exit: Arc<OnceLock<ProcessExit>>,
 }
 
 impl Process {
-    /// Drops the process and everything that it has spawned: at once, as far as anybody can tell.
+    /// Drops the process and everything that it has spawned. To all other hosts, that happens at once.
     fn kill(self, machines: &mut dyn Machines, silent: bool) -> Arc<Incarnation> {
         self.incarnation.die(silent);
         machines.kill(self.incarnation.id, silent);
@@ -120,7 +120,7 @@ impl Process {
     }
 }
 
-/// Where a host is.
+/// Whether a host is running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HostState {
     Up {
@@ -140,10 +140,10 @@ struct Host {
     role: Role,
     state: HostState,
     incarnations: u64,
-    /// Whether the next incarnation begins by playing the past.
+    /// Whether the next incarnation rebuilds its states from the log.
     rebuild: bool,
     process: Option<Process>,
-    former: Option<Arc<Incarnation>>,
+    previous: Option<Arc<Incarnation>>,
 }
 
 /// All hosts of a run.
@@ -158,7 +158,7 @@ impl<M: Machines> Hosts<M> {
         Self { run_state: Arc::clone(run_state), machines, all: Vec::new() }
     }
 
-    /// Adds a host, which is down until [`tend`](Self::tend) starts it.
+    /// Adds a host, which is down until `reconcile` starts it.
     pub(crate) fn add(&mut self, name: NodeName, role: Role) {
         let id = self.run_state.id(&name).unwrap_or_else(|| panic!("{name} is a host of the run"));
         self.all.push(Host {
@@ -169,11 +169,11 @@ impl<M: Machines> Hosts<M> {
             incarnations: 0,
             rebuild: false,
             process: None,
-            former: None,
+            previous: None,
         });
     }
 
-    /// Starts the customers again that had done their work, since there is more.
+    /// Restarts the customers that had finished, since there is more work.
     pub(crate) fn wake_customers(&mut self) {
         for host in &mut self.all {
             if host.state == HostState::Finished {
@@ -182,7 +182,7 @@ impl<M: Machines> Hosts<M> {
         }
     }
 
-    /// Brings every host to where it is wanted.
+    /// Starts, stops or kills each host, so that it is in the state that the active faults want.
     pub(crate) fn reconcile(&mut self, now_us: u64) {
         for host in &mut self.all {
             let wanted = host.wanted(&self.run_state, now_us);
@@ -203,8 +203,8 @@ impl<M: Machines> Hosts<M> {
         bus.map(|bus| (bus, &mut self.machines))
     }
 
-    /// Somebody makes the backups that will take the store's place, if there is a bus.
-    pub(crate) fn keep_backups(&mut self) {
+    /// Makes the backups that faults will restore later, if the bus is running.
+    pub(crate) fn make_due_snapshots(&mut self) {
         let run_state = Arc::clone(&self.run_state);
         let wanted = run_state.faults().will_restore();
         for fault in wanted {
@@ -212,18 +212,18 @@ impl<M: Machines> Hosts<M> {
                 && !process.incarnation.is_dead()
                 && !run_state.backups().has(fault)
             {
-                run_state.keep_backup(&process.incarnation, fault);
+                run_state.make_snapshot(&process.incarnation, fault);
             }
         }
     }
 
-    /// A backup takes the store's place.
-    pub(crate) fn put_backup_in_place(&mut self, kept: BackupSnapshot, now_us: u64) {
+    /// Kills the bus, and restores a backup.
+    pub(crate) fn restore_snapshot(&mut self, backup: BackupSnapshot, now_us: u64) {
         let run_state = Arc::clone(&self.run_state);
         if let Some((bus, machines)) = self.bus().filter(|(bus, _)| bus.process.is_some()) {
             bus.take_down(&run_state, machines, false, "killed, since a backup takes the store's place", now_us);
         }
-        run_state.replace_log(kept);
+        run_state.replace_log(backup);
         self.wake_customers();
     }
 
@@ -238,7 +238,7 @@ impl<M: Machines> Hosts<M> {
 }
 
 impl Host {
-    /// How it is to be down; none if it is to be up.
+    /// Returns how the active faults want the host to be down, or `None` if it is to be up.
     fn wanted(&self, run_state: &RunState, now_us: u64) -> Option<Down> {
         let kind = match &self.role {
             Role::Bus | Role::Member => Kind::Bus,
@@ -264,8 +264,8 @@ impl Host {
         if process.incarnation.is_dead() {
             let silent = process.incarnation.is_silent();
             self.take_down(run_state, machines, silent, "died at a point of the plan", now_us);
-        } else if process.returned.get().is_some() {
-            self.returned(run_state, machines, leaving, now_us);
+        } else if process.exit.get().is_some() {
+            self.handle_exit(run_state, machines, leaving, now_us);
         } else {
             match wanted {
                 Some(Down::Silent) => self.take_down(run_state, machines, true, "power cut", now_us),
@@ -274,15 +274,15 @@ impl Host {
                     self.state = HostState::Up { leaving: true };
                     process.trigger.pull();
                 }
-                // Its time to end in peace is over.
+                // Its time for a graceful shutdown is over.
                 None if leaving => self.take_down(run_state, machines, false, "killed, since it did not end", now_us),
                 Some(Down::Leaving) | None => {}
             }
         }
     }
 
-    /// Its process has ended by itself.
-    fn returned(&mut self, run_state: &RunState, machines: &mut dyn Machines, leaving: bool, now_us: u64) {
+    /// Handles a process that has ended by itself.
+    fn handle_exit(&mut self, run_state: &RunState, machines: &mut dyn Machines, leaving: bool, now_us: u64) {
         let Some(process) = self.process.take() else { return };
         let is_customer = matches!(self.role, Role::Customer { .. });
         let stays_down_us = if leaving || is_customer {
@@ -291,11 +291,11 @@ impl Host {
             times::restart_us(&run_state.plan.settings, &run_state.chance, &self.name, process.incarnation.number)
         };
         let mut ending = Ending::Orderly;
-        if let Some(ProcessExit::Because(reason)) = process.returned.get() {
+        if let Some(ProcessExit::Failed(reason)) = process.exit.get() {
             run_state.record(&self.name, What::Stopped { reason: reason.clone() });
             ending = Ending::Process;
         }
-        self.former = Some(process.kill(machines, false));
+        self.previous = Some(process.kill(machines, false));
         if matches!(self.role, Role::Bus) {
             run_state.end_store(ending);
         }
@@ -315,7 +315,7 @@ impl Host {
         reason: &str,
         now_us: u64,
     ) {
-        self.former = self.process.take().map(|process| process.kill(machines, silent));
+        self.previous = self.process.take().map(|process| process.kill(machines, silent));
         if matches!(self.role, Role::Bus) {
             run_state.end_store(if silent { Ending::Power } else { Ending::Process });
         }
@@ -327,39 +327,39 @@ impl Host {
     }
 
     fn start(&mut self, run_state: &Arc<RunState>, machines: &mut dyn Machines) {
-        if let Some(former) = self.former.take() {
-            // Whatever it had held of the simulated world would hold this.
-            assert_eq!(Arc::strong_count(&former), 1, "a task of {}'s life {} outlived it", self.name, former.number);
+        if let Some(old) = self.previous.take() {
+            // Any task of that incarnation which still used the simulated world would hold a reference to it.
+            assert_eq!(Arc::strong_count(&old), 1, "a task of {}'s life {} outlived it", self.name, old.number);
         }
         self.incarnations += 1;
         let incarnation = Arc::new(Incarnation::new(self.name.clone(), self.id, self.incarnations));
         let (trigger, shutdown) = Trigger::new();
-        let returned = Arc::new(OnceLock::new());
+        let exit = Arc::new(OnceLock::new());
         run_state.sockets.set_reachable(self.id, Reachability::Runs);
-        let lived = live(
+        let process = run_incarnation(
             Arc::clone(run_state),
             Arc::clone(&incarnation),
             self.role.clone(),
             shutdown,
             std::mem::take(&mut self.rebuild),
-            Arc::clone(&returned),
+            Arc::clone(&exit),
         );
-        machines.start(self.id, Box::pin(lived));
-        self.process = Some(Process { incarnation, trigger, returned });
+        machines.start(self.id, Box::pin(process));
+        self.process = Some(Process { incarnation, trigger, exit });
         self.state = HostState::Up { leaving: false };
     }
 }
 
-/// An incarnation, from the start of its process to its end.
-async fn live(
+/// Runs an incarnation, from the start of its process to its end.
+async fn run_incarnation(
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
     role: Role,
     shutdown: Shutdown,
     rebuild: bool,
-    returned: Arc<OnceLock<ProcessExit>>,
+    exit: Arc<OnceLock<ProcessExit>>,
 ) {
-    let at = Arc::clone(&run_state);
+    let shared_state = Arc::clone(&run_state);
     let reason = match role {
         Role::Bus | Role::Member => processes::bus(run_state, incarnation, shutdown.bus).await,
         Role::Instance { service, .. } => {
@@ -391,6 +391,6 @@ async fn live(
         }
     };
     // It is set once, here.
-    let _ = returned.set(reason.map_or(ProcessExit::Quietly, ProcessExit::Because));
-    at.note_host();
+    let _ = exit.set(reason.map_or(ProcessExit::Clean, ProcessExit::Failed));
+    shared_state.notify_host_changed();
 }

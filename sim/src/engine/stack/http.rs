@@ -14,20 +14,20 @@ use super::{
     sockets::connect,
 };
 
-/// The largest answer that a customer reads.
+/// The largest response that a customer reads.
 const BODY_BYTES_MAX: usize = 8 << 20;
 
-/// Why there is no answer, in words for the trace. Nothing that differs from run to run may be in it.
+/// Why there is no response, as text for the trace. It must hold nothing that differs from run to run.
 #[derive(Debug)]
 pub(crate) struct NoAnswer(pub(crate) String);
 
 impl NoAnswer {
-    fn of(doing: &str, error: &dyn fmt::Display) -> Self {
+    fn new(doing: &str, error: &dyn fmt::Display) -> Self {
         Self(format!("{doing}: {error}"))
     }
 }
 
-/// A request on its way to a host.
+/// A request to a simulated host.
 pub(crate) struct HttpRequest<'a> {
     pub(crate) to: &'a NodeName,
     pub(crate) port: u16,
@@ -35,74 +35,74 @@ pub(crate) struct HttpRequest<'a> {
     pub(crate) path: &'a str,
     pub(crate) body: &'a str,
     pub(crate) idempotency_key: Option<String>,
-    /// Only an answer that has seen this position will do.
+    /// The response must reflect the log at least up to this position.
     pub(crate) at_least: Option<Position>,
-    /// The token to show.
+    /// The bearer token.
     pub(crate) secret: Option<Secret>,
 }
 
-/// Sends a request and reads the answer: status and body.
-pub(crate) async fn ask(
+/// Sends a request, and returns the response's status and body.
+pub(crate) async fn send(
     run_state: &Arc<RunState>,
     incarnation: &Arc<Incarnation>,
-    asking: &HttpRequest<'_>,
+    spec: &HttpRequest<'_>,
 ) -> Result<(u16, String), NoAnswer> {
-    let (status, body) = fetch(run_state, incarnation, asking).await?;
+    let (status, body) = fetch(run_state, incarnation, spec).await?;
     Ok((status, String::from_utf8_lossy(&body).into_owned()))
 }
 
-/// Sends a request and reads the answer, whose body need not be text.
+/// As `send`, for a body that need not be text.
 pub(crate) async fn fetch(
     run_state: &Arc<RunState>,
     incarnation: &Arc<Incarnation>,
-    asking: &HttpRequest<'_>,
+    spec: &HttpRequest<'_>,
 ) -> Result<(u16, Bytes), NoAnswer> {
-    let stream = connect(Arc::clone(run_state), Arc::clone(incarnation), asking.to.clone(), asking.port)
+    let stream = connect(Arc::clone(run_state), Arc::clone(incarnation), spec.to.clone(), spec.port)
         .await
-        .map_err(|error| NoAnswer::of("connecting", &error))?;
+        .map_err(|error| NoAnswer::new("connecting", &error))?;
     let (mut sender, connection) =
-        http1::handshake(TokioIo::new(stream)).await.map_err(|error| NoAnswer::of("connecting", &error))?;
+        http1::handshake(TokioIo::new(stream)).await.map_err(|error| NoAnswer::new("connecting", &error))?;
     let driving = tokio::spawn(async move {
-        // What becomes of the connection is told to whoever waits for the answer.
+        // An error of the connection is also reported to the caller that waits for the response.
         let _ = connection.await;
     });
-    let _driving = Ends(driving);
-    let request = request(incarnation, asking).map_err(|error| NoAnswer::of("asking", &error))?;
-    let response = sender.send_request(request).await.map_err(|error| NoAnswer::of("asking", &error))?;
+    let _driving = AbortOnDrop(driving);
+    let request = to_hyper(incarnation, spec).map_err(|error| NoAnswer::new("asking", &error))?;
+    let response = sender.send_request(request).await.map_err(|error| NoAnswer::new("asking", &error))?;
     let status = response.status().as_u16();
     let body = Limited::new(response.into_body(), BODY_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| NoAnswer::of("reading the answer", &error))?;
+        .map_err(|error| NoAnswer::new("reading the answer", &error))?;
     Ok((status, body.to_bytes()))
 }
 
-/// Ends a task when it is dropped, be it by a deadline.
-struct Ends(JoinHandle<()>);
+/// Aborts a task when it is dropped, such as by a timeout.
+struct AbortOnDrop(JoinHandle<()>);
 
-impl Drop for Ends {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-fn request(incarnation: &Incarnation, asking: &HttpRequest<'_>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+fn to_hyper(incarnation: &Incarnation, spec: &HttpRequest<'_>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
     let mut request = Request::builder()
-        .method(asking.method)
-        .uri(asking.path)
-        .header("host", asking.to.as_str())
+        .method(spec.method)
+        .uri(spec.path)
+        .header("host", spec.to.as_str())
         .header("caller", incarnation.host.as_str());
-    if let Some(key) = &asking.idempotency_key {
+    if let Some(key) = &spec.idempotency_key {
         request = request.header("idempotency-key", key);
     }
-    if let Some(secret) = &asking.secret {
+    if let Some(secret) = &spec.secret {
         request = request.header("authorization", format!("Bearer {}", secret.reveal()));
     }
-    if !asking.body.is_empty() {
+    if !spec.body.is_empty() {
         request = request.header("content-type", "application/json");
     }
-    if let Some(position) = asking.at_least {
+    if let Some(position) = spec.at_least {
         request = request.header("dacapo-position", position.to_string());
     }
-    request.body(Full::new(Bytes::copy_from_slice(asking.body.as_bytes())))
+    request.body(Full::new(Bytes::copy_from_slice(spec.body.as_bytes())))
 }

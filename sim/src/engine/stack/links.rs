@@ -7,14 +7,14 @@ use dacapo_core::NodeName;
 use super::network::HostId;
 use crate::engine::faults::{FaultTable, LinkState};
 
-/// One way of a link.
+/// One direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Link {
     pub(crate) latency_us: u64,
     pub(crate) state: LinkState,
 }
 
-/// How long a link takes while nothing is wrong with it.
+/// The latency of a link without faults, in microseconds.
 pub(crate) type BaseLatency = Box<dyn Fn(&NodeName, &NodeName) -> u64 + Send>;
 
 /// All links.
@@ -22,12 +22,12 @@ pub(crate) struct Links {
     names: Arc<[NodeName]>,
     base: BaseLatency,
     /// By (from, to): what was computed last, and the fault table's count of changes then.
-    known: Vec<Option<(u64, Link)>>,
+    cache: Vec<Option<(u64, Link)>>,
 }
 
 impl Links {
     pub(crate) fn new(names: &Arc<[NodeName]>, base: BaseLatency) -> Self {
-        Self { names: Arc::clone(names), base, known: vec![None; names.len() * names.len()] }
+        Self { names: Arc::clone(names), base, cache: vec![None; names.len() * names.len()] }
     }
 
     /// How many hosts there are.
@@ -36,8 +36,8 @@ impl Links {
     }
 
     pub(crate) fn link(&mut self, faults: &FaultTable, from: HostId, to: HostId) -> Link {
-        let known = &mut self.known[from.0 * self.names.len() + to.0];
-        if let Some((changes, link)) = known
+        let cached = &mut self.cache[from.0 * self.names.len() + to.0];
+        if let Some((changes, link)) = cached
             && *changes == faults.changes()
         {
             return *link;
@@ -45,7 +45,7 @@ impl Links {
         let (one, other) = (&self.names[from.0], &self.names[to.0]);
         let latency_us = (self.base)(one, other) + faults.extra_latency_us(one, other);
         let link = Link { latency_us, state: faults.link_state(one, other) };
-        *known = Some((faults.changes(), link));
+        *cached = Some((faults.changes(), link));
         link
     }
 }

@@ -1,5 +1,5 @@
-//! The full-stack engine: the whole deployed software on a simulated network of its own. What it shares with the engine
-//! on the crate [`turmoil`](super::turmoil) is here.
+//! The full-stack engine: all the deployed software, on the simulator's own network. The code that it shares with the engine
+//! [`turmoil`](super::turmoil) is here too.
 //!
 //! Bus, instances and customers are hosts, with the real server, WebSocket clients, routes and store. All of them run
 //! on one single-threaded runtime with paused time, which jumps to the next event: an arriving packet, a deadline, a
@@ -69,41 +69,41 @@ use crate::{
     run::RunOptions,
 };
 
-/// Carries a plan out.
+/// Runs a plan.
 pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Carried {
     let watch = Watch::begin();
     let runtime = runtime();
-    let mut wires = None;
+    let mut network = None;
     let run_state = {
-        let _within = runtime.enter();
+        let _guard = runtime.enter();
         run_loop::initial_state(scenario, plan, options, |links| {
-            Box::new(wires.insert(SharedNetwork::new(Network::new(links, plan.settings.tick_us))).clone())
+            Box::new(network.insert(SharedNetwork::new(Network::new(links, plan.settings.tick_us))).clone())
         })
     };
-    let wires = wires.unwrap_or_else(|| panic!("a run has a network"));
+    let network = network.unwrap_or_else(|| panic!("a run has a network"));
     let mut ended = RunRemains::new(&run_state);
     let finished = catch_unwind(AssertUnwindSafe(|| {
         runtime.block_on(async {
-            let tasks = Tasks { tasks: Vec::new(), wires: wires.clone() };
+            let tasks = Tasks { tasks: Vec::new(), network: network.clone() };
             let mut run_loop = RunLoop::begin(scenario, &watch, tasks, &mut ended);
-            while let Some(next_us) = run_loop.look() {
-                let next_us = next_us.min(wires.due_us());
-                if next_us > run_loop.ended.now_us {
-                    run_state.attention(next_us).await;
+            while let Some(next_us) = run_loop.poll() {
+                let next_us = next_us.min(network.due_us());
+                if next_us > run_loop.remains.now_us {
+                    run_state.sleep_or_wake(next_us).await;
                 }
             }
-            run_state.end_time();
+            run_state.freeze_time();
         });
     }));
     if finished.is_err() {
         ended.accuse_panic(&watch);
     }
-    // Dropping the runtime drops all processes; nothing of that is a record any more.
+    // Dropping the runtime drops all processes. What they do meanwhile is not recorded.
     let dropped = catch_unwind(AssertUnwindSafe(|| drop(runtime)));
     if dropped.is_err() {
         ended.accuse_panic(&watch);
     }
-    ended.carried()
+    ended.into_results()
 }
 
 /// One thread, and a clock that stands still while there is anything to do.
@@ -114,9 +114,9 @@ fn runtime() -> Runtime {
 
 /// All processes as tasks of one runtime.
 struct Tasks {
-    /// By host.
+    /// Each host's task, by the host's number.
     tasks: Vec<Option<AbortHandle>>,
-    wires: SharedNetwork,
+    network: SharedNetwork,
 }
 
 impl Machines for Tasks {
@@ -133,6 +133,6 @@ impl Machines for Tasks {
     }
 
     fn advance_network(&mut self, run_state: &RunState) {
-        self.wires.act(run_state, Network::arrive);
+        self.network.act(run_state, Network::deliver_due);
     }
 }

@@ -29,21 +29,21 @@ use crate::engine::{
     side::Side,
 };
 
-/// Bytes that may be on the way or unread, one way, before the writer has to wait.
+/// How many bytes may be in flight or unread in one direction, before the writer has to wait.
 const WINDOW_BYTES: usize = 64 << 10;
 
 /// A host's number, in the order in which hosts were added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HostId(pub(crate) usize);
 
-/// How a host is reached.
+/// How a host reacts to a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reachability {
     /// Its process runs.
     Runs,
-    /// Its process is gone, and the machine says so.
+    /// Its process is gone, so the machine refuses connections.
     Refuses,
-    /// The machine is gone.
+    /// The machine is down, and does not respond.
     Gone,
 }
 
@@ -54,23 +54,23 @@ pub(crate) struct ConnectionId(usize);
 /// An end of a connection, as a process holds it.
 pub(crate) type EndId = (ConnectionId, Side);
 
-/// What travels.
+/// What travels on a connection.
 #[derive(Debug)]
 enum Packet {
-    /// May I?
+    /// Asks for a connection, like TCP's SYN.
     Open,
-    /// You may.
+    /// Accepts it.
     Opened,
-    /// You may not.
+    /// Refuses it.
     Refused,
     Bytes(Bytes),
-    /// There is nothing more to come.
+    /// The sender has no more data, like TCP's FIN.
     End,
-    /// There is no such connection here.
+    /// The sender has no such connection, like TCP's RST.
     Reset,
 }
 
-/// A packet on its way. They arrive by time, and those of one time in the order in which they were sent.
+/// Packets arrive in the order of their times, and at equal times in the order in which they were sent.
 #[derive(Debug)]
 struct PacketInFlight {
     at_us: u64,
@@ -99,7 +99,7 @@ impl Ord for PacketInFlight {
     }
 }
 
-/// How far an end is.
+/// The state of one end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum EndState {
     Opening,
@@ -116,17 +116,17 @@ struct End {
     state: EndState,
     /// What has arrived and is unread.
     inbox: VecDeque<Bytes>,
-    /// The peer has ended.
+    /// Whether the peer has shut down its writing.
     peer_ended: bool,
     reset: bool,
-    /// This side has ended.
+    /// Whether this side has shut down its writing.
     has_finished: bool,
-    /// A packet of this side was lost: no later one arrives.
+    /// Whether a packet of this side was lost, so that no later one arrives.
     lost: bool,
     /// Bytes of this side that the other has not read.
     unread: usize,
     /// When the last packet of this side arrives.
-    last_us: u64,
+    last_arrival_us: u64,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
@@ -142,7 +142,7 @@ impl End {
             has_finished: false,
             lost: false,
             unread: 0,
-            last_us: 0,
+            last_arrival_us: 0,
             reader: None,
             writer: None,
         }
@@ -178,22 +178,22 @@ struct ListenerState {
     waker: Option<Waker>,
 }
 
-/// All connections, and what is on its way on them.
+/// All connections, and the packets in flight on them.
 pub(crate) struct Network {
     links: Links,
     tick_us: u64,
     reachable: Vec<Reachability>,
     listening: BTreeMap<(HostId, u16), ListenerState>,
     connections: Vec<Option<Box<Connection>>>,
-    flying: BinaryHeap<Reverse<PacketInFlight>>,
-    flights: u64,
-    /// Has arrived where a link holds it back.
+    in_flight: BinaryHeap<Reverse<PacketInFlight>>,
+    sent: u64,
+    /// Packets that are due, but that their link holds back.
     held: Vec<PacketInFlight>,
-    /// The fault table's count of changes when `held` was looked at.
+    /// The fault table's count of changes when `held` was last checked.
     held_changes: u64,
 }
 
-/// Whatever acts on the network now: its time and its faults.
+/// The current time and the active faults.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
     pub(crate) now_us: u64,
@@ -208,8 +208,8 @@ impl Network {
             links,
             listening: BTreeMap::new(),
             connections: Vec::new(),
-            flying: BinaryHeap::new(),
-            flights: 0,
+            in_flight: BinaryHeap::new(),
+            sent: 0,
             held: Vec::new(),
             held_changes: 0,
         }
@@ -223,28 +223,28 @@ impl Network {
         self.reachable[host.0] = reachable;
     }
 
-    /// One way, now.
+    /// The current latency in one direction.
     pub(crate) fn latency_us(&mut self, faults: &FaultTable, from: HostId, to: HostId) -> u64 {
         self.links.link(faults, from, to).latency_us
     }
 
     /// When the next packet arrives.
     pub(crate) fn due_us(&self) -> Option<u64> {
-        self.flying.peek().map(|Reverse(flight)| flight.at_us)
+        self.in_flight.peek().map(|Reverse(flight)| flight.at_us)
     }
 
-    /// Lets everything arrive that is due, and what was held back until now.
-    pub(crate) fn arrive(&mut self, moment: Moment<'_>) {
+    /// Delivers the packets that are due, and those that a link no longer holds back.
+    pub(crate) fn deliver_due(&mut self, moment: Moment<'_>) {
         let changes = moment.faults.changes();
         if self.held_changes != changes {
             self.held_changes = changes;
             for flight in std::mem::take(&mut self.held) {
-                self.hand_over(moment, flight);
+                self.deliver(moment, flight);
             }
         }
         while self.due_us().is_some_and(|due_us| due_us <= moment.now_us) {
-            if let Some(Reverse(flight)) = self.flying.pop() {
-                self.hand_over(moment, flight);
+            if let Some(Reverse(flight)) = self.in_flight.pop() {
+                self.deliver(moment, flight);
             }
         }
     }
@@ -267,13 +267,13 @@ impl Network {
         if end.lost {
             return;
         }
-        let at_us = (moment.now_us + link.latency_us.max(1)).next_multiple_of(self.tick_us).max(end.last_us);
-        end.last_us = at_us;
-        self.flights += 1;
-        self.flying.push(Reverse(PacketInFlight { at_us, number: self.flights, to: (id, from.other()), packet }));
+        let at_us = (moment.now_us + link.latency_us.max(1)).next_multiple_of(self.tick_us).max(end.last_arrival_us);
+        end.last_arrival_us = at_us;
+        self.sent += 1;
+        self.in_flight.push(Reverse(PacketInFlight { at_us, number: self.sent, to: (id, from.other()), packet }));
     }
 
-    fn hand_over(&mut self, moment: Moment<'_>, flight: PacketInFlight) {
+    fn deliver(&mut self, moment: Moment<'_>, flight: PacketInFlight) {
         let (id, side) = flight.to;
         let Some(connection) = self.connections[id.0].as_deref_mut() else { return };
         let to_host = connection.end(side).host;
@@ -288,7 +288,7 @@ impl Network {
         }
         let end = connection.end(side);
         match (flight.packet, end.state) {
-            (Packet::Open, _) => self.knock(moment, id),
+            (Packet::Open, _) => self.handle_open(moment, id),
             (Packet::Opened, EndState::Opening) => {
                 end.state = EndState::Open;
                 end.wake();
@@ -304,7 +304,7 @@ impl Network {
                 }
             }
             (Packet::Bytes(_) | Packet::Opened, _) => {
-                // Nobody holds this end any more, and its machine says so.
+                // No process holds this end any more, so its machine answers with a reset.
                 self.send(moment, (id, side), Packet::Reset);
             }
             (Packet::End, _) => {
@@ -318,8 +318,8 @@ impl Network {
         }
     }
 
-    /// A caller wants in.
-    fn knock(&mut self, moment: Moment<'_>, id: ConnectionId) {
+    /// Accepts or refuses a request for a connection.
+    fn handle_open(&mut self, moment: Moment<'_>, id: ConnectionId) {
         let Some(connection) = self.connections[id.0].as_deref_mut() else { return };
         let at = (connection.listener.host, connection.port);
         match self.listening.get_mut(&at).filter(|listening| !listening.incarnation.is_dead()) {
@@ -335,7 +335,7 @@ impl Network {
         }
     }
 
-    /// Listens on a port of an incarnation's host. A dead incarnation's listener gives way.
+    /// Listens on a port of an incarnation's host. It replaces the listener of a dead incarnation.
     pub(crate) fn listen(&mut self, incarnation: &Arc<Incarnation>, port: u16) -> io::Result<()> {
         let at = (incarnation.id, port);
         if self.listening.get(&at).is_some_and(|listening| !listening.incarnation.is_dead()) {
@@ -346,8 +346,8 @@ impl Network {
         Ok(())
     }
 
-    /// Ends listening. Whoever knocked and was not let in is reset.
-    pub(crate) fn deafen(&mut self, moment: Moment<'_>, incarnation: &Incarnation, port: u16) {
+    /// Stops listening. Connections that the process has not yet accepted are reset.
+    pub(crate) fn stop_listening(&mut self, moment: Moment<'_>, incarnation: &Incarnation, port: u16) {
         let at = (incarnation.id, port);
         if self.listening.get(&at).is_none_or(|listening| listening.incarnation.number != incarnation.number) {
             return;
@@ -360,7 +360,7 @@ impl Network {
             if !incarnation.is_silent() {
                 self.send(moment, (id, Side::Listener), Packet::Reset);
             }
-            self.forget(id);
+            self.drop_if_closed(id);
         }
     }
 
@@ -390,7 +390,7 @@ impl Network {
         id
     }
 
-    /// Whether the listener let the caller in.
+    /// Waits until the listener has accepted or refused the connection.
     pub(crate) fn poll_opened(&mut self, id: ConnectionId, context: &Context<'_>) -> Poll<io::Result<()>> {
         let Some(end) = self.end((id, Side::Caller)) else {
             return Poll::Ready(Err(io::ErrorKind::NotConnected.into()));
@@ -406,23 +406,23 @@ impl Network {
         }
     }
 
-    /// Reads into `room` what has arrived; nothing at the end.
+    /// Reads what has arrived into `buffer`. At the end of the stream, it reads nothing.
     pub(crate) fn poll_read(
         &mut self,
         (id, side): EndId,
         context: &Context<'_>,
-        room: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let Some(connection) = self.connection(id) else {
             return Poll::Ready(Err(io::ErrorKind::NotConnected.into()));
         };
         let end = connection.end(side);
         let mut read = 0;
-        while room.remaining() > 0
+        while buffer.remaining() > 0
             && let Some(bytes) = end.inbox.front_mut()
         {
-            let count = bytes.len().min(room.remaining());
-            room.put_slice(&bytes[..count]);
+            let count = bytes.len().min(buffer.remaining());
+            buffer.put_slice(&bytes[..count]);
             bytes.advance(count);
             read += count;
             if bytes.is_empty() {
@@ -433,7 +433,7 @@ impl Network {
             if end.reset {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
             }
-            if end.peer_ended || room.remaining() == 0 {
+            if end.peer_ended || buffer.remaining() == 0 {
                 return Poll::Ready(Ok(()));
             }
             end.reader = Some(context.waker().clone());
@@ -447,7 +447,7 @@ impl Network {
         Poll::Ready(Ok(()))
     }
 
-    /// Sends some of these bytes; how many.
+    /// Sends as many of these bytes as the window allows, and returns their number.
     pub(crate) fn poll_write(
         &mut self,
         moment: Moment<'_>,
@@ -472,8 +472,8 @@ impl Network {
         Poll::Ready(Ok(count))
     }
 
-    /// Says that nothing more comes from this side.
-    pub(crate) fn shut(&mut self, moment: Moment<'_>, at: EndId) {
+    /// Shuts down this side's writing.
+    pub(crate) fn shutdown(&mut self, moment: Moment<'_>, at: EndId) {
         let Some(end) = self.end(at) else { return };
         if !end.has_finished && !end.reset {
             end.has_finished = true;
@@ -481,10 +481,10 @@ impl Network {
         }
     }
 
-    /// A process lets go of its end. Without a word if it is `silent`.
+    /// Closes a process's end. If `silent`, the peer is not told.
     pub(crate) fn close(&mut self, moment: Moment<'_>, at: EndId, silent: bool) {
         let Some(end) = self.end(at) else { return };
-        let word = match end.state {
+        let last_packet = match end.state {
             _ if silent || end.reset => None,
             EndState::Open if !end.inbox.is_empty() => Some(Packet::Reset),
             EndState::Open if !end.has_finished => Some(Packet::End),
@@ -494,21 +494,21 @@ impl Network {
         end.inbox.clear();
         end.reader = None;
         end.writer = None;
-        if let Some(word) = word {
-            self.send(moment, at, word);
+        if let Some(last_packet) = last_packet {
+            self.send(moment, at, last_packet);
         }
-        self.forget(at.0);
+        self.drop_if_closed(at.0);
     }
 
-    fn forget(&mut self, id: ConnectionId) {
+    fn drop_if_closed(&mut self, id: ConnectionId) {
         let gone = |end: &End| matches!(end.state, EndState::Gone | EndState::Refused);
         if self.connections[id.0].as_deref().is_some_and(|it| gone(&it.caller) && gone(&it.listener)) {
             self.connections[id.0] = None;
         }
     }
 
-    /// Breaks off all connections between two hosts, at once and at both ends; what is on its way is lost.
-    pub(crate) fn break_off(&mut self, a: HostId, b: HostId) {
+    /// Resets all connections between two hosts, at once and at both ends. Packets in flight are lost.
+    pub(crate) fn reset_between(&mut self, a: HostId, b: HostId) {
         for connection in self.connections.iter_mut().flatten() {
             let hosts = (connection.caller.host, connection.listener.host);
             if hosts == (a, b) || hosts == (b, a) {

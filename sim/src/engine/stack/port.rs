@@ -27,7 +27,7 @@ use crate::{
     fault::points,
 };
 
-/// What is sent at once of a backup.
+/// The size of the pieces in which a backup is sent.
 const PIECE_BYTES: usize = 16 << 10;
 
 /// The store, for one incarnation of the bus.
@@ -41,8 +41,8 @@ impl SimPort {
         Self { run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation) }
     }
 
-    /// The answer, after the time that this call takes.
-    fn answer<T: Send + 'static>(&self, after_us: u64, result: Result<T, StoreError>) -> Pending<T> {
+    /// Returns the result after the time that this call takes. A bus that has died meanwhile never gets it.
+    fn reply_after<T: Send + 'static>(&self, after_us: u64, result: Result<T, StoreError>) -> Pending<T> {
         let after = Duration::from_micros(after_us + self.run_state.faults().extra_store_us());
         let incarnation = Arc::clone(&self.incarnation);
         Box::pin(async move {
@@ -63,20 +63,20 @@ impl SimPort {
         if self.incarnation.is_dead() {
             return Box::pin(pending());
         }
-        let (result, passed) = self.run_state.call_store(call);
-        let extra_us = passed.extra_us;
-        if !self.run_state.pass(&self.incarnation, passed) {
+        let (result, activity) = self.run_state.call_store(call);
+        let extra_us = activity.extra_us;
+        if !self.run_state.record_store_activity(&self.incarnation, activity) {
             return Box::pin(pending());
         }
-        self.answer(after_us + extra_us, result)
+        self.reply_after(after_us + extra_us, result)
     }
 
-    fn ask<T: Send + 'static>(
+    fn run_query<T: Send + 'static>(
         &self,
         after_us: u64,
         question: impl FnOnce(&mut dyn Reader) -> Result<T, StoreError>,
     ) -> Pending<T> {
-        self.call(after_us, |store| store.ask(question))
+        self.call(after_us, |store| store.query(question))
     }
 
     fn read_us<I: Hash>(&self, kind: &str, identity: &I) -> u64 {
@@ -101,35 +101,37 @@ impl StorePort for SimPort {
         let after_us = self.commit_us(&identity::of_commit(&commit));
         let sequence = commit.sequence;
         let fails = self.run_state.faults().fails_commit(&commit);
-        let (committed, passed) = self.run_state.call_store(|store| store.commit(&commit, fails));
+        let (committed, activity) = self.run_state.call_store(|store| store.commit(&commit, fails));
         if committed.durable {
             self.run_state.observe(&commit);
             self.run_state.record(&self.incarnation.host, What::CommitDurable { commit });
         } else if let Err(error) = &committed.reported {
             self.run_state.record(&self.incarnation.host, What::CommitFailed { sequence, error: error.to_string() });
         }
-        let extra_us = passed.extra_us;
+        let extra_us = activity.extra_us;
         let point = Point { name: points::COMMIT_DURABLE, identity: Identity::Sequence(sequence) };
-        if !self.run_state.pass(&self.incarnation, passed) || !self.run_state.reach(&self.incarnation, point) {
+        if !self.run_state.record_store_activity(&self.incarnation, activity)
+            || !self.run_state.reach(&self.incarnation, point)
+        {
             return Box::pin(pending());
         }
-        self.answer(after_us + extra_us, committed.reported)
+        self.reply_after(after_us + extra_us, committed.reported)
     }
 
     fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {
-        self.ask(self.read_us("look up", &*look_up), |store| store.look_up(&look_up))
+        self.run_query(self.read_us("look up", &*look_up), |store| store.look_up(&look_up))
     }
 
     fn read(&self, read: Arc<Read>) -> Pending<Page> {
-        self.ask(self.read_us("read", &*read), |store| store.read(&read))
+        self.run_query(self.read_us("read", &*read), |store| store.read(&read))
     }
 
     fn query(&self, query: Query) -> Pending<QueryPage> {
-        self.ask(self.read_us("query", &query), |store| store.query(&query))
+        self.run_query(self.read_us("query", &query), |store| store.query(&query))
     }
 
     fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>> {
-        self.ask(self.read_us("completions", &positions), |store| store.completions(&positions))
+        self.run_query(self.read_us("completions", &positions), |store| store.completions(&positions))
     }
 
     fn back_up(&self, _: Option<u64>) -> Pending<BackedUp> {
@@ -145,15 +147,15 @@ impl StorePort for SimPort {
     }
 
     fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
-        self.ask(self.read_us("keys about", &persons), |store| store.keys_about(&persons))
+        self.run_query(self.read_us("keys about", &persons), |store| store.keys_about(&persons))
     }
 
-    /// No run looks into the free pages of its files. [`crate::disk`] has tests of its own for that.
+    /// Does nothing, since no run searches the free pages of its files. [`crate::disk`] has tests of its own for that.
     fn clean(&self) -> Pending<Cleaning> {
-        self.answer(0, Ok(Cleaning::Done(Vec::new())))
+        self.reply_after(0, Ok(Cleaning::Done(Vec::new())))
     }
 
     fn current_term(&self) -> Pending<Term> {
-        self.ask(self.read_us("current term", &self.incarnation.number), |store| store.current_term())
+        self.run_query(self.read_us("current term", &self.incarnation.number), |store| store.current_term())
     }
 }

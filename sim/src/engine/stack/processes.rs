@@ -19,7 +19,7 @@ use super::{
 };
 use crate::engine::setup;
 
-/// Runs an incarnation of the bus. The reason, if it ended without being asked to.
+/// Runs an incarnation of the bus. Returns the reason if it has ended without being asked to.
 pub(crate) async fn bus(run_state: Arc<RunState>, incarnation: Arc<Incarnation>, shutdown: Shutdown) -> Option<String> {
     let config = setup::server_config(&run_state.plan);
     let listener = match SimListener::bind(&run_state, &incarnation, BUS_PORT) {
@@ -35,7 +35,7 @@ pub(crate) async fn bus(run_state: Arc<RunState>, incarnation: Arc<Incarnation>,
     server::serve(Parts { listener, port, world, config, shutdown }).await.err().map(|error| error.to_string())
 }
 
-/// Runs an incarnation of an instance. The reason, if it ended without being asked to.
+/// Runs an incarnation of an instance. Returns the reason if it has ended without being asked to.
 pub(crate) async fn instance(
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
@@ -51,10 +51,10 @@ pub(crate) async fn instance(
     let identity = (&incarnation.host, incarnation.number);
     let config = setup::instance_config(&run_state.plan, &run_state.chance, identity, rebuild, handler_faults);
     let machine = run_state.releases.make(service, config, run_state.now().0);
-    let machine = crate::engine::holding::behind(run_state.faults().hold(), &service.name, machine);
+    let machine = crate::engine::holding::with_hold(run_state.faults().hold(), &service.name, machine);
     let buses = SimConnector::all(&run_state, &incarnation);
     let world = world::world(&run_state, &incarnation, Some(service.name.clone()));
-    // It records its own end.
+    // The driver records its own end.
     let _ = driver::run_among(machine, buses, Some(listener), world, shutdown).await;
     None
 }

@@ -1,4 +1,4 @@
-//! The loop of a run on a full-stack engine: phases, faults that begin and end by the time, and the end.
+//! The main loop of a run on a full-stack engine. It advances the phases, begins and ends timed faults, and ends the run.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -29,7 +29,7 @@ use crate::{
     run::RunOptions,
 };
 
-/// Makes the state in which the run of a plan begins. Where the runtime tells the time, this is called within it.
+/// Creates the state in which the run of a plan begins. If the time comes from a runtime, call this within that runtime.
 pub(crate) fn initial_state(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -46,25 +46,25 @@ pub(crate) fn initial_state(
     let releases = Releases::of(scenario, plan);
     let progress = releases.progress(scenario);
     let plan = Arc::new(plan.clone());
-    let names = names(&cast, &plan);
+    let names = host_names(&cast, &plan);
     let mut run_state = RunState::new(plan, chance, recorder, progress, names, instances, network);
     run_state.releases = releases;
     Arc::new(run_state)
 }
 
-/// All hosts: those of the cast, and extra instances last, so that taking an extra instance out of the plan leaves all
-/// others where they were.
-fn names(cast: &Cast, plan: &Plan) -> Vec<NodeName> {
+/// The names of all hosts. Extra instances come after those of the cast, so that removing one from the plan does not change
+/// the others' numbers.
+fn host_names(cast: &Cast, plan: &Plan) -> Vec<NodeName> {
     let extra = plan.extra_instances().into_iter().map(|(_, host)| host);
     let stranger = plan.wants_stranger().then(cast::stranger);
     let operator = plan.wants_operator().then(cast::operator);
     let clients = cast.instances().into_iter().chain(cast.customers());
-    let first = hosts_of_log(plan).into_iter().map(|(name, _)| name);
+    let first = bus_hosts(plan).into_iter().map(|(name, _)| name);
     first.chain(clients).chain([cast::administrator()]).chain(extra).chain(stranger).chain(operator).collect()
 }
 
-/// The bus; in a cluster the buses, and the hosts that only a cluster has.
-fn hosts_of_log(plan: &Plan) -> Vec<(NodeName, Role)> {
+/// The hosts that serve the log: the bus, or the buses of a cluster with the hosts that only a cluster has.
+fn bus_hosts(plan: &Plan) -> Vec<(NodeName, Role)> {
     if !plan.is_of_cluster() {
         return vec![(cast::bus(), Role::Bus)];
     }
@@ -75,7 +75,7 @@ fn hosts_of_log(plan: &Plan) -> Vec<(NodeName, Role)> {
 }
 
 fn add_hosts<M: Machines>(scenario: &dyn Scenario, plan: &Plan, hosts: &mut Hosts<M>) {
-    for (name, role) in hosts_of_log(plan) {
+    for (name, role) in bus_hosts(plan) {
         hosts.add(name, role);
     }
     let services = scenario.services();
@@ -102,7 +102,7 @@ fn add_hosts<M: Machines>(scenario: &dyn Scenario, plan: &Plan, hosts: &mut Host
     }
 }
 
-/// What became of a run, whose hosts may be gone.
+/// What is known of a run. It outlives the hosts, even after a panic.
 pub(crate) struct RunRemains {
     pub(crate) run_state: Arc<RunState>,
     pub(crate) now_us: u64,
@@ -110,17 +110,18 @@ pub(crate) struct RunRemains {
     stuck: bool,
 }
 
-/// A run under way.
+/// A run in progress.
 pub(crate) struct RunLoop<'a, M> {
     scenario: &'a dyn Scenario,
     watch: &'a Watch,
     services: Vec<ServiceName>,
     pub(crate) hosts: Hosts<M>,
     phase: Phase,
-    /// When faults and hosts must be looked after, and the faults' count of changes when they were.
+    /// When faults and hosts must be updated next.
     due_us: u64,
-    seen: Option<u64>,
-    pub(crate) ended: &'a mut RunRemains,
+    /// The faults' count of changes at the last update.
+    seen_changes: Option<u64>,
+    pub(crate) remains: &'a mut RunRemains,
 }
 
 impl RunRemains {
@@ -134,8 +135,8 @@ impl RunRemains {
         self.run_state.with_recorder(|recorder| recorder.accuse(phases::panicked(recorder.step(), message)));
     }
 
-    /// What the engine knows at the end.
-    pub(crate) fn carried(self) -> Carried {
+    /// Returns the results of the run.
+    pub(crate) fn into_results(self) -> Carried {
         let Self { run_state, now_us, panicked, stuck } = self;
         let (events, operations) = (run_state.progress().position().0, run_state.pending().counts());
         let recorded = run_state.take_recorder().map(Recorder::into_parts);
@@ -155,14 +156,14 @@ impl<'a, M: Machines> RunLoop<'a, M> {
             run_state.observe(&commit);
             run_state.record(&cast::bus(), What::Found { commit });
         }
-        Self { scenario, watch, services, hosts, phase: Phase::Faults, due_us: 0, seen: None, ended }
+        Self { scenario, watch, services, hosts, phase: Phase::Faults, due_us: 0, seen_changes: None, remains: ended }
     }
 
-    /// Looks after the run. When it must be looked after again, unless something needs it before; none if it is over.
-    pub(crate) fn look(&mut self) -> Option<u64> {
-        let run_state = Arc::clone(&self.ended.run_state);
+    /// Does all that is due now. Returns the latest time at which it must be called again, or `None` if the run is over.
+    pub(crate) fn poll(&mut self) -> Option<u64> {
+        let run_state = Arc::clone(&self.remains.run_state);
         let now_us = run_state.now().0;
-        self.ended.now_us = now_us;
+        self.remains.now_us = now_us;
         if self.phase == Phase::Faults && now_us >= run_state.plan.settings.duration_us {
             self.phase = Phase::Healed { until_us: now_us + self.heal() };
         }
@@ -172,18 +173,18 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         self.pass_deadlines();
         self.hosts.machines.advance_network(&run_state);
         let changes = run_state.faults().changes();
-        let has_changed = run_state.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes);
+        let has_changed = run_state.take_hosts_changed() || now_us >= self.due_us || self.seen_changes != Some(changes);
         if has_changed {
             self.hosts.reconcile(now_us);
             let faults = run_state.faults();
-            self.seen = Some(faults.changes());
+            self.seen_changes = Some(faults.changes());
             let due = faults.next_change_us(now_us).into_iter().chain(self.hosts.due_us(now_us));
             self.due_us = due.min().unwrap_or(u64::MAX);
         }
         let database_us =
             run_state.cluster().map_or(u64::MAX, |mut cluster| cluster.reconcile(&run_state, has_changed));
         if self.watch.first().is_some() {
-            self.ended.accuse_panic(self.watch);
+            self.remains.accuse_panic(self.watch);
         }
         if run_state.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true) {
             return None;
@@ -192,7 +193,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
             Phase::Faults => (self.phase, run_state.plan.settings.duration_us),
             Phase::Healed { .. } if run_state.take_work_changed() && self.is_done() => self.after_work(),
             Phase::Settling { until_us } if now_us >= until_us => (self.end_settling(), now_us),
-            // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.
+            // A service with timers keeps emitting by itself. So a run ends between two of its events, not during one.
             Phase::Inspecting { .. } if run_state.take_work_changed() && self.is_done() => {
                 run_state.with_recorder(Recorder::finish);
                 return None;
@@ -202,7 +203,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
                     self.give_up();
                     return None;
                 };
-                run_state.note_work();
+                run_state.notify_work();
                 (self.phase.until(until_us), until_us)
             }
             Phase::Healed { until_us } | Phase::Settling { until_us } | Phase::Inspecting { until_us } => {
@@ -215,12 +216,12 @@ impl<'a, M: Machines> RunLoop<'a, M> {
 
     /// Returns the next phase.
     fn end_settling(&mut self) -> Phase {
-        let (run_state, now_us) = (&self.ended.run_state, self.ended.now_us);
+        let (run_state, now_us) = (&self.remains.run_state, self.remains.now_us);
         let until_us =
             phases::end_waits(&run_state.plan.settings, &run_state.progress(), &mut run_state.pending(), now_us);
         if let Some(until_us) = until_us {
             run_state.wake_customers();
-            run_state.note_work();
+            run_state.notify_work();
             return Phase::Healed { until_us };
         }
         let until_us = self.inspect();
@@ -229,65 +230,65 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         Phase::Inspecting { until_us }
     }
 
-    /// The customers look at everything. When they must be done.
+    /// Gives the customers the final reads. Returns the time by which those must be done.
     fn inspect(&self) -> u64 {
-        let run_state = &self.ended.run_state;
+        let run_state = &self.remains.run_state;
         let inspections = phases::inspections(self.scenario, &run_state.plan);
         let bound_us = liveness::bound_us(&run_state.plan.settings, inspections.len() as u64);
-        run_state.write(|pending| inspections.into_iter().for_each(|inspection| pending.add(inspection)));
+        run_state.update_pending(|pending| inspections.into_iter().for_each(|inspection| pending.add(inspection)));
         run_state.inspecting.store(true, Ordering::Relaxed);
-        self.ended.now_us + bound_us
+        self.remains.now_us + bound_us
     }
 
     fn is_done(&self) -> bool {
-        phases::is_done(&self.ended.run_state.pending(), &self.ended.run_state.progress(), &self.services)
+        phases::is_done(&self.remains.run_state.pending(), &self.remains.run_state.progress(), &self.services)
     }
 
-    /// Faults begin and end by the time.
+    /// Begins and ends the faults that are due.
     fn change_faults(&mut self) {
-        let (run_state, now_us) = (&self.ended.run_state, self.ended.now_us);
+        let (run_state, now_us) = (&self.remains.run_state, self.remains.now_us);
         let (begun, ended) = {
             let mut faults = run_state.faults();
             (faults.begin_due(now_us), faults.end_due(now_us))
         };
         for fault in begun {
-            run_state.begin(fault);
+            run_state.begin_fault(fault);
         }
-        self.hosts.keep_backups();
+        self.hosts.make_due_snapshots();
         for fault in ended {
             run_state.record(&simulator(), What::FaultEnded { fault });
-            let kept = run_state.backups().take(fault);
-            if let Some(kept) = kept {
-                self.hosts.put_backup_in_place(kept, now_us);
+            let backup = run_state.backups().take(fault);
+            if let Some(backup) = backup {
+                self.hosts.restore_snapshot(backup, now_us);
             }
         }
     }
 
-    /// Ends all faults; the bound within which everything must be done.
+    /// Ends all faults, and returns how long the remaining work may take.
     fn heal(&self) -> u64 {
-        let run_state = &self.ended.run_state;
+        let run_state = &self.remains.run_state;
         run_state.healed.store(true, Ordering::Relaxed);
         let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
-        let ended = phases::end_faults(&mut faults, &mut progress, self.ended.now_us);
+        let ended = phases::end_faults(&mut faults, &mut progress, self.remains.now_us);
         phases::heal(&run_state.plan.settings, ended, &progress, &pending, |what| {
             run_state.record(&simulator(), what);
         })
     }
 
     fn pass_deadlines(&self) {
-        let run_state = &self.ended.run_state;
-        let records = run_state.faults().pass_deadlines(run_state.progress().timers(), self.ended.now_us);
+        let run_state = &self.remains.run_state;
+        let records = run_state.faults().pass_deadlines(run_state.progress().timers(), self.remains.now_us);
         for what in records {
             run_state.record(&simulator(), what);
         }
     }
 
-    /// Everything has ended. Returns the next phase and its end.
+    /// Returns the next phase and its end, once all work is done.
     fn after_work(&self) -> (Phase, u64) {
-        let run_state = &self.ended.run_state;
+        let run_state = &self.remains.run_state;
         let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
         let (phase, until_us, records) =
-            phases::after_work(&run_state.plan.settings, &mut faults, &mut progress, &pending, self.ended.now_us);
+            phases::after_work(&run_state.plan.settings, &mut faults, &mut progress, &pending, self.remains.now_us);
         for what in records {
             run_state.record(&simulator(), what);
         }
@@ -295,15 +296,15 @@ impl<'a, M: Machines> RunLoop<'a, M> {
     }
 
     fn stop_timers(&self) -> Option<u64> {
-        let run_state = &self.ended.run_state;
+        let run_state = &self.remains.run_state;
         let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
-        phases::stop_timers(&run_state.plan.settings, &mut faults, &mut progress, &pending, self.ended.now_us)
+        phases::stop_timers(&run_state.plan.settings, &mut faults, &mut progress, &pending, self.remains.now_us)
     }
 
-    /// The bound is over: the properties say what is missing, and if they see nothing, the engine does.
+    /// Ends a run that is stuck. The properties report what is missing, and if they find nothing, the engine does.
     fn give_up(&mut self) {
-        self.ended.stuck = true;
-        let run_state = &self.ended.run_state;
+        self.remains.stuck = true;
+        let run_state = &self.remains.run_state;
         run_state.with_recorder(Recorder::finish);
         let violation = phases::stuck(&run_state.pending(), &run_state.progress());
         run_state.with_recorder(|recorder| {

@@ -36,7 +36,7 @@ use crate::{
         pending_operations::PendingOperations,
         phases::simulator,
         restore::{BackupSnapshot, Backups, TOLD_OF_FORMER_LOG},
-        store::{Ending, RunStore, StoreActivity, StoreViolation, no_backup},
+        store::{Ending, RunStore, StoreActivity, StoreViolation, backup_violation},
         times,
     },
     fault::{Harm, points},
@@ -46,12 +46,12 @@ use crate::{
     recorder::Recorder,
 };
 
-/// One incarnation of a host. Whatever a process of it holds of the simulated world holds the incarnation, too.
+/// One incarnation of a host. Every handle that its process has to the simulated world holds a reference to this.
 #[derive(Debug)]
 pub(crate) struct Incarnation {
     pub(crate) host: NodeName,
     pub(crate) id: HostId,
-    /// From 1.
+    /// Counts from 1.
     pub(crate) number: u64,
     dead: AtomicBool,
     silent: AtomicBool,
@@ -62,12 +62,12 @@ impl Incarnation {
         Self { host, id, number, dead: AtomicBool::new(false), silent: AtomicBool::new(false) }
     }
 
-    /// Nothing that it does counts any more.
+    /// Whether the process has died, so that nothing that it does counts any more.
     pub(crate) fn is_dead(&self) -> bool {
         self.dead.load(Ordering::Relaxed)
     }
 
-    /// Its sockets end without a word.
+    /// Whether it died in a power cut, so that its peers are not told that its sockets have ended.
     pub(crate) fn is_silent(&self) -> bool {
         self.silent.load(Ordering::Relaxed)
     }
@@ -84,27 +84,27 @@ pub(crate) struct RunState {
     pub(crate) releases: Releases,
     pub(crate) chance: Chance,
     pub(crate) sockets: Box<dyn Sockets>,
-    began: Instant,
-    /// The run's time, if the runtime does not tell it: where the engine does, and once the run is over. Otherwise
+    started_at: Instant,
+    /// The run's time, if it does not come from the runtime: when the engine sets it, and once the run is over. Otherwise
     /// [`u64::MAX`].
     engine_time_us: AtomicU64,
     recorder: Mutex<Option<Recorder>>,
     faults: Mutex<FaultTable>,
     store: Mutex<RunStore>,
-    /// Taken before the other locks.
+    /// This lock is taken before the others.
     cluster: Option<Mutex<Cluster>>,
     backups: Mutex<Backups>,
     progress: Mutex<LogProgress>,
     pending: Mutex<PendingOperations>,
-    /// By host id.
+    /// The names of the hosts, by their ids.
     names: Arc<[NodeName]>,
     ids: BTreeMap<NodeName, HostId>,
-    /// How many standing instances each service has.
+    /// How many regular instances each service has.
     instances: BTreeMap<ServiceName, u64>,
     /// Wakes the engine.
-    attention: Notify,
-    /// When the engine looks in any case.
-    armed_us: AtomicU64,
+    engine_waker: Notify,
+    /// When the engine wakes up in any case.
+    engine_wakes_at_us: AtomicU64,
     /// A process has ended, or died at a point of the plan.
     hosts_changed: AtomicBool,
     /// The log or the pending operations have changed.
@@ -113,9 +113,9 @@ pub(crate) struct RunState {
     customers: Vec<Notify>,
     /// Wakes the administrator.
     administrator: Notify,
-    /// Set when all is done and customers only look.
+    /// Set when all work is done, and customers only make the final reads.
     pub(crate) inspecting: AtomicBool,
-    /// Set when all faults have ended; handler faults look here.
+    /// Set when all faults have ended. Handler faults check it.
     pub(crate) healed: Arc<AtomicBool>,
 }
 
@@ -140,7 +140,7 @@ impl RunState {
         let links = Links::new(&names, Box::new(move |one, other| times::link_us(&settings, &drawn, one, other)));
         Self {
             sockets: network(links),
-            began: Instant::now(),
+            started_at: Instant::now(),
             engine_time_us: AtomicU64::new(u64::MAX),
             recorder: Mutex::new(Some(recorder)),
             faults: Mutex::new(FaultTable::of_plan(chance.clone(), &plan, crate::engine::EPOCH_US)),
@@ -152,8 +152,8 @@ impl RunState {
             ids: names.iter().cloned().zip((0..).map(HostId)).collect(),
             names,
             instances,
-            attention: Notify::new(),
-            armed_us: AtomicU64::new(0),
+            engine_waker: Notify::new(),
+            engine_wakes_at_us: AtomicU64::new(0),
             hosts_changed: AtomicBool::new(true),
             work_changed: AtomicBool::new(true),
             customers: (0..plan.settings.customers).map(|_| Notify::new()).collect(),
@@ -169,25 +169,25 @@ impl RunState {
     /// The run's time.
     pub(crate) fn now(&self) -> Timestamp {
         match self.engine_time_us.load(Ordering::Relaxed) {
-            u64::MAX => Timestamp(self.began.elapsed().as_micros() as u64),
+            u64::MAX => Timestamp(self.started_at.elapsed().as_micros() as u64),
             engine_time_us => Timestamp(engine_time_us),
         }
     }
 
-    /// The engine says what time it is in the run. It does so from the beginning, or never.
+    /// Sets the run's time. An engine does so from the beginning, or never.
     pub(crate) fn set_time(&self, now_us: u64) {
         self.engine_time_us.store(now_us, Ordering::Relaxed);
     }
 
-    /// The time stands still from now on: what is dropped after the run may ask for it, without a runtime.
-    pub(crate) fn end_time(&self) {
+    /// Freezes the time. What is dropped after the run may still ask for it, when there is no runtime any more.
+    pub(crate) fn freeze_time(&self) {
         self.set_time(self.now().0);
     }
 
-    /// This time of the run, as the runtime of the caller counts.
+    /// Converts a time of the run to an instant of the caller's runtime.
     pub(crate) fn instant(&self, us: u64) -> Instant {
         match self.engine_time_us.load(Ordering::Relaxed) {
-            u64::MAX => self.began + Duration::from_micros(us),
+            u64::MAX => self.started_at + Duration::from_micros(us),
             engine_time_us => Instant::now() + Duration::from_micros(us.saturating_sub(engine_time_us)),
         }
     }
@@ -204,9 +204,9 @@ impl RunState {
         self.record(node, What::Mark { name: name.to_owned() });
     }
 
-    /// Looks at the recorder. It is there until [`take_recorder`](Self::take_recorder).
-    pub(crate) fn with_recorder<R>(&self, look: impl FnOnce(&mut Recorder) -> R) -> Option<R> {
-        lock(&self.recorder).as_mut().map(look)
+    /// Runs a function on the recorder. Returns `None` after [`take_recorder`](Self::take_recorder).
+    pub(crate) fn with_recorder<R>(&self, function: impl FnOnce(&mut Recorder) -> R) -> Option<R> {
+        lock(&self.recorder).as_mut().map(function)
     }
 
     pub(crate) fn take_recorder(&self) -> Option<Recorder> {
@@ -234,7 +234,7 @@ impl RunState {
         lock(&self.backups)
     }
 
-    /// Which log an instance goes by, if that is the present one.
+    /// The log that an instance follows. `None` if a restore has replaced that log.
     pub(crate) fn log_of(&self, node: &NodeName) -> Option<usize> {
         // After a lossy failover no answer is judged, and an instance may never need another welcome.
         if self.cluster.is_some() {
@@ -247,17 +247,16 @@ impl RunState {
         lock(&self.progress)
     }
 
-    /// Looks into the pending operations.
     pub(crate) fn pending(&self) -> MutexGuard<'_, PendingOperations> {
         lock(&self.pending)
     }
 
-    /// Changes the pending operations. Whoever waits for an operation looks again.
-    pub(crate) fn write<R>(&self, change: impl FnOnce(&mut PendingOperations) -> R) -> R {
-        let written = change(&mut lock(&self.pending));
+    /// Changes the pending operations, and wakes the tasks that wait for one.
+    pub(crate) fn update_pending<R>(&self, change: impl FnOnce(&mut PendingOperations) -> R) -> R {
+        let result = change(&mut lock(&self.pending));
         self.wake_customers();
-        self.note_work();
-        written
+        self.notify_work();
+        result
     }
 
     pub(super) fn wake_customers(&self) {
@@ -266,8 +265,8 @@ impl RunState {
         }
     }
 
-    /// The log was replaced by one that has come so far.
-    pub(crate) fn go_back_to(&self, progress: LogProgress) {
+    /// Rewinds the run's records to the progress of a restored log.
+    pub(crate) fn rewind_to(&self, progress: LogProgress) {
         self.pending().learn(News::LogEnds(progress.position()));
         *self.progress() = progress;
         if self.pending().has_waits() {
@@ -276,11 +275,11 @@ impl RunState {
     }
 
     /// Returns when the pending operations have changed since the customer last waited.
-    pub(crate) async fn book_changed(&self, customer: u32) {
+    pub(crate) async fn pending_changed(&self, customer: u32) {
         self.customers[customer as usize].notified().await;
     }
 
-    /// A commit is durable.
+    /// Updates the run's records for a commit that is durable.
     pub(crate) fn observe(&self, commit: &Commit) {
         self.progress().observe(commit);
         self.faults().observe(commit);
@@ -288,15 +287,15 @@ impl RunState {
         if !news.is_empty() {
             self.wake_customers();
         }
-        self.attend_to_deadlines();
-        self.note_work();
+        self.wake_for_deadlines();
+        self.notify_work();
     }
 
-    pub(super) fn note_work(&self) {
+    pub(super) fn notify_work(&self) {
         self.work_changed.store(true, Ordering::Relaxed);
         if self.healed.load(Ordering::Relaxed) {
             self.administrator.notify_one();
-            self.attention.notify_one();
+            self.engine_waker.notify_one();
         }
     }
 
@@ -310,10 +309,10 @@ impl RunState {
         self.work_changed.swap(false, Ordering::Relaxed)
     }
 
-    /// A process has ended, or died: the engine looks after the hosts.
-    pub(crate) fn note_host(&self) {
+    /// Tells the engine that a process has ended or died, so that it updates the hosts.
+    pub(crate) fn notify_host_changed(&self) {
         self.hosts_changed.store(true, Ordering::Relaxed);
-        self.attention.notify_one();
+        self.engine_waker.notify_one();
     }
 
     /// Whether a process has ended or died since the engine last asked.
@@ -321,43 +320,41 @@ impl RunState {
         self.hosts_changed.swap(false, Ordering::Relaxed)
     }
 
-    /// Returns at this time, or when something needs the engine before.
-    pub(crate) async fn attention(&self, until_us: u64) {
-        self.armed_us.store(until_us, Ordering::Relaxed);
+    /// Lets the engine sleep until this time, or until something wakes it.
+    pub(crate) async fn sleep_or_wake(&self, until_us: u64) {
+        self.engine_wakes_at_us.store(until_us, Ordering::Relaxed);
         tokio::select! {
             biased;
-            () = self.attention.notified() => {}
+            () = self.engine_waker.notified() => {}
             () = tokio::time::sleep_until(self.instant(until_us)) => {}
         }
     }
 
-    /// The engine looks now, if a fault that lets deadlines pass may have something to do.
-    pub(super) fn attend_to_deadlines(&self) {
+    /// Wakes the engine if a fault that lets deadlines pass may have something to do.
+    pub(super) fn wake_for_deadlines(&self) {
         if self.faults().watches_deadlines() {
-            self.attend();
+            self.wake_engine();
         }
     }
 
-    /// The engine looks now.
-    pub(super) fn attend(&self) {
-        self.attention.notify_one();
+    pub(super) fn wake_engine(&self) {
+        self.engine_waker.notify_one();
     }
 
-    /// The engine looks at this time, or earlier.
-    pub(crate) fn attend_by(&self, due_us: u64) {
-        if due_us < self.armed_us.load(Ordering::Relaxed) {
-            self.armed_us.store(due_us, Ordering::Relaxed);
-            self.attention.notify_one();
+    /// Makes sure that the engine wakes up by this time.
+    pub(crate) fn wake_engine_by(&self, due_us: u64) {
+        if due_us < self.engine_wakes_at_us.load(Ordering::Relaxed) {
+            self.engine_wakes_at_us.store(due_us, Ordering::Relaxed);
+            self.engine_waker.notify_one();
         }
     }
 
-    /// Whether something has needed the engine since it last asked or waited.
-    pub(crate) fn take_attention(&self) -> bool {
-        self.attention.notified().now_or_never().is_some()
+    /// Whether something has woken the engine since it last asked or slept.
+    pub(crate) fn take_engine_wake_up(&self) -> bool {
+        self.engine_waker.notified().now_or_never().is_some()
     }
 
-    /// The standing instances of a service that a customer may ask: all, or, for those who only look at the end, the
-    /// ones that run.
+    /// The regular instances of a service that a customer may send to: all of them, or for the final reads only those that run.
     pub(crate) fn instances_of(&self, service: &ServiceName) -> Vec<NodeName> {
         let count = self.instances.get(service).copied().unwrap_or(1);
         let mut hosts: Vec<NodeName> = (0..count).map(|n| cast::instance(service, n as usize)).collect();
@@ -371,7 +368,7 @@ impl RunState {
         self.ids.get(host).copied()
     }
 
-    /// By host id.
+    /// The names of the hosts, by their ids.
     pub(crate) fn names(&self) -> &[NodeName] {
         &self.names
     }
@@ -380,7 +377,7 @@ impl RunState {
         &self.names[host.0]
     }
 
-    /// Calls the store with the disk as the faults have it, and tells what the call has met.
+    /// Calls the store under the disk's current faults. Returns the result, and what has happened on the disk.
     pub(crate) fn call_store<T>(&self, call: impl FnOnce(&mut RunStore) -> T) -> (T, StoreActivity) {
         let has_disk = self.plan.settings.store == StoreKind::Disk;
         let disk = has_disk.then(|| self.faults().disk(&cast::bus()));
@@ -392,87 +389,87 @@ impl RunState {
             store.follower_crashes = follower_crashes;
         }
         let answer = call(&mut store);
-        (answer, store.passed())
+        (answer, store.take_activity())
     }
 
-    /// An incarnation of the bus is over.
+    /// Tells the store that an incarnation of the bus has ended.
     pub(crate) fn end_store(&self, ending: Ending) {
-        let ((), passed) = self.call_store(|store| store.end(ending));
-        for mark in passed.marks {
+        let ((), activity) = self.call_store(|store| store.end(ending));
+        for mark in activity.marks {
             self.mark(&cast::bus(), mark);
         }
-        if let Some(accusation) = passed.broken {
-            self.accuse(accusation);
+        if let Some(violation) = activity.violation {
+            self.accuse(violation);
         }
     }
 
-    /// Somebody makes a backup for a fault that will put it in the store's place.
-    pub(crate) fn keep_backup(&self, bus: &Incarnation, fault: u32) {
+    /// Makes the backup that this fault will restore later.
+    pub(crate) fn make_snapshot(&self, bus: &Incarnation, fault: u32) {
         let as_of = self.with_recorder(|recorder| recorder.step()).unwrap_or_default();
-        let (made, passed) = self.call_store(RunStore::keep);
+        let (made, activity) = self.call_store(RunStore::snapshot);
         if let Ok(store) = made {
             match store.copy.as_deref().map(restored::restore) {
                 Some(Ok(restored)) => self.record(&bus.host, restored.into_record()),
                 Some(Err(error)) => {
-                    self.accuse(no_backup(format!("a backup that was said to be made: {error}")));
+                    self.accuse(backup_violation(format!("a backup that was said to be made: {error}")));
                 }
                 None => {}
             }
             let (progress, ended) = (self.progress().clone(), self.pending().ended());
-            self.backups().keep(fault, BackupSnapshot { store, progress, ended, as_of });
+            self.backups().insert(fault, BackupSnapshot { store, progress, ended, as_of });
         }
-        self.pass(bus, passed);
+        self.record_store_activity(bus, activity);
     }
 
-    /// A backup takes the store's place. No bus is at work.
-    pub(crate) fn replace_log(&self, kept: BackupSnapshot) {
-        let record = kept.record();
-        let BackupSnapshot { store, progress, ended, .. } = kept;
-        let brought_back = self.store().put_in_place(store);
-        self.go_back_to(progress);
+    /// Restores a backup, and rewinds the run's records to it. No bus may be running.
+    pub(crate) fn replace_log(&self, backup: BackupSnapshot) {
+        let record = backup.record();
+        let BackupSnapshot { store, progress, ended, .. } = backup;
+        let brought_back = self.store().restore(store);
+        self.rewind_to(progress);
         self.record(&simulator(), record);
-        for commit in brought_back.map_err(|accusation| self.accuse(accusation)).unwrap_or_default() {
+        for commit in brought_back.map_err(|violation| self.accuse(violation)).unwrap_or_default() {
             self.observe(&commit);
             self.record(&cast::bus(), What::Found { commit: Arc::new(commit) });
         }
-        for (customer, operation, attempt) in self.write(|pending| pending.begin_again_from(&ended)) {
+        for (customer, operation, attempt) in self.update_pending(|pending| pending.begin_again_from(&ended)) {
             let error = TOLD_OF_FORMER_LOG.to_owned();
             self.record(&cast::customer(customer), What::OperationUnknown { operation, attempt, error });
         }
     }
 
-    /// Something that no property can see.
-    pub(crate) fn accuse(&self, accusation: StoreViolation) {
-        let StoreViolation { property, sentence, message } = accusation;
+    /// Reports a violation that no property can see in the trace.
+    pub(crate) fn accuse(&self, violation: StoreViolation) {
+        let StoreViolation { property, sentence, message } = violation;
         self.with_recorder(|recorder| {
             let step = recorder.step();
             recorder.accuse(Violation { property, sentence, step, message, steps: Vec::new() });
         });
-        self.attention.notify_one();
+        self.engine_waker.notify_one();
     }
 
-    /// An incarnation of the bus hears of what a call of its store has met; whether it goes on.
-    pub(crate) fn pass(&self, incarnation: &Incarnation, passed: StoreActivity) -> bool {
-        for mark in passed.marks {
+    /// Records what has happened in a call of the store, and reaches its fault points. Returns whether the bus has survived.
+    pub(crate) fn record_store_activity(&self, incarnation: &Incarnation, activity: StoreActivity) -> bool {
+        for mark in activity.marks {
             self.mark(&incarnation.host, mark);
         }
-        for commit in passed.proved {
+        for commit in activity.proved {
             self.observe(&commit);
             self.record(&incarnation.host, What::CommitDurable { commit });
         }
-        for record in passed.stored.into_iter().chain(passed.followed) {
+        for record in activity.stored.into_iter().chain(activity.followed) {
             self.record(&incarnation.host, record);
         }
-        if let Some(accusation) = passed.broken {
-            self.accuse(accusation);
+        if let Some(violation) = activity.violation {
+            self.accuse(violation);
         }
         let point = |name| Point { name, identity: Identity::None };
-        self.reach_times(incarnation, point(points::DISK_WRITE), passed.writes)
-            && self.reach_times(incarnation, point(points::DISK_SYNC), passed.syncs)
-            && self.reach_times(incarnation, point(points::BACKUP_WRITE), passed.backup_writes)
+        self.reach_times(incarnation, point(points::DISK_WRITE), activity.writes)
+            && self.reach_times(incarnation, point(points::DISK_SYNC), activity.syncs)
+            && self.reach_times(incarnation, point(points::BACKUP_WRITE), activity.backup_writes)
     }
 
-    /// An incarnation reaches a point. Faults that begin there begin; whether the incarnation goes on.
+    /// Records that an incarnation has reached a fault point, and begins the faults that wait for it. Returns whether it survives.
     pub(crate) fn reach(&self, incarnation: &Incarnation, point: Point) -> bool {
         self.reach_times(incarnation, point, 1)
     }
@@ -498,10 +495,10 @@ impl RunState {
             return true;
         }
         for fault in begun {
-            self.begin(fault);
+            self.begin_fault(fault);
         }
-        // Whatever began changes links and hosts, and will end.
-        self.attention.notify_one();
+        // The engine must apply the new faults to links and hosts, and schedule their ends.
+        self.engine_waker.notify_one();
         match down {
             Some(down @ (Down::Killed | Down::Silent)) => {
                 let mark = if point.name == crate::fault::points::COMMIT_DURABLE {
@@ -511,15 +508,15 @@ impl RunState {
                 };
                 self.mark(&incarnation.host, mark);
                 incarnation.die(down == Down::Silent);
-                self.note_host();
+                self.notify_host_changed();
                 false
             }
             Some(Down::Leaving) | None => true,
         }
     }
 
-    /// A fault begins.
-    pub(crate) fn begin(&self, fault: u32) {
+    /// Records that a fault begins, and applies its one-off effect. In a cluster, a fault on the bus hits the leader.
+    pub(crate) fn begin_fault(&self, fault: u32) {
         self.record(&simulator(), What::FaultBegun { fault });
         if let Some(leader) = self.leader() {
             self.faults().aim(fault, &leader);

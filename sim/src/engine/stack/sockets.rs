@@ -48,37 +48,37 @@ pub(crate) trait Sockets: Send + Sync {
         port: u16,
     ) -> ConnectFuture;
 
-    /// Breaks off all connections between two hosts.
+    /// Resets all connections between two hosts.
     fn break_off(&self, run_state: &RunState, a: HostId, b: HostId);
 
-    /// One way, now.
+    /// The current latency in one direction.
     fn latency_us(&self, run_state: &RunState, from: HostId, to: HostId) -> u64;
 
-    /// How a host is reached.
+    /// How a host reacts to a connection.
     fn reachable(&self, host: HostId) -> Reachability;
 
-    /// Says how a host is reached from now on.
+    /// Sets how a host reacts to a connection from now on.
     fn set_reachable(&self, host: HostId, reachable: Reachability);
 }
 
 /// A connection that is being opened.
 pub(crate) type ConnectFuture = BoxFuture<'static, io::Result<Box<dyn Stream>>>;
 
-/// Both ways of a connection.
+/// Both directions of a connection.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// Lets callers in.
+/// A listening socket.
 pub(crate) trait Accept: Send {
-    /// The next connection, and who calls.
+    /// Returns the next connection, with the client's host.
     fn accept(&mut self) -> BoxFuture<'_, (Box<dyn Stream>, NodeName)>;
 }
 
-/// Waits for something as long as the process lives. For a dead one nothing happens any more.
-async fn while_alive<T>(incarnation: &Incarnation, waits_for: impl Future<Output = T>) -> T {
-    let mut waits_for = pin!(waits_for);
-    poll_fn(|context| if incarnation.is_dead() { Poll::Pending } else { waits_for.as_mut().poll(context) }).await
+/// Polls a future only while the process is alive. For a dead process, it never completes.
+async fn while_alive<T>(incarnation: &Incarnation, future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    poll_fn(|context| if incarnation.is_dead() { Poll::Pending } else { future.as_mut().poll(context) }).await
 }
 
 /// One end of a connection.
@@ -114,14 +114,14 @@ impl AsyncWrite for SimStream {
 /// Accepts connections for axum.
 pub(crate) struct SimListener {
     incarnation: Arc<Incarnation>,
-    callers: Box<dyn Accept>,
+    acceptor: Box<dyn Accept>,
 }
 
 impl SimListener {
     pub(crate) fn bind(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, port: u16) -> io::Result<Self> {
         Ok(Self {
             incarnation: Arc::clone(incarnation),
-            callers: run_state.sockets.listen(run_state, incarnation, port)?,
+            acceptor: run_state.sockets.listen(run_state, incarnation, port)?,
         })
     }
 }
@@ -131,7 +131,7 @@ impl axum::serve::Listener for SimListener {
     type Addr = NodeName;
 
     async fn accept(&mut self) -> (SimStream, NodeName) {
-        let (stream, caller) = while_alive(&self.incarnation, self.callers.accept()).await;
+        let (stream, caller) = while_alive(&self.incarnation, self.acceptor.accept()).await;
         (SimStream { incarnation: Arc::clone(&self.incarnation), stream }, caller)
     }
 
@@ -140,7 +140,7 @@ impl axum::serve::Listener for SimListener {
     }
 }
 
-/// Opens a connection to a host. Like the real thing it may take for ever: callers bring a deadline.
+/// Opens a connection to a host. Like a real one, it may take for ever, so callers need a timeout.
 pub(crate) async fn connect(
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
@@ -150,7 +150,7 @@ pub(crate) async fn connect(
     if incarnation.is_dead() {
         return pending().await;
     }
-    // In a cluster this name is a balancer that knows the leader.
+    // In a cluster, the bus's name acts as a load balancer that knows the leader.
     let to = run_state.leader().filter(|_| to == cast::bus()).unwrap_or(to);
     let refused = || io::Error::new(io::ErrorKind::ConnectionRefused, format!("{to} refuses connections"));
     let host = run_state.id(&to).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no host {to}")))?;
@@ -172,7 +172,7 @@ pub(crate) async fn connect(
     }
 }
 
-/// Reaches a bus, for an instance's driver.
+/// Connects an instance's driver to a bus.
 pub(crate) struct SimConnector {
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
@@ -181,7 +181,7 @@ pub(crate) struct SimConnector {
 }
 
 impl SimConnector {
-    /// One for each bus, in an order of this host's own.
+    /// One connector for each bus, in an order that is drawn for this host.
     pub(crate) fn all(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>) -> Vec<Self> {
         let to = |authority| Self { run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation), authority };
         if !run_state.plan.is_of_cluster() {

@@ -20,7 +20,7 @@ use crate::{
     fault::points,
 };
 
-/// What a process of this incarnation is given. `service` is set for instances.
+/// The `World` of a process of this incarnation. `service` is set for instances.
 pub(crate) fn world(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, service: Option<ServiceName>) -> World {
     World {
         node: incarnation.host.clone(),
@@ -34,7 +34,7 @@ pub(crate) fn world(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, s
     }
 }
 
-/// The run's time; its wall clock is off while a fault says so.
+/// The run's time. Its wall clock is wrong while a fault says so.
 struct SimClock {
     run_state: Arc<RunState>,
     host: NodeName,
@@ -47,7 +47,7 @@ impl Clock for SimClock {
     }
 }
 
-/// Draws by (seed, host, incarnation, count): what another process draws shifts nothing.
+/// Each draw depends on seed, host, incarnation and count, so the draws of other processes do not shift it.
 struct SimEntropy {
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
@@ -63,7 +63,7 @@ impl Entropy for SimEntropy {
     }
 }
 
-/// Interferes as the active faults say, and listens for the recorder.
+/// Injects the active faults, and passes records to the recorder.
 struct SimHooks {
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
@@ -119,7 +119,7 @@ impl Hooks for SimHooks {
     }
 
     fn record(&self, node: &NodeName, _now: Now, what: What) {
-        // The run's time, not the node's own: a drop handler may ask outside of any tick.
+        // Records have the run's time, not the node's own, since a destructor may record outside of any tick.
         if !self.incarnation.is_dead() {
             self.run_state.record(node, what);
         }

@@ -1,4 +1,4 @@
-//! Sockets of the crate, as processes use them.
+//! Implements `Sockets` on the network of the crate `turmoil`.
 
 use std::{
     future::pending,
@@ -31,17 +31,17 @@ use crate::engine::{
     },
 };
 
-/// What the crate does not know of its network.
+/// The state of the network that `turmoil` itself does not keep.
 #[derive(Clone)]
 pub(super) struct Net(Arc<Mutex<NetState>>);
 
 struct NetState {
     links: Links,
-    /// By host.
+    /// How each host reacts to a connection, by its number.
     reachable: Vec<Reachability>,
     addresses: Vec<IpAddr>,
-    /// All ends of connections: whose, to whom.
-    ends: Vec<(HostId, HostId, Weak<Cut>)>,
+    /// All ends of connections: the end's host, its peer, and the flag that resets it.
+    ends: Vec<(HostId, HostId, Weak<ResetFlag>)>,
 }
 
 impl Net {
@@ -50,30 +50,30 @@ impl Net {
         Self(Arc::new(Mutex::new(NetState { links, reachable, addresses: Vec::new(), ends: Vec::new() })))
     }
 
-    fn known(&self) -> MutexGuard<'_, NetState> {
+    fn state(&self) -> MutexGuard<'_, NetState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn set_addresses(&self, addresses: &[IpAddr]) {
-        self.known().addresses = addresses.to_vec();
+        self.state().addresses = addresses.to_vec();
     }
 
     pub(super) fn link(&self, faults: &FaultTable, from: HostId, to: HostId) -> Link {
-        self.known().links.link(faults, from, to)
+        self.state().links.link(faults, from, to)
     }
 
     fn host_at(&self, address: IpAddr) -> HostId {
-        let host = self.known().addresses.iter().position(|other| *other == address);
+        let host = self.state().addresses.iter().position(|other| *other == address);
         HostId(host.unwrap_or_else(|| panic!("{address} is a host of the run")))
     }
 
-    /// A connection's end that can be broken off.
-    fn end(&self, host: HostId, peer: HostId, stream: TcpStream) -> Box<dyn Stream> {
-        let cut = Arc::new(Cut::default());
-        let ends = &mut self.known().ends;
+    /// Wraps a stream as an end of a connection that a fault can reset.
+    fn register_end(&self, host: HostId, peer: HostId, stream: TcpStream) -> Box<dyn Stream> {
+        let reset = Arc::new(ResetFlag::default());
+        let ends = &mut self.state().ends;
         ends.retain(|(_, _, end)| end.strong_count() > 0);
-        ends.push((host, peer, Arc::downgrade(&cut)));
-        Box::new(End { stream, cut })
+        ends.push((host, peer, Arc::downgrade(&reset)));
+        Box::new(End { stream, reset })
     }
 }
 
@@ -84,10 +84,10 @@ impl Sockets for Net {
         incarnation: &Arc<Incarnation>,
         port: u16,
     ) -> io::Result<Box<dyn Accept>> {
-        // It has to wait for nothing.
+        // Binding completes at once.
         let bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).now_or_never();
         let listener = bound.unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into()))?;
-        Ok(Box::new(Callers { net: self.clone(), run_state: Arc::clone(run_state), host: incarnation.id, listener }))
+        Ok(Box::new(Acceptor { net: self.clone(), run_state: Arc::clone(run_state), host: incarnation.id, listener }))
     }
 
     fn connect(
@@ -98,10 +98,10 @@ impl Sockets for Net {
         port: u16,
     ) -> ConnectFuture {
         let (net, from) = (self.clone(), incarnation.id);
-        let address = self.known().addresses[to.0];
+        let address = self.state().addresses[to.0];
         let link = self.link(&run_state.faults(), from, to);
         if self.reachable(to) == Reachability::Refuses {
-            // For the crate a host without a process is gone. Here the machine is there, and says so.
+            // For `turmoil`, a host without a process is gone. Here the machine is up, so it refuses after a round trip.
             return Box::pin(async move {
                 if link.state != LinkState::Open {
                     return pending().await;
@@ -112,15 +112,15 @@ impl Sockets for Net {
         }
         Box::pin(async move {
             let stream = TcpStream::connect(SocketAddr::new(address, port)).await?;
-            Ok(net.end(from, to, stream))
+            Ok(net.register_end(from, to, stream))
         })
     }
 
     fn break_off(&self, _: &RunState, a: HostId, b: HostId) {
-        let ends = self.known().ends.clone();
+        let ends = self.state().ends.clone();
         let between = ends.into_iter().filter(|(host, peer, _)| (*host, *peer) == (a, b) || (*host, *peer) == (b, a));
-        for cut in between.filter_map(|(_, _, cut)| cut.upgrade()) {
-            cut.off();
+        for reset in between.filter_map(|(_, _, reset)| reset.upgrade()) {
+            reset.set();
         }
     }
 
@@ -129,56 +129,56 @@ impl Sockets for Net {
     }
 
     fn reachable(&self, host: HostId) -> Reachability {
-        self.known().reachable[host.0]
+        self.state().reachable[host.0]
     }
 
     fn set_reachable(&self, host: HostId, reachable: Reachability) {
-        self.known().reachable[host.0] = reachable;
+        self.state().reachable[host.0] = reachable;
     }
 }
 
-/// Those who want in on a port.
-struct Callers {
+/// A listening socket.
+struct Acceptor {
     net: Net,
     run_state: Arc<RunState>,
     host: HostId,
     listener: TcpListener,
 }
 
-impl Accept for Callers {
+impl Accept for Acceptor {
     fn accept(&mut self) -> BoxFuture<'_, (Box<dyn Stream>, NodeName)> {
         Box::pin(async move {
             let Ok((stream, from)) = self.listener.accept().await else { return pending().await };
             let caller = self.net.host_at(from.ip());
-            (self.net.end(self.host, caller, stream), self.run_state.name(caller).clone())
+            (self.net.register_end(self.host, caller, stream), self.run_state.name(caller).clone())
         })
     }
 }
 
-/// Whether a connection was broken off, and who is to hear of it: reader and writer.
+/// Whether a connection was reset, and the wakers of its reader and writer, which must learn of that.
 #[derive(Default)]
-struct Cut {
-    is_off: AtomicBool,
+struct ResetFlag {
+    is_set: AtomicBool,
     waiting: Mutex<[Option<Waker>; 2]>,
 }
 
 const READER: usize = 0;
 const WRITER: usize = 1;
 
-impl Cut {
+impl ResetFlag {
     fn waiting(&self) -> MutexGuard<'_, [Option<Waker>; 2]> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn off(&self) {
-        self.is_off.store(true, Ordering::Relaxed);
+    fn set(&self) {
+        self.is_set.store(true, Ordering::Relaxed);
         let waiting = std::mem::take(&mut *self.waiting());
         waiting.into_iter().flatten().for_each(Waker::wake);
     }
 
-    /// An error, if the connection was broken off. Otherwise who asks will be woken when it is.
+    /// Returns an error if the connection was reset. Otherwise registers the waker of `who`, which is `READER` or `WRITER`.
     fn check(&self, who: usize, context: &Context<'_>) -> io::Result<()> {
-        if self.is_off.load(Ordering::Relaxed) {
+        if self.is_set.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         self.waiting()[who] = Some(context.waker().clone());
@@ -189,7 +189,7 @@ impl Cut {
 /// An end of a connection.
 struct End {
     stream: TcpStream,
-    cut: Arc<Cut>,
+    reset: Arc<ResetFlag>,
 }
 
 impl AsyncRead for End {
@@ -198,14 +198,14 @@ impl AsyncRead for End {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.cut.check(READER, context)?;
+        self.reset.check(READER, context)?;
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for End {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.cut.check(WRITER, context)?;
+        self.reset.check(WRITER, context)?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 

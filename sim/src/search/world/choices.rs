@@ -1,4 +1,4 @@
-//! The possible transitions of a state.
+//! Lists the steps that are possible in one state of a search.
 
 use dacapo_core::Key;
 
@@ -9,22 +9,22 @@ use crate::search::{
 };
 
 impl World {
-    /// What may happen next, in an order that never changes.
+    /// Returns every step that may happen next, in a deterministic order.
     pub(in crate::search) fn choices(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         self.store.choices(self.left.failed_commits > 0, &mut steps);
         for index in 0..self.peers.len() {
-            self.of_peer(index, &mut steps);
+            self.add_peer_steps(index, &mut steps);
         }
         for index in 0..self.nodes.len() {
-            self.of_node(index, &mut steps);
+            self.add_node_steps(index, &mut steps);
         }
-        self.of_customers(&mut steps);
+        self.add_customer_steps(&mut steps);
         if self.left.timeouts > 0 && self.next_timeout().is_some() {
             steps.push(Step::TimePasses);
         }
         if self.left.retries > 0 {
-            for key in self.parked() {
+            for key in self.parked_keys() {
                 steps.extend([Step::Retry(key.clone()), Step::Skip(key)]);
             }
         }
@@ -40,8 +40,8 @@ impl World {
         steps
     }
 
-    /// A publisher sends without waiting; a customer asks again only when it has no answer.
-    fn of_customers(&self, steps: &mut Vec<Step>) {
+    /// A publisher sends without waiting. A customer repeats its request only if it has no response.
+    fn add_customer_steps(&self, steps: &mut Vec<Step>) {
         if self.published < self.scope.events {
             steps.push(Step::Publish);
         }
@@ -49,14 +49,14 @@ impl World {
             steps.extend((0..self.published).map(Step::Repeat));
         }
         for (index, customer) in self.customers.iter().enumerate() {
-            let again = customer.attempts > 0;
-            if customer.may_ask() && (!again || self.left.repeats > 0) {
+            let is_retry = customer.attempts > 0;
+            if customer.may_ask() && (!is_retry || self.left.repeats > 0) {
                 steps.push(Step::Ask(index));
             }
         }
     }
 
-    fn of_peer(&self, index: usize, steps: &mut Vec<Step>) {
+    fn add_peer_steps(&self, index: usize, steps: &mut Vec<Step>) {
         let peer = &self.peers[index];
         if peer.conn.is_none() {
             return steps.push(Step::Join(index));
@@ -65,13 +65,13 @@ impl World {
             steps.push(Step::Ready(index));
         }
         if peer.welcomed {
-            for (which, held) in peer.held.iter().enumerate() {
+            for (held_index, held) in peer.held.iter().enumerate() {
                 if held.stale && self.left.late == 0 {
                     continue;
                 }
-                steps.push(Step::Complete(index, which));
+                steps.push(Step::Complete(index, held_index));
                 if self.left.nacks > 0 {
-                    steps.push(Step::Nack(index, which));
+                    steps.push(Step::Nack(index, held_index));
                 }
             }
         }
@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    fn of_node(&self, index: usize, steps: &mut Vec<Step>) {
+    fn add_node_steps(&self, index: usize, steps: &mut Vec<Step>) {
         let node = &self.nodes[index];
         if node.conn.is_none() && node.wants {
             steps.push(Step::Join(index));
@@ -96,9 +96,9 @@ impl World {
         }
     }
 
-    /// What anybody has to do before time passes, if nothing goes wrong; who is `hung` answers nothing.
-    pub(in crate::search) fn duty(&self, hung: Option<usize>) -> Option<Step> {
-        let of_peer = |index: usize| {
+    /// Returns the next step that must happen before time passes if nothing goes wrong. The peer `hung` answers no delivery.
+    pub(in crate::search) fn next_required_step(&self, hung: Option<usize>) -> Option<Step> {
+        let peer_step = |index: usize| {
             let peer = &self.peers[index];
             if peer.conn.is_none() {
                 Some(Step::Join(index))
@@ -107,25 +107,25 @@ impl World {
             } else if hung == Some(index) {
                 None
             } else {
-                let which = peer.held.iter().position(|held| !held.stale)?;
-                Some(Step::Complete(index, which))
+                let held_index = peer.held.iter().position(|held| !held.stale)?;
+                Some(Step::Complete(index, held_index))
             }
         };
-        let of_node = |index: usize| {
+        let node_step = |index: usize| {
             let mut steps = Vec::new();
-            self.of_node(index, &mut steps);
+            self.add_node_steps(index, &mut steps);
             steps.into_iter().find(|step| matches!(step, Step::Join(_) | Step::BusHears(_) | Step::NodeHears(_)))
         };
-        let again = || self.customers.iter().position(|customer| customer.attempts > 0 && customer.may_ask());
+        let retrying = || self.customers.iter().position(|customer| customer.attempts > 0 && customer.may_ask());
         self.store
-            .first()
-            .or_else(|| (0..self.peers.len()).find_map(of_peer))
-            .or_else(|| (0..self.nodes.len()).find_map(of_node))
-            .or_else(|| again().map(Step::Ask))
+            .default_step()
+            .or_else(|| (0..self.peers.len()).find_map(peer_step))
+            .or_else(|| (0..self.nodes.len()).find_map(node_step))
+            .or_else(|| retrying().map(Step::Ask))
     }
 
-    /// The keys whose lanes are parked, by the log.
-    fn parked(&self) -> Vec<Key> {
+    /// Returns the keys whose lanes are parked, according to the log.
+    fn parked_keys(&self) -> Vec<Key> {
         let log = self.checks.known.log();
         let Some(service) = log.service(&service_name()) else { return Vec::new() };
         let keys = (0..self.scope.keys).map(|index| peers::key(&self.scope, index));

@@ -23,7 +23,7 @@ use dacapo_service::Input as NodeInput;
 
 use self::{
     outside::Customer,
-    store::{Contents, Question, StoreState, UnderWay},
+    store::{Contents, PendingCommit, PendingQuery, StoreState},
 };
 use super::{
     nodes::Node,
@@ -34,14 +34,14 @@ use super::{
     story::Story,
 };
 
-/// What a store refuses by itself is the last line; a bus must never come to it.
+/// The store's own refusals are the last line of defence. A bus must never cause one.
 const LAST_LINE: Promise = Promise {
     name: "last_line_holds",
     sentence: "the store never has to refuse what the bus of the newest term commits, nor the bus to contradict itself",
     source: "ARCHITECTURE.md, the rules of the bus",
 };
 
-/// All that may come of a step.
+/// All outcomes of a step, each with the next state or a violation.
 pub(super) type Outcomes = Vec<(Taken, Result<World, Box<Violation>>)>;
 
 /// One state of a branch.
@@ -56,19 +56,20 @@ pub(super) struct World {
     pub(super) peers: Vec<Peer>,
     /// Real instances; none where there are scripted ones.
     pub(super) nodes: Vec<Node>,
-    /// Who asks the real ones.
+    /// The customers of the real instances.
     pub(super) customers: Vec<Customer>,
-    /// Events that were sent.
+    /// How many events the publisher has sent.
     published: usize,
-    /// Administrators that came.
+    /// How many administrators have connected to this bus.
     admins: u64,
-    /// Somebody follows the log.
+    /// Whether a client follows the log.
     follows: bool,
+    /// How often each fault may still happen.
     pub(super) left: Budget,
     pub(super) checks: PropertyChecks,
     /// Why the bus stopped itself, if it did.
     stopped: Option<String>,
-    /// What is told of it, if anybody listens.
+    /// The description of the path, if it is recorded.
     pub(super) story: Story,
 }
 
@@ -104,14 +105,14 @@ impl World {
             world.nodes.push(node);
             world.take_outputs(index, outputs)?;
         }
-        while let Some(step) = world.duty(None) {
+        while let Some(step) = world.next_required_step(None) {
             world.act(&step)?;
         }
         world.left = scope.budget;
         Ok(world)
     }
 
-    /// Everything that may come of a step: the bus does all that it wants done, or crashes in between.
+    /// Returns all outcomes of a step: the bus's outputs are all handled, or it crashes before one of them.
     pub(super) fn take(&self, step: &Step) -> Outcomes {
         let mut whole = self.clone();
         let taken = |crash_after| Taken { step: step.clone(), crash_after };
@@ -127,7 +128,7 @@ impl World {
                 crashed.left.crashes -= 1;
                 let crashed = crashed.crash(false).map(|()| crashed);
                 all.push((taken(Some(done)), crashed));
-                if partial.carry_out(output.clone()).is_err() {
+                if partial.handle_output(output.clone()).is_err() {
                     break; // The whole step says so too.
                 }
             }
@@ -137,43 +138,43 @@ impl World {
         all
     }
 
-    /// Takes one of the outcomes again, to tell of it; what is broken comes beside the world in which it broke.
-    pub(super) fn retake(&self, taken: &Taken) -> (Self, Verdict) {
+    /// Repeats one outcome, in order to describe it. Returns the resulting world even if there is a violation.
+    pub(super) fn replay(&self, taken: &Taken) -> (Self, Verdict) {
         let mut world = self.clone();
-        let verdict = world.take_again(taken);
+        let verdict = world.replay_in_place(taken);
         (world, verdict)
     }
 
-    fn take_again(&mut self, taken: &Taken) -> Verdict {
+    fn replay_in_place(&mut self, taken: &Taken) -> Verdict {
         let outputs = self.begin_step(&taken.step)?;
         let Some(count) = taken.crash_after else { return self.finish_step(outputs) };
         let all = outputs.len();
-        outputs.into_iter().take(count).try_for_each(|output| self.carry_out(output))?;
+        outputs.into_iter().take(count).try_for_each(|output| self.handle_output(output))?;
         self.left.crashes = self.left.crashes.saturating_sub(1);
-        self.story.say(|| format!("the bus crashes after {count} of its {all} outputs"));
+        self.story.add_line(|| format!("the bus crashes after {count} of its {all} outputs"));
         self.crash(false)
     }
 
-    /// Takes a step whole.
+    /// Takes a step, without a crash.
     pub(super) fn act(&mut self, step: &Step) -> Verdict {
         let outputs = self.begin_step(step)?;
         self.finish_step(outputs)
     }
 
-    /// The next time-out of anybody, if it lies within what a search looks at.
+    /// The next timeout of the bus or an instance, if it is within the horizon.
     pub(super) fn next_timeout(&self) -> Option<Timestamp> {
         let next = self.nodes.iter().filter_map(Node::due).chain(self.bus.poll_timeout()).min()?;
         Some(next).filter(|due| due.since(self.now) < HORIZON)
     }
 
-    /// What happens outside of the bus, and the bus's taking notice of it; its outputs are still to be carried out.
+    /// Performs the step outside of the bus, and gives the bus the resulting input. Returns its outputs, which are not yet handled.
     fn begin_step(&mut self, step: &Step) -> Result<Vec<Output>, Box<Violation>> {
         self.story.begin(step);
-        let Some(input) = self.outside(step)? else { return Ok(Vec::new()) };
-        Ok(self.hand_in(input))
+        let Some(input) = self.perform_outside_bus(step)? else { return Ok(Vec::new()) };
+        Ok(self.feed_bus(input))
     }
 
-    fn hand_in(&mut self, input: Input) -> Vec<Output> {
+    fn feed_bus(&mut self, input: Input) -> Vec<Output> {
         self.bus.handle_input(at(self.now), input);
         if !cfg!(debug_assertions) {
             self.bus.check_invariants();
@@ -183,10 +184,10 @@ impl World {
 
     fn finish_step(&mut self, outputs: Vec<Output>) -> Verdict {
         for output in outputs {
-            self.carry_out(output)?;
+            self.handle_output(output)?;
         }
         if let Some(reason) = self.stopped.take() {
-            self.story.say(|| format!("the bus stops ({reason}), and another begins"));
+            self.story.add_line(|| format!("the bus stops ({reason}), and another begins"));
             self.crash(false)?;
         }
         if self.left.late == 0 {
@@ -199,8 +200,8 @@ impl World {
         self.checks.observe(self.now, what)
     }
 
-    /// Does one thing that the bus wants done.
-    fn carry_out(&mut self, output: Output) -> Verdict {
+    /// Handles one output of the bus.
+    fn handle_output(&mut self, output: Output) -> Verdict {
         self.story.output(&output);
         match output {
             Output::Send { conn, frame } => {
@@ -210,16 +211,16 @@ impl World {
                 if let Some(node) = self.nodes.iter_mut().find(|node| node.conn == Some(conn) && !node.closing) {
                     node.from_bus.push_back(frame.clone());
                 }
-                self.sent(conn, frame)
+                self.record_sent(conn, frame)
             }
             Output::Close { conn } => {
                 if let Some(peer) = self.peers.iter_mut().find(|peer| peer.conn == Some(conn)) {
                     peer.disconnected();
                 }
                 if let Some(index) = self.nodes.iter().position(|node| node.conn == Some(conn)) {
-                    let knows = self.nodes[index].closing;
+                    let is_aware = self.nodes[index].closing;
                     self.nodes[index].cut();
-                    if !knows {
+                    if !is_aware {
                         self.feed(index, NodeInput::Disconnected)?;
                     }
                 }
@@ -228,47 +229,47 @@ impl World {
             Output::Commit(commit) => {
                 let (events, completions) = (commit.events.len(), commit.completions.len());
                 let submitted = What::CommitSubmitted { sequence: commit.sequence, events, completions };
-                self.store.under_way = Some(UnderWay { commit, applied: false });
+                self.store.in_flight = Some(PendingCommit { commit, applied: false });
                 self.observe(submitted)
             }
             Output::LookUp { id, look_up } => {
-                let asked = self.store.contents.clone();
-                self.store.look_up = Some(Question { id, what: look_up, asked });
+                let snapshot = self.store.contents.clone();
+                self.store.look_up = Some(PendingQuery { id, query: look_up, snapshot });
                 Ok(())
             }
             Output::Read { id, read } => {
-                let asked = self.store.contents.clone();
-                self.store.reads.push(Question { id, what: read, asked });
+                let snapshot = self.store.contents.clone();
+                self.store.reads.push(PendingQuery { id, query: read, snapshot });
                 Ok(())
             }
             Output::Stop { reason } => {
                 self.stopped = Some(reason);
                 Ok(())
             }
-            // The term is checked behind the horizon; an administrator's answer is for people.
+            // The check of the term lies beyond the horizon, and a reply to an administrator affects nothing.
             Output::CheckTerm | Output::Answer { .. } | Output::Record(_) => Ok(()),
         }
     }
 
-    fn sent(&mut self, conn: ConnId, frame: FromBus) -> Verdict {
+    fn record_sent(&mut self, conn: ConnId, frame: FromBus) -> Verdict {
         self.observe(What::FrameSent { connection: conn.0, frame: Frame::FromBus(Hashed::new(frame)) })
     }
 
-    /// The bus is gone, with all that it had not done; another begins from the store.
+    /// Crashes the bus, and starts another from the store. If `applied`, the commit in flight becomes durable first.
     fn crash(&mut self, applied: bool) -> Verdict {
         if applied {
-            self.apply()?;
+            self.make_durable()?;
         }
-        self.store.forget();
+        self.store.clear_pending();
         self.stopped = None;
         self.peers.iter_mut().for_each(Peer::bus_restarted);
         self.follows = false;
         self.admins = 0;
         self.start_bus()?;
         for index in 0..self.nodes.len() {
-            let knows = self.nodes[index].conn.is_none() || self.nodes[index].closing;
+            let is_aware = self.nodes[index].conn.is_none() || self.nodes[index].closing;
             self.nodes[index].bus_restarted();
-            if !knows {
+            if !is_aware {
                 self.feed(index, NodeInput::Disconnected)?;
             }
         }
@@ -278,19 +279,19 @@ impl World {
         Ok(())
     }
 
-    /// A bus that begins from the store, with the publisher's connection.
+    /// Starts a bus from the store, and connects the publisher.
     fn start_bus(&mut self) -> Verdict {
         let recovered = self.recover()?;
         self.observe(What::Started { incarnation: recovered.term.0 })?;
         self.observe(What::Recovered { recovered: Box::new(recovered.clone()) })?;
         self.bus = Bus::new((*self.config).clone(), recovered, at(self.now));
         let outputs: Vec<Output> = std::iter::from_fn(|| self.bus.poll_output()).collect();
-        outputs.into_iter().try_for_each(|output| self.carry_out(output))?;
-        self.open(PUBLISHER)
+        outputs.into_iter().try_for_each(|output| self.handle_output(output))?;
+        self.open_connection(PUBLISHER)
     }
 
-    /// The store, or the bus itself, had to refuse what the bus did.
-    pub(super) fn last_line(&self, what: &str) -> Violation {
+    /// The violation for something that the store, or the bus itself, had to refuse.
+    pub(super) fn last_line_violation(&self, what: &str) -> Violation {
         Violation {
             property: LAST_LINE.name,
             sentence: LAST_LINE.sentence,
@@ -300,7 +301,7 @@ impl World {
         }
     }
 
-    /// A digest of all that anything may depend on from here.
+    /// A digest of everything that the future may depend on.
     pub(super) fn digest(&self) -> u64 {
         let mut hasher = StableHasher::new(self.bus.digest());
         let to = &mut hasher;
@@ -308,29 +309,29 @@ impl World {
         (crashes, nacks, timeouts, drops, repeats, late, failed_commits, retries, rebuilds).hash(to);
         let contents = self.store.contents.digest;
         (contents, self.published, self.follows, &self.peers, &self.customers).hash(to);
-        self.store.under_way.as_ref().map(|open| open.applied).hash(to);
+        self.store.in_flight.as_ref().map(|open| open.applied).hash(to);
         let earlier = |asked: &Contents| (asked.digest != contents).then_some(asked.digest);
-        self.store.look_up.as_ref().map(|open| (&open.what, earlier(&open.asked))).hash(to);
+        self.store.look_up.as_ref().map(|open| (&open.query, earlier(&open.snapshot))).hash(to);
         for read in &self.store.reads {
-            (&read.what, earlier(&read.asked)).hash(to);
+            (&read.query, earlier(&read.snapshot)).hash(to);
         }
         if !self.nodes.is_empty() {
             // Their histories hold absolute times.
             self.now.hash(to);
             self.nodes.iter().for_each(|node| node.digest(to));
         }
-        self.checks.memory(self.now, to);
+        self.checks.hash_memory(self.now, to);
         hasher.finish()
     }
 
-    /// Nothing is asked of the store, and nothing is on its way.
+    /// Whether the store has no pending call, and no frame is in flight.
     pub(super) fn is_quiet(&self) -> bool {
         let idle = |node: &Node| node.to_bus.is_empty() && node.from_bus.is_empty() && !node.closing;
-        self.store.is_quiet() && self.nodes.iter().all(idle)
+        self.store.is_idle() && self.nodes.iter().all(idle)
     }
 }
 
-/// Both clocks. The wall clock stands still: nothing is decided by it, and states meet more often.
+/// Both clocks at this time. The wall clock stands still, since nothing depends on it, and so more states are equal.
 fn at(now: Timestamp) -> Now {
     Now { monotonic: now, wall: WallTime(1) }
 }

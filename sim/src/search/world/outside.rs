@@ -1,4 +1,4 @@
-//! The part of a transition that happens outside the bus, and the resulting input of the bus.
+//! Performs the part of a step that happens outside the bus, and produces the resulting input for the bus.
 
 use dacapo_core::{
     Position,
@@ -18,20 +18,20 @@ use crate::search::{
     step::Step,
 };
 
-/// Attempts of one customer, at most: their numbers must not meet those of the next.
+/// The limit on one customer's attempts. A request's id is `operation * ATTEMPTS_MAX + attempt`, and ids must not collide.
 const ATTEMPTS_MAX: u64 = 1_000;
 
-/// The status of "ask again": what became of the request is not known.
-const UNKNOWN: u16 = 503;
+/// The HTTP status that means "try again": the outcome of the request is unknown.
+const STATUS_UNKNOWN: u16 = 503;
 
-/// Whoever asks the service for one thing.
+/// A simulated user who sends one request to the service, and may repeat it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(in crate::search) struct Customer {
-    /// How often it asked.
+    /// How many times it has sent the request.
     pub(in crate::search) attempts: u64,
-    /// Whom it asked and waits for.
+    /// The index of the instance whose response it waits for.
     waits_for: Option<usize>,
-    /// What it was told.
+    /// The status and body of its final response.
     pub(in crate::search) answer: Option<(u16, String)>,
 }
 
@@ -42,29 +42,30 @@ impl Customer {
 }
 
 impl World {
-    pub(super) fn outside(&mut self, step: &Step) -> Result<Option<Input>, Box<Violation>> {
+    /// Performs the part of `step` that is outside the bus. Returns the input that the bus gets from it, if any.
+    pub(super) fn perform_outside_bus(&mut self, step: &Step) -> Result<Option<Input>, Box<Violation>> {
         match step {
-            Step::Confirm => self.confirmed(),
+            Step::Confirm => self.confirm_commit(),
             Step::CommitFails { applied } => {
                 self.left.failed_commits -= 1;
-                self.commit_fails(*applied)
+                self.fail_commit(*applied)
             }
-            Step::LookedUp(when) => self.looked_up(*when),
-            Step::ReadDone(index, when) => self.read_done(*index, *when),
+            Step::LookedUp(when) => self.finish_look_up(*when),
+            Step::ReadDone(index, when) => self.finish_read(*index, *when),
             Step::Join(index) if self.nodes.is_empty() => {
                 let conn = self.peers[*index].connect();
-                self.open(conn)?;
+                self.open_connection(conn)?;
                 let hello = self.peers[*index].hello(&self.scope);
-                self.frame(conn, hello).map(Some)
+                self.frame_input(conn, hello).map(Some)
             }
             Step::Join(index) => {
                 let conn = self.nodes[*index].connect();
-                self.open(conn)?;
+                self.open_connection(conn)?;
                 self.feed(*index, NodeInput::Connected).map(|()| None)
             }
             Step::Ready(index) => {
                 self.peers[*index].ready = true;
-                self.frame(self.conn_of(*index), Ready {}).map(Some)
+                self.frame_input(self.conn_of(*index), Ready {}).map(Some)
             }
             Step::Publish => {
                 self.published += 1;
@@ -75,42 +76,42 @@ impl World {
                 self.publish(*index).map(Some)
             }
             Step::Complete(index, which) => {
-                let held = self.answered(*index, *which);
-                self.story.say(|| format!("it completes {}", describe(&held)));
-                self.frame(self.conn_of(*index), held.complete()).map(Some)
+                let held = self.mark_answered(*index, *which);
+                self.story.add_line(|| format!("it completes {}", describe(&held)));
+                self.frame_input(self.conn_of(*index), held.complete()).map(Some)
             }
             Step::Nack(index, which) => {
                 self.left.nacks -= 1;
-                let held = self.answered(*index, *which);
-                self.story.say(|| format!("it nacks {}", describe(&held)));
-                self.frame(self.conn_of(*index), held.nack()).map(Some)
+                let held = self.mark_answered(*index, *which);
+                self.story.add_line(|| format!("it nacks {}", describe(&held)));
+                self.frame_input(self.conn_of(*index), held.nack()).map(Some)
             }
-            Step::Ask(index) => self.ask(*index).map(|()| None),
-            Step::BusHears(index) => self.bus_hears(*index),
+            Step::Ask(index) => self.send_request(*index).map(|()| None),
+            Step::BusHears(index) => self.deliver_to_bus(*index),
             Step::NodeHears(index) => {
                 let Some(frame) = self.nodes[*index].from_bus.pop_front() else { return Ok(None) };
-                self.story.say(|| format!("it hears {}", frame.kind()));
+                self.story.add_line(|| format!("it hears {}", frame.kind()));
                 self.feed(*index, NodeInput::Frame(frame)).map(|()| None)
             }
             Step::Drop(index) | Step::Die(index) => {
                 self.left.drops -= 1;
                 let conn = self.conn_of(*index);
-                self.lose(*index, matches!(step, Step::Die(_)))?;
-                self.disconnected(conn).map(Some)
+                self.disconnect_instance(*index, matches!(step, Step::Die(_)))?;
+                self.disconnect_input(conn).map(Some)
             }
             Step::TimePasses => {
                 self.left.timeouts = self.left.timeouts.saturating_sub(1);
-                self.time_passes()
+                self.advance_time()
             }
-            Step::Retry(key) => Ok(Some(self.admin(Admin::Retry { service: service_name(), key: key.clone() }))),
-            Step::Skip(key) => Ok(Some(self.admin(Admin::Skip { service: service_name(), key: key.clone() }))),
+            Step::Retry(key) => Ok(Some(self.admin_input(Admin::Retry { service: service_name(), key: key.clone() }))),
+            Step::Skip(key) => Ok(Some(self.admin_input(Admin::Skip { service: service_name(), key: key.clone() }))),
             Step::Rebuild => {
                 self.left.rebuilds -= 1;
                 self.follows = true;
-                self.open(READER)?;
+                self.open_connection(READER)?;
                 let rebuild =
                     Rebuild { request: 1, after: Position::ZERO, types: Vec::new(), follow: true, credit: 64 };
-                self.frame(READER, rebuild).map(Some)
+                self.frame_input(READER, rebuild).map(Some)
             }
             Step::Crash { applied } => {
                 self.left.crashes -= 1;
@@ -119,14 +120,14 @@ impl World {
         }
     }
 
-    /// The connection that an instance has, or had.
+    /// Returns the connection of an instance, or `ConnId(0)` if it has none.
     fn conn_of(&self, index: usize) -> ConnId {
         let conn = if self.nodes.is_empty() { self.peers[index].conn } else { self.nodes[index].conn };
         conn.unwrap_or(ConnId(0))
     }
 
-    /// A delivery that is being answered; to answer it again would be late.
-    fn answered(&mut self, index: usize, which: usize) -> HeldDelivery {
+    /// Marks a held delivery as answered, and returns it. Any further answer to it counts as late.
+    fn mark_answered(&mut self, index: usize, which: usize) -> HeldDelivery {
         let held = &mut self.peers[index].held[which];
         if held.stale {
             self.left.late = self.left.late.saturating_sub(1);
@@ -135,37 +136,37 @@ impl World {
         held.clone()
     }
 
-    /// A connection comes to be.
-    pub(super) fn open(&mut self, conn: ConnId) -> Verdict {
+    /// Opens a connection to the bus, and carries out the bus's outputs.
+    pub(super) fn open_connection(&mut self, conn: ConnId) -> Verdict {
         self.observe(What::Connected { connection: conn.0 })?;
-        let outputs = self.hand_in(Input::Connected { conn });
-        outputs.into_iter().try_for_each(|output| self.carry_out(output))
+        let outputs = self.feed_bus(Input::Connected { conn });
+        outputs.into_iter().try_for_each(|output| self.handle_output(output))
     }
 
-    fn frame(&mut self, conn: ConnId, frame: impl Into<ToBus>) -> Result<Input, Box<Violation>> {
+    fn frame_input(&mut self, conn: ConnId, frame: impl Into<ToBus>) -> Result<Input, Box<Violation>> {
         let frame = frame.into();
         self.observe(What::FrameReceived { connection: conn.0, frame: Frame::ToBus(Hashed::new(frame.clone())) })?;
         Ok(Input::Frame { conn, frame })
     }
 
-    fn disconnected(&mut self, conn: ConnId) -> Result<Input, Box<Violation>> {
+    fn disconnect_input(&mut self, conn: ConnId) -> Result<Input, Box<Violation>> {
         self.observe(What::Disconnected { connection: conn.0 })?;
         Ok(Input::Disconnected { conn })
     }
 
     fn publish(&mut self, index: usize) -> Result<Input, Box<Violation>> {
         let events = vec![peers::event(&self.scope, index)];
-        self.frame(PUBLISHER, Publish { request: index as u64 + 1, events, guards: Vec::new() })
+        self.frame_input(PUBLISHER, Publish { request: index as u64 + 1, events, guards: Vec::new() })
     }
 
-    fn admin(&mut self, admin: Admin) -> Input {
+    fn admin_input(&mut self, admin: Admin) -> Input {
         self.left.retries -= 1;
         self.admins += 1;
         Input::Admin { conn: ConnId(1_000 + self.admins), admin, by: None }
     }
 
-    /// A customer asks an instance: the first its own, then another at every attempt.
-    fn ask(&mut self, index: usize) -> Verdict {
+    /// Sends a customer's request: first to the customer's own instance, then to the next one at every further attempt.
+    fn send_request(&mut self, index: usize) -> Verdict {
         let customer = &mut self.customers[index];
         if customer.attempts > 0 {
             self.left.repeats = self.left.repeats.saturating_sub(1);
@@ -175,7 +176,7 @@ impl World {
         customer.waits_for = Some(node);
         let (operation, attempt) = (index as u64, customer.attempts);
         let key = peers::key(&self.scope, index);
-        self.story.say(|| format!("it asks {} to count {key}", peers::instance_name(node)));
+        self.story.add_line(|| format!("it asks {} to count {key}", peers::instance_name(node)));
         self.observe(What::OperationSent {
             operation,
             attempt: attempt as u32,
@@ -188,20 +189,20 @@ impl World {
         self.feed(node, NodeInput::Request { id, request: counter::request(&key, index) })
     }
 
-    /// The bus hears the next frame of an instance, or that it has closed its end.
-    fn bus_hears(&mut self, index: usize) -> Result<Option<Input>, Box<Violation>> {
+    /// Gives the bus the next frame from an instance or, if none is left, the close of that connection.
+    fn deliver_to_bus(&mut self, index: usize) -> Result<Option<Input>, Box<Violation>> {
         let Some(conn) = self.nodes[index].conn else { return Ok(None) };
         if let Some(frame) = self.nodes[index].to_bus.pop_front() {
-            self.story.say(|| format!("it hears {}", frame.kind()));
-            self.frame(conn, frame).map(Some)
+            self.story.add_line(|| format!("it hears {}", frame.kind()));
+            self.frame_input(conn, frame).map(Some)
         } else {
             self.nodes[index].cut();
-            self.disconnected(conn).map(Some)
+            self.disconnect_input(conn).map(Some)
         }
     }
 
-    /// An instance loses its connection, and its memory if it dies.
-    fn lose(&mut self, index: usize, dies: bool) -> Verdict {
+    /// Disconnects an instance. If it `dies`, it also loses its memory.
+    fn disconnect_instance(&mut self, index: usize, dies: bool) -> Verdict {
         if self.nodes.is_empty() {
             let peer = &mut self.peers[index];
             if dies {
@@ -230,7 +231,7 @@ impl World {
         self.take_outputs(index, outputs)
     }
 
-    /// Tells a real instance something, and takes what comes of it but its frames.
+    /// Gives a real instance an input, and processes its outputs. Its frames stay queued for the bus.
     pub(super) fn feed(&mut self, index: usize, input: NodeInput) -> Verdict {
         let outputs = self.nodes[index].feed(at(self.now), input);
         self.take_outputs(index, outputs)
@@ -241,22 +242,22 @@ impl World {
         for what in outputs.records {
             self.checks.observe_at(&name, self.now, what)?;
         }
-        outputs.answers.into_iter().try_for_each(|(id, response)| self.responded(id, response))
+        outputs.answers.into_iter().try_for_each(|(id, response)| self.receive_response(id, response))
     }
 
-    fn responded(&mut self, id: u64, Response { status, body, .. }: Response) -> Verdict {
+    fn receive_response(&mut self, id: u64, Response { status, body, .. }: Response) -> Verdict {
         let (operation, attempt) = (id / ATTEMPTS_MAX, id % ATTEMPTS_MAX);
-        self.story.say(|| format!("customer {} gets the response {status}: {body}", operation + 1));
+        self.story.add_line(|| format!("customer {} gets the response {status}: {body}", operation + 1));
         let customer = &mut self.customers[operation as usize];
         customer.waits_for = None;
-        if status != UNKNOWN {
+        if status != STATUS_UNKNOWN {
             customer.answer = Some((status, body.clone()));
         }
         self.observe(What::OperationAnswered { operation, attempt: attempt as u32, status, body })
     }
 
-    /// The next time-out of anybody comes; who is due is told.
-    fn time_passes(&mut self) -> Result<Option<Input>, Box<Violation>> {
+    /// Advances the clock to the next timeout, and notifies every instance whose timeout is due, and the bus if its own is.
+    fn advance_time(&mut self) -> Result<Option<Input>, Box<Violation>> {
         let Some(due) = self.next_timeout() else { return Ok(None) };
         self.now = self.now.max(due);
         for index in 0..self.nodes.len() {

@@ -1,4 +1,4 @@
-//! The store in a state of a search: its content, the pending queries, and the moment for which it answers them.
+//! The store in one state of a search: its contents, its pending queries, and the moment as of which it answers each.
 //!
 //! A commit becomes durable as late as possible: when the store reports it, when an answer shows it, or when a crash
 //! leaves it behind. So every case in which the bus shows something too early is found; an earlier moment would change
@@ -17,12 +17,12 @@ use dacapo_properties::{Verdict, Violation};
 use super::World;
 use crate::search::step::{Step, When};
 
-/// A question that the store has not answered, with its contents as of when it was asked.
+/// A query that the store has not answered yet, with the store's contents at the time of the query.
 #[derive(Clone)]
-pub(super) struct Question<Q> {
+pub(super) struct PendingQuery<Q> {
     pub(super) id: u64,
-    pub(super) what: Arc<Q>,
-    pub(super) asked: Contents,
+    pub(super) query: Arc<Q>,
+    pub(super) snapshot: Contents,
 }
 
 /// What a store holds: shared between branches until one of them commits.
@@ -32,21 +32,21 @@ pub(super) struct Contents {
     pub(super) digest: u64,
 }
 
-/// The commit that the store was handed.
+/// A commit that the bus has submitted, and whose outcome it does not know yet.
 #[derive(Clone)]
-pub(super) struct UnderWay {
+pub(super) struct PendingCommit {
     pub(super) commit: Arc<Commit>,
-    /// It is durable, and the bus has not been told.
+    /// The commit is durable already, although the bus has not been notified.
     pub(super) applied: bool,
 }
 
-/// The store, and what is asked of it.
+/// The store's contents, and its pending commit and queries.
 #[derive(Clone)]
 pub(super) struct StoreState {
     pub(super) contents: Contents,
-    pub(super) under_way: Option<UnderWay>,
-    pub(super) look_up: Option<Question<LookUp>>,
-    pub(super) reads: Vec<Question<Read>>,
+    pub(super) in_flight: Option<PendingCommit>,
+    pub(super) look_up: Option<PendingQuery<LookUp>>,
+    pub(super) reads: Vec<PendingQuery<Read>>,
 }
 
 impl Contents {
@@ -58,24 +58,24 @@ impl Contents {
 impl StoreState {
     /// An empty store.
     pub(super) fn new() -> Self {
-        Self { contents: Contents::new(MemoryStore::new()), under_way: None, look_up: None, reads: Vec::new() }
+        Self { contents: Contents::new(MemoryStore::new()), in_flight: None, look_up: None, reads: Vec::new() }
     }
 
-    /// Everything is answered.
-    pub(super) fn is_quiet(&self) -> bool {
-        self.under_way.is_none() && self.look_up.is_none() && self.reads.is_empty()
+    /// Returns whether no commit or query is pending.
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight.is_none() && self.look_up.is_none() && self.reads.is_empty()
     }
 
-    /// Whoever asked is gone.
-    pub(super) fn forget(&mut self) {
-        self.under_way = None;
+    /// Drops the pending commit and queries, because the bus that sent them is gone.
+    pub(super) fn clear_pending(&mut self) {
+        self.in_flight = None;
         self.look_up = None;
         self.reads.clear();
     }
 
-    /// What the store would do first.
-    pub(super) fn first(&self) -> Option<Step> {
-        if self.under_way.is_some() {
+    /// Returns the step that the store takes next if nothing goes wrong.
+    pub(super) fn default_step(&self) -> Option<Step> {
+        if self.in_flight.is_some() {
             Some(Step::Confirm)
         } else if self.look_up.is_some() {
             Some(Step::LookedUp(When::Now))
@@ -84,10 +84,10 @@ impl StoreState {
         }
     }
 
-    /// All that it may do next.
+    /// Adds every step that the store may take next.
     pub(super) fn choices(&self, may_fail: bool, steps: &mut Vec<Step>) {
-        let open = self.under_way.as_ref();
-        if let Some(UnderWay { applied, .. }) = open {
+        let in_flight = self.in_flight.as_ref();
+        if let Some(PendingCommit { applied, .. }) = in_flight {
             steps.push(Step::Confirm);
             if may_fail {
                 steps.push(Step::CommitFails { applied: true });
@@ -96,79 +96,80 @@ impl StoreState {
                 steps.push(Step::CommitFails { applied: false });
             }
         }
-        let whens = |asked: &Contents| {
-            let earlier = (asked.digest != self.contents.digest).then_some(When::Asked);
+        // The moments as of which a query can be answered. Those that would show the same contents as `Now` are left out.
+        let moments = |snapshot: &Contents| {
+            let earlier = (snapshot.digest != self.contents.digest).then_some(When::Asked);
             let committed = self.may_become_durable().then_some(When::Committed);
             [Some(When::Now), earlier, committed].into_iter().flatten()
         };
         if let Some(look_up) = &self.look_up {
-            steps.extend(whens(&look_up.asked).map(Step::LookedUp));
+            steps.extend(moments(&look_up.snapshot).map(Step::LookedUp));
         }
         for (index, read) in self.reads.iter().enumerate() {
-            steps.extend(whens(&read.asked).map(|when| Step::ReadDone(index, when)));
+            steps.extend(moments(&read.snapshot).map(|when| Step::ReadDone(index, when)));
         }
     }
 
-    /// There is a commit under way that is not durable.
+    /// Returns whether a commit is in flight that is not durable yet.
     pub(super) fn may_become_durable(&self) -> bool {
-        self.under_way.as_ref().is_some_and(|commit| !commit.applied)
+        self.in_flight.as_ref().is_some_and(|commit| !commit.applied)
     }
 }
 
 impl World {
-    /// Hands out a new term.
+    /// Recovers the store for a new bus, which starts a new term.
     pub(super) fn recover(&mut self) -> Result<Recovered, Box<Violation>> {
         let mut store = self.store.contents.store.fork();
-        let recovered = store.recover().map_err(|error| Box::new(self.last_line(&error.to_string())))?;
+        let recovered = store.recover().map_err(|error| Box::new(self.last_line_violation(&error.to_string())))?;
         self.store.contents = Contents::new(store);
         Ok(recovered)
     }
 
-    pub(super) fn confirmed(&mut self) -> Result<Option<Input>, Box<Violation>> {
-        self.apply()?;
-        Ok(self.store.under_way.take().map(|open| Input::Committed { sequence: open.commit.sequence }))
+    pub(super) fn confirm_commit(&mut self) -> Result<Option<Input>, Box<Violation>> {
+        self.make_durable()?;
+        Ok(self.store.in_flight.take().map(|pending| Input::Committed { sequence: pending.commit.sequence }))
     }
 
-    pub(super) fn commit_fails(&mut self, applied: bool) -> Result<Option<Input>, Box<Violation>> {
+    pub(super) fn fail_commit(&mut self, applied: bool) -> Result<Option<Input>, Box<Violation>> {
         if applied {
-            self.apply()?;
+            self.make_durable()?;
         }
-        let Some(open) = self.store.under_way.take() else { return Ok(None) };
-        let sequence = open.commit.sequence;
+        let Some(pending) = self.store.in_flight.take() else { return Ok(None) };
+        let sequence = pending.commit.sequence;
         let error = StoreError::Io("nobody knows what became of the commit".to_owned());
         self.observe(What::CommitFailed { sequence, error: error.to_string() })?;
         Ok(Some(Input::CommitFailed { sequence, error }))
     }
 
-    pub(super) fn looked_up(&mut self, when: When) -> Result<Option<Input>, Box<Violation>> {
-        let Some(open) = self.store.look_up.take() else { return Ok(None) };
-        let found = self.contents(when, &open.asked)?.look_up(&open.what);
-        Ok(Some(Input::LookedUp { id: open.id, found }))
+    pub(super) fn finish_look_up(&mut self, when: When) -> Result<Option<Input>, Box<Violation>> {
+        let Some(pending) = self.store.look_up.take() else { return Ok(None) };
+        let found = self.contents_at(when, &pending.snapshot)?.look_up(&pending.query);
+        Ok(Some(Input::LookedUp { id: pending.id, found }))
     }
 
-    pub(super) fn read_done(&mut self, index: usize, when: When) -> Result<Option<Input>, Box<Violation>> {
-        let open = self.store.reads.remove(index);
-        let page = self.contents(when, &open.asked)?.read(&open.what);
-        Ok(Some(Input::ReadDone { id: open.id, page }))
+    pub(super) fn finish_read(&mut self, index: usize, when: When) -> Result<Option<Input>, Box<Violation>> {
+        let pending = self.store.reads.remove(index);
+        let page = self.contents_at(when, &pending.snapshot)?.read(&pending.query);
+        Ok(Some(Input::ReadDone { id: pending.id, page }))
     }
 
-    /// The store as of then.
-    fn contents(&mut self, when: When, asked: &Contents) -> Result<MemoryStore, Box<Violation>> {
+    /// Returns the store as of `when`. `snapshot` is what it held at the time of the query.
+    fn contents_at(&mut self, when: When, snapshot: &Contents) -> Result<MemoryStore, Box<Violation>> {
         if when == When::Committed {
-            self.apply()?;
+            self.make_durable()?;
         }
-        let contents = if when == When::Asked { asked } else { &self.store.contents };
+        let contents = if when == When::Asked { snapshot } else { &self.store.contents };
         Ok((*contents.store).clone())
     }
 
-    /// The commit under way becomes durable, if it is not.
-    pub(super) fn apply(&mut self) -> Verdict {
-        let Some(open) = self.store.under_way.as_mut().filter(|open| !open.applied) else { return Ok(()) };
-        open.applied = true;
-        let commit = Arc::clone(&open.commit);
+    /// Makes the commit in flight durable, unless it already is.
+    pub(super) fn make_durable(&mut self) -> Verdict {
+        let Some(pending) = self.store.in_flight.as_mut().filter(|pending| !pending.applied) else { return Ok(()) };
+        pending.applied = true;
+        let commit = Arc::clone(&pending.commit);
         let mut store = self.store.contents.store.fork();
         if let Err(error) = store.commit(&commit) {
-            return Err(Box::new(self.last_line(&error.to_string())));
+            return Err(Box::new(self.last_line_violation(&error.to_string())));
         }
         self.store.contents = Contents::new(store);
         self.story.durable(&commit);

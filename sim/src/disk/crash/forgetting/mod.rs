@@ -1,7 +1,7 @@
-//! Crash runs of forgetting: the real bus on the real store, with publishers, an instance and an administrator.
+//! Crash runs that forget persons. They use the real bus on the real store, with publishers, an instance and an administrator.
 //!
-//! Commits and reads take their time, so that forgettings overtake them. Most incarnations end in the midst of a forgetting's
-//! commit or cleaning, some in that of the next start.
+//! Commits and reads are delayed, so that forgettings overtake them. Most incarnations end during the commit of a forgetting, or
+//! during the *cleaning* that erases the values from the files. Some end during the cleaning at the next start.
 
 mod promise;
 
@@ -34,12 +34,12 @@ const FOLLOWER_CRASHES_PERMILLE: u32 = 300;
 const CLIENT: ConnId = ConnId(1);
 const INSTANCE: ConnId = ConnId(2);
 
-/// Carries a run out. Any medium but [`Medium::Failing`] counts as an honest one.
+/// Executes a crash run that forgets. Any medium but [`Medium::Failing`] counts as an honest one.
 pub fn forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
     run(seed, medium, None)
 }
 
-/// Carries a run out with a following backup, whose follower crashes too. Its files are searched as well.
+/// Executes such a run with a following backup, whose follower crashes too. Its files are searched as well.
 #[doc(hidden)]
 pub fn followed_forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
     run(seed, medium, Some(FollowerHost::new(&Chance::new(seed, None), Planted::NONE)))
@@ -52,19 +52,19 @@ fn run(seed: u64, medium: Medium, follower: Option<FollowerHost>) -> CrashOutcom
         disk: Disk::with_store(&Chance::new(seed, None), Omissions::default()),
         draw,
         options: Options { checkpoint_pages, writer_cache_kib, check_kib_max: 0, ids_kib: 1, ..Options::default() },
-        standing: Trouble::default(),
+        lasting_faults: Trouble::default(),
         promise: Promise::default(),
         published: Vec::new(),
         doubtful: None,
         follower,
-        outcome: CrashOutcome::of(seed),
+        outcome: CrashOutcome::new(seed),
     };
-    let verdict = match run.go(medium) {
+    let verdict = match run.execute(medium) {
         Ok(()) => Verdict::Kept,
         Err(Difference::Wrong(how) | Difference::Shorter(how)) => Verdict::Broken(how),
         Err(Difference::Refused(error)) => Verdict::Broken(error.to_string()),
     };
-    run.outcome.note(&run.promise.head().hash);
+    run.outcome.add_to_fingerprint(&run.promise.head().hash);
     CrashOutcome { verdict, ..run.outcome }
 }
 
@@ -72,8 +72,8 @@ struct Run {
     disk: Disk,
     draw: Stream,
     options: Options,
-    /// What is wrong with the disk in this incarnation.
-    standing: Trouble,
+    /// The disk's faults that last for this whole incarnation.
+    lasting_faults: Trouble,
     promise: Promise,
     published: Vec<NewEvent>,
     doubtful: Option<Arc<Commit>>,
@@ -81,7 +81,7 @@ struct Run {
     outcome: CrashOutcome,
 }
 
-/// A bus, and what is under way around it.
+/// A bus, with its commit, store results and deliveries that are still in flight.
 struct RunningBus<'a> {
     store: &'a mut SqliteStore,
     bus: Bus,
@@ -105,18 +105,18 @@ impl RunningBus<'_> {
 }
 
 impl Run {
-    fn go(&mut self, medium: Medium) -> Result<(), Difference> {
+    fn execute(&mut self, medium: Medium) -> Result<(), Difference> {
         while self.outcome.cuts < CUTS {
             let syncs_fail_permille = if medium == Medium::Failing { *self.draw.pick(&[0, 10, 50]) } else { 0 };
-            self.standing = Trouble { syncs_fail_permille, ..Trouble::default() };
+            self.lasting_faults = Trouble { syncs_fail_permille, ..Trouble::default() };
             self.outcome.lives += 1;
-            self.trouble(200);
+            self.draw_faults(200);
             let mut store = self.disk.open(&self.options);
-            let lived = store.as_mut().map_err(|error| error.clone().into()).and_then(|store| self.live(store));
-            match lived {
+            let result = store.as_mut().map_err(|error| error.clone().into()).and_then(|store| self.run_bus(store));
+            match result {
                 Err(Difference::Refused(_)) if self.disk.is_frozen() => {}
                 Err(Difference::Refused(StoreError::Io(_))) if syncs_fail_permille > 0 => {}
-                lived => lived?,
+                result => result?,
             }
             self.outcome.torn += u32::from(self.disk.is_frozen());
             if self.draw.chance(750) {
@@ -126,10 +126,10 @@ impl Run {
                 self.disk.kill();
             }
             drop(store);
-            self.search()?;
+            self.search_files()?;
         }
-        self.standing = Trouble::default();
-        self.trouble(0);
+        self.lasting_faults = Trouble::default();
+        self.draw_faults(0);
         let mut store = self.disk.open(&self.options)?;
         self.start(&mut store)?;
         for event in store.query(&Query::default())?.events {
@@ -140,27 +140,27 @@ impl Run {
         reader.verify_chain(Some(self.promise.head()))?.altered.map_or(Ok(()), |it| Err(Difference::Wrong(it.why)))
     }
 
-    /// With this chance, the process dies within the next writes or syncs.
-    fn trouble(&mut self, deadly_permille: u32) {
-        let mut trouble = self.standing.clone();
-        match (self.draw.chance(deadly_permille), self.draw.chance(500)) {
+    /// Sets the disk's faults. With this chance, the process also dies within the next writes or syncs.
+    fn draw_faults(&mut self, crash_permille: u32) {
+        let mut trouble = self.lasting_faults.clone();
+        match (self.draw.chance(crash_permille), self.draw.chance(500)) {
             (true, true) => trouble.dies_at_write = Some(self.draw.between(1, 60)),
             (true, false) => trouble.dies_at_sync = Some(self.draw.between(1, 16)),
             (false, _) => {}
         }
         self.outcome.harm += self.disk.take_counts().failed_syncs;
         self.disk.set_faults(trouble, u64::from(self.outcome.lives) * 1_000_000);
-        self.disk.begin(u64::from(self.outcome.lives) << 32 | self.outcome.commits);
+        self.disk.set_context(u64::from(self.outcome.lives) << 32 | self.outcome.commits);
     }
 
-    /// A start finishes the cleaning by itself.
+    /// Recovers the store, checks it, and creates a bus. Recovery finishes an interrupted cleaning by itself.
     fn start(&mut self, store: &mut SqliteStore) -> Result<Bus, Difference> {
         let recovered = store.recover()?;
-        self.is_alive()?;
+        self.check_alive()?;
         match self.doubtful.take() {
             Some(commit) if recovered.position > self.promise.end => {
                 self.outcome.doubtful_kept += 1;
-                self.promise.committed(&commit);
+                self.promise.apply(&commit);
             }
             gone => self.outcome.doubtful_gone += u32::from(gone.is_some()),
         }
@@ -171,11 +171,11 @@ impl Run {
             )));
         }
         self.promise.answered = recovered.position;
-        self.is_clean()?;
+        self.check_clean()?;
         Ok(Bus::new(Config::default(), recovered, Now::default()))
     }
 
-    fn live(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {
+    fn run_bus(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {
         let bus = self.start(store)?;
         let mut running =
             RunningBus { store, bus, commit: None, answers: VecDeque::new(), deliveries: VecDeque::new() };
@@ -193,9 +193,9 @@ impl Run {
         running.send(INSTANCE, Ready {});
         for _ in 0..STEPS_PER_INCARNATION {
             self.step(&mut running)?;
-            self.is_alive()?;
+            self.check_alive()?;
             while let Some(output) = running.bus.poll_output() {
-                self.carry_out(&mut running, output)?;
+                self.handle_output(&mut running, output)?;
             }
         }
         Ok(())
@@ -205,7 +205,7 @@ impl Run {
         let person = Key::of(format!("user-{}", self.draw.below(PERSONS)));
         match self.draw.below(40) {
             0..10 => {
-                let events = vec![self.event(person)];
+                let events = vec![self.next_event(person)];
                 running.send(CLIENT, Publish { request: 1, events, guards: Vec::new() });
             }
             10..13 => running.change(&Change::Forgotten(vec![person])),
@@ -216,7 +216,7 @@ impl Run {
             ),
             19..23 => {
                 let Some(Deliver { token, event, .. }) = running.deliveries.pop_front() else { return Ok(()) };
-                // A handler that comes too late copies what it was shown: that must not enter the log.
+                // If the delivered value was forgotten meanwhile, the handler copies it into a new event. That must not enter the log.
                 let copy = |_| {
                     NewEvent::new(
                         EventId::of(format!("copy-{}", event.id)),
@@ -235,8 +235,8 @@ impl Run {
         Ok(())
     }
 
-    /// A new one, or one that is sent again.
-    fn event(&mut self, person: Key) -> NewEvent {
+    /// Draws a new event, or one that is sent again.
+    fn next_event(&mut self, person: Key) -> NewEvent {
         let number = self.published.len() as u64;
         if number > 0 && self.draw.chance(250) {
             return self.draw.pick(&self.published).clone();
@@ -250,16 +250,16 @@ impl Run {
 
     fn commit(&mut self, running: &mut RunningBus<'_>) -> Result<(), Difference> {
         let Some(commit) = running.commit.take() else { return Ok(()) };
-        self.trouble(if commit.events.iter().any(|event| event.key.as_str() == KEY) { 300 } else { 20 });
+        self.draw_faults(if commit.events.iter().any(|event| event.key.as_str() == KEY) { 300 } else { 20 });
         running.store.commit(&commit).inspect_err(|_| self.doubtful = Some(Arc::clone(&commit)))?;
-        self.promise.committed(&commit);
+        self.promise.apply(&commit);
         self.outcome.commits += 1;
         self.outcome.events += commit.events.len() as u64;
         running.input(Input::Committed { sequence: commit.sequence });
-        self.let_follow(running.store).map_err(Difference::Wrong)
+        self.run_follower(running.store).map_err(Difference::Wrong)
     }
 
-    fn let_follow(&mut self, store: &mut SqliteStore) -> Result<(), String> {
+    fn run_follower(&mut self, store: &mut SqliteStore) -> Result<(), String> {
         let Some(follower) = &mut self.follower else { return Ok(()) };
         let state = follower.turn(store, self.outcome.commits, FOLLOWER_CRASHES_PERMILLE)?;
         if state == FollowerState::Stopped {
@@ -271,7 +271,7 @@ impl Run {
 
     fn back_up(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {
         if self.draw.chance(500) {
-            // One that is never sent stays beside the store.
+            // A backup without a path, which is never sent to a client, stays beside the store.
             return match store.back_up(None, None) {
                 Ok(_) | Err(StoreError::NotAStore(_)) => Ok(()),
                 Err(error) => Err(error.into()),
@@ -279,14 +279,14 @@ impl Run {
         }
         let name = format!("backup-{}-{}", self.outcome.lives, self.outcome.backups);
         store.back_up(Some(Path::new(&name)), None)?;
-        self.is_alive()?;
+        self.check_alive()?;
         self.outcome.backups += 1;
         let [backup, values] =
             ["", ".personal"].map(|ending| self.disk.file(&format!("{name}{ending}")).unwrap_or_default());
         self.promise.check_backup(&backup, &values).map_err(Difference::Wrong)
     }
 
-    fn carry_out(&mut self, running: &mut RunningBus<'_>, output: Output) -> Result<(), Difference> {
+    fn handle_output(&mut self, running: &mut RunningBus<'_>, output: Output) -> Result<(), Difference> {
         match output {
             Output::Commit(commit) => running.commit = Some(commit),
             Output::LookUp { id, look_up } => {
@@ -298,8 +298,8 @@ impl Run {
             Output::Answer { answer: AdminAnswer::Done(position), .. } => {
                 self.promise.answered = position;
                 if running.store.clean()? != Cleaning::Waits {
-                    self.is_alive()?;
-                    self.is_clean()?;
+                    self.check_alive()?;
+                    self.check_clean()?;
                 }
             }
             Output::Send { frame: FromBus::Receipts(receipts), .. } => {
@@ -319,22 +319,22 @@ impl Run {
         Ok(())
     }
 
-    /// What a process says after its death does not count.
-    fn is_alive(&self) -> Result<(), StoreError> {
+    /// Fails if the process has died, since what it reports after that does not count.
+    fn check_alive(&self) -> Result<(), StoreError> {
         if self.disk.is_frozen() { Err(StoreError::Io("the process is dead".to_owned())) } else { Ok(()) }
     }
 
-    /// The store has said so.
-    fn is_clean(&mut self) -> Result<(), Difference> {
-        self.promise.reported_clean();
+    /// Checks the store's report that it is clean: each forgotten person is on its list, and no file holds a forgotten value.
+    fn check_clean(&mut self) -> Result<(), Difference> {
+        self.promise.mark_cleaned();
         let list = self.disk.file(&format!("{FILE}.forgotten")).unwrap_or_default();
         match self.promise.forgotten.iter().find(|person| !String::from_utf8_lossy(&list).contains(*person)) {
             Some(person) => Err(Difference::Wrong(format!("{person} is not in the list beside the store"))),
-            None => self.search(),
+            None => self.search_files(),
         }
     }
 
-    fn search(&self) -> Result<(), Difference> {
+    fn search_files(&self) -> Result<(), Difference> {
         let mut files = self.disk.model().files().into_iter().filter(|(name, _)| name.starts_with(FILE));
         files.try_for_each(|(name, bytes)| self.promise.check_file(&name, &bytes)).map_err(Difference::Wrong)
     }

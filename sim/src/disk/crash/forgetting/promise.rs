@@ -1,7 +1,7 @@
-//! The promise of forgetting, judged by texts and bytes alone.
+//! Checks that forgetting keeps its promise, by searching frames and files for the forgotten values.
 //!
-//! Each event has a name of its own. A forgotten name is not sent after the bus has answered, and is in no byte of the
-//! store's files once cleaning was reported done. Every other name stays, and so does the hash chain.
+//! Each event has a unique personal name. A forgotten name must not be sent after the bus has confirmed the forgetting, and must
+//! be in no file of the store once cleaning is reported as done. Every other name must stay, and so must the hash chain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::disk::follower::FILE;
 
-/// The name of this number. Many copies of it fill pages.
+/// The personal name for this number. Events repeat it many times to fill pages.
 pub(super) fn name(number: u64) -> String {
     format!("<Name {number:04}>")
 }
@@ -22,24 +22,24 @@ pub(super) fn names_in(bytes: &[u8]) -> BTreeSet<u64> {
     rests.filter_map(|rest| str::from_utf8(rest.get(..4)?).ok()?.parse().ok()).collect()
 }
 
-/// What the durable commits lead one to expect.
+/// What the store must and must not hold, given the durable commits.
 #[derive(Default)]
 pub(super) struct Promise {
-    /// Whose the names are that must be there.
+    /// The names that must be stored, by their numbers, each with its person.
     kept: BTreeMap<u64, String>,
-    /// The others, with the position from which on.
+    /// The forgotten names, each with the position from which on it is forgotten.
     gone: BTreeMap<u64, Position>,
-    /// Those of them that no file may hold.
+    /// The forgotten names that were reported as cleaned, so that no file may hold them.
     cleaned: BTreeSet<u64>,
     pub(super) forgotten: BTreeSet<String>,
-    /// The forgettings up to here were answered, or are of a former bus.
+    /// The forgettings up to this position were confirmed, or belong to an earlier bus.
     pub(super) answered: Position,
     pub(super) end: Position,
     hash: [u8; 32],
 }
 
 impl Promise {
-    pub(super) fn committed(&mut self, commit: &Commit) {
+    pub(super) fn apply(&mut self, commit: &Commit) {
         for event in &commit.events {
             (self.end, self.hash) = (event.position, chained(&self.hash, event));
             let data: Value = event.data.to().unwrap_or_default();
@@ -64,27 +64,27 @@ impl Promise {
         ChainHead { position: self.end, hash: self.hash }
     }
 
-    pub(super) fn reported_clean(&mut self) {
+    pub(super) fn mark_cleaned(&mut self) {
         self.cleaned.extend(self.gone.keys());
     }
 
     pub(super) fn check_sent(&self, text: &str) -> Result<(), String> {
-        absent(text.as_bytes(), "a frame", |number| self.gone.get(number).is_some_and(|at| *at <= self.answered))
+        check_absent(text.as_bytes(), "a frame", |number| self.gone.get(number).is_some_and(|at| *at <= self.answered))
     }
 
     pub(super) fn check_file(&self, file: &str, bytes: &[u8]) -> Result<(), String> {
-        absent(bytes, file, |number| self.cleaned.contains(number))
+        check_absent(bytes, file, |number| self.cleaned.contains(number))
     }
 
     pub(super) fn check_backup(&self, backup: &[u8], values: &[u8]) -> Result<(), String> {
-        absent(backup, "a new backup", |_| true)?;
-        absent(values, "the values of a new backup", |number| self.gone.contains_key(number))
+        check_absent(backup, "a new backup", |_| true)?;
+        check_absent(values, "the values of a new backup", |number| self.gone.contains_key(number))
     }
 
-    /// Only the files of values ever hold a name. A current backup has all that are kept, and lists the forgotten.
+    /// Only `.personal` files may ever hold a name. A current backup has all names that are kept, and lists the forgotten persons.
     pub(super) fn check_follower(&self, files: &BTreeMap<String, Vec<u8>>, is_current: bool) -> Result<(), String> {
         for (file, bytes) in files {
-            absent(bytes, file, |number| {
+            check_absent(bytes, file, |number| {
                 !file.contains(".personal") || (is_current && self.gone.contains_key(number))
             })?;
         }
@@ -117,6 +117,6 @@ impl Promise {
     }
 }
 
-fn absent(bytes: &[u8], place: &str, must_be: impl Fn(&u64) -> bool) -> Result<(), String> {
-    names_in(bytes).into_iter().find(must_be).map_or(Ok(()), |number| Err(format!("{} is in {place}", name(number))))
+fn check_absent(bytes: &[u8], place: &str, is_bad: impl Fn(&u64) -> bool) -> Result<(), String> {
+    names_in(bytes).into_iter().find(is_bad).map_or(Ok(()), |number| Err(format!("{} is in {place}", name(number))))
 }

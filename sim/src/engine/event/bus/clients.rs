@@ -22,7 +22,7 @@ use crate::{
     marks,
 };
 
-/// What waits for the machine, in the order in which it came.
+/// An input that waits for the machine.
 pub(super) enum Arrival {
     Connected(ConnId, ConnectionId, Speaker),
     Frame(ConnId, Hashed<ToBus>),
@@ -30,8 +30,8 @@ pub(super) enum Arrival {
     Disconnected(ConnId),
 }
 
-/// An administrator's question.
-struct Question {
+/// An administrator's request that waits for its response.
+struct AdminRequest {
     connection: ConnectionId,
     until_us: u64,
 }
@@ -40,15 +40,15 @@ struct Question {
 pub(super) struct Clients {
     host: HostId,
     queue_bytes_max: usize,
-    numbers: BTreeMap<ConnectionId, ConnId>,
+    conn_ids: BTreeMap<ConnectionId, ConnId>,
     last_conn: u64,
-    questions: BTreeMap<ConnId, Question>,
+    admin_requests: BTreeMap<ConnId, AdminRequest>,
     pub(super) inbox: VecDeque<Arrival>,
-    /// The end of what is durable, as the process has heard.
+    /// The end of the durable log, as far as the process knows.
     pub(super) durable: Position,
 }
 
-/// The clients on the network of a run.
+/// The clients together with the run's network: the `Transport` on which the server's admission code works.
 pub(super) struct Sockets<'a> {
     clients: &'a mut Clients,
     run_state: &'a mut RunState,
@@ -59,69 +59,69 @@ impl Clients {
         Self {
             host,
             queue_bytes_max,
-            numbers: BTreeMap::new(),
+            conn_ids: BTreeMap::new(),
             last_conn: 0,
-            questions: BTreeMap::new(),
+            admin_requests: BTreeMap::new(),
             inbox: VecDeque::new(),
             durable: Position::ZERO,
         }
     }
 
-    pub(super) fn on<'a>(&'a mut self, run_state: &'a mut RunState) -> Sockets<'a> {
+    pub(super) fn with<'a>(&'a mut self, run_state: &'a mut RunState) -> Sockets<'a> {
         Sockets { clients: self, run_state }
     }
 
-    pub(super) fn let_in(&mut self, connection: ConnectionId, speaker: Speaker) -> ConnId {
+    pub(super) fn accept(&mut self, connection: ConnectionId, speaker: Speaker) -> ConnId {
         self.last_conn += 1;
         let conn = ConnId(self.last_conn);
-        self.numbers.insert(connection, conn);
+        self.conn_ids.insert(connection, conn);
         self.inbox.push_back(Arrival::Connected(conn, connection, speaker));
         conn
     }
 
-    /// Lets in an administrator, who waits for the answer until this time.
-    pub(super) fn ask(&mut self, connection: ConnectionId, speaker: Speaker, admin: Admin, until_us: u64) {
+    /// Accepts an administrator's request, which times out at `until_us`.
+    pub(super) fn accept_admin(&mut self, connection: ConnectionId, speaker: Speaker, admin: Admin, until_us: u64) {
         let by = speaker.name().cloned();
-        let conn = self.let_in(connection, speaker);
-        self.questions.insert(conn, Question { connection, until_us });
+        let conn = self.accept(connection, speaker);
+        self.admin_requests.insert(conn, AdminRequest { connection, until_us });
         self.inbox.push_back(Arrival::Admin(conn, admin, by));
     }
 
     pub(super) fn receive(&mut self, run_state: &mut RunState, connection: ConnectionId, frame: Hashed<ToBus>) {
-        if let Some(conn) = self.numbers.get(&connection) {
+        if let Some(conn) = self.conn_ids.get(&connection) {
             self.inbox.push_back(Arrival::Frame(*conn, run_state.through_wire_to_bus(frame)));
         }
     }
 
-    pub(super) fn ended(&mut self, connection: ConnectionId) {
-        if let Some(conn) = self.numbers.remove(&connection) {
-            self.questions.remove(&conn);
+    pub(super) fn disconnect(&mut self, connection: ConnectionId) {
+        if let Some(conn) = self.conn_ids.remove(&connection) {
+            self.admin_requests.remove(&conn);
             self.inbox.push_back(Arrival::Disconnected(conn));
         }
     }
 
-    /// When the next question expires.
+    /// When the next request of an administrator times out.
     pub(super) fn due_us(&self) -> Option<u64> {
-        self.questions.values().map(|asked| asked.until_us).min()
+        self.admin_requests.values().map(|it| it.until_us).min()
     }
 
-    pub(super) fn expire_questions(&mut self, run_state: &mut RunState) {
-        if self.questions.is_empty() {
+    pub(super) fn expire_admin_requests(&mut self, run_state: &mut RunState) {
+        if self.admin_requests.is_empty() {
             return;
         }
         let now_us = run_state.now_us;
         let late: Vec<ConnId> =
-            self.questions.iter().filter(|(_, asked)| asked.until_us <= now_us).map(|(conn, _)| *conn).collect();
+            self.admin_requests.iter().filter(|(_, it)| it.until_us <= now_us).map(|(conn, _)| *conn).collect();
         for conn in late {
             self.reply(run_state, conn, 504, "the bus did not answer in time");
         }
     }
 
-    /// Answers an administrator, whose connection is over then.
+    /// Responds to an administrator, which ends that connection.
     fn reply(&mut self, run_state: &mut RunState, conn: ConnId, status: u16, sentence: &str) {
-        let Some(asked) = self.questions.remove(&conn) else { return };
-        run_state.respond(asked.connection, Response::error(status, sentence));
-        self.numbers.remove(&asked.connection);
+        let Some(request) = self.admin_requests.remove(&conn) else { return };
+        run_state.respond(request.connection, Response::error(status, sentence));
+        self.conn_ids.remove(&request.connection);
         self.inbox.push_back(Arrival::Disconnected(conn));
     }
 }
@@ -150,7 +150,7 @@ impl Transport for Sockets<'_> {
         self.record(What::FrameSent { connection: conn.0, frame: Frame::FromBus(frame.clone()) });
         let queued = self.queued(to);
         let Self { clients, run_state } = self;
-        if clients.questions.contains_key(&conn) {
+        if clients.admin_requests.contains_key(&conn) {
             match &*frame {
                 FromBus::Error(error) => clients.reply(run_state, conn, status_of(error.code), &error.message),
                 FromBus::Closing(_) => clients.reply(run_state, conn, 503, "the bus stopped before it answered"),
@@ -165,7 +165,7 @@ impl Transport for Sockets<'_> {
         fits
     }
 
-    /// The queue begins behind what the buffers of the two systems hold.
+    /// The bytes in the bus's own send queue: those that are unread, beyond what the sockets' buffers hold.
     fn queued(&self, connection: &ConnectionId) -> usize {
         self.run_state.network.unread(*connection, self.clients.host).saturating_sub(WINDOW_BYTES)
     }
@@ -186,8 +186,8 @@ impl Transport for Sockets<'_> {
             run_state.mark(clients.host, marks::SLOW_READER_CUT);
             run_state.send_from_bus(*connection, Hashed::new(error.into()), 0);
         }
-        clients.numbers.remove(connection);
-        clients.questions.remove(&conn);
+        clients.conn_ids.remove(connection);
+        clients.admin_requests.remove(&conn);
         run_state.close(*connection, clients.host);
     }
 }

@@ -8,18 +8,18 @@ use super::{BusProcess, clients::Arrival};
 use crate::engine::event::{queue::ConnectionId, run_state::RunState};
 
 impl BusProcess {
-    /// There is no room to begin.
-    pub(super) fn fill_up(&mut self, run_state: &mut RunState) {
+    /// Switches to the mode for a full disk, in which no bus can start.
+    pub(super) fn enter_full_disk(&mut self, run_state: &mut RunState) {
         if !std::mem::replace(&mut self.is_full, true) {
             run_state.record(self.host, What::Full {});
             self.connections = Connections::new(&self.access, &self.config.limits, Mode::DiskFull);
         }
     }
 
-    /// Answers whoever has come.
+    /// Responds to everything in the inbox.
     pub(super) fn answer_while_full(&mut self, run_state: &mut RunState) {
         while let Some(arrival) = self.clients.inbox.pop_front() {
-            let (connections, sockets) = (&mut self.connections, &mut self.clients.on(run_state));
+            let (connections, sockets) = (&mut self.connections, &mut self.clients.with(run_state));
             match arrival {
                 Arrival::Connected(conn, connection, speaker) => {
                     connections.connect(sockets, conn, connection, speaker);
@@ -31,16 +31,16 @@ impl BusProcess {
         }
     }
 
-    /// There is room, or the process ends: lets everyone go.
+    /// Disconnects all clients of that mode, since there is room again, or the process ends.
     pub(super) fn leave_full_disk(&mut self, run_state: &mut RunState) {
         if std::mem::take(&mut self.is_full) {
-            self.connections.dismiss_all_after_full_disk(&mut self.clients.on(run_state));
+            self.connections.dismiss_all_after_full_disk(&mut self.clients.with(run_state));
         }
     }
 
-    /// Reads the log for somebody; whether the process lives on.
-    pub(super) fn read_for(&mut self, run_state: &mut RunState, connection: ConnectionId) -> bool {
-        let (read, passed) = run_state.read_log_end();
+    /// Serves a client's read of the log. Returns whether the process has survived.
+    pub(super) fn serve_read(&mut self, run_state: &mut RunState, connection: ConnectionId) -> bool {
+        let (read, activity) = run_state.read_log_end();
         let response = match &read {
             Ok(events) => Response::json(200, events),
             Err(error) => Response::error(503, &error.to_string()),
@@ -49,6 +49,6 @@ impl BusProcess {
             run_state.mark(self.host, crate::marks::READ_WHILE_FULL);
         }
         run_state.respond(connection, response);
-        run_state.pass(self.host, passed)
+        run_state.record_activity(self.host, activity)
     }
 }

@@ -1,4 +1,4 @@
-//! The way of a call to the database and back. It takes effect when it arrives, whether or not anybody still waits.
+//! Carries a call to the database and its reply back. A call takes effect when it arrives, whether or not its caller still waits.
 
 use std::{future::pending, sync::Arc};
 
@@ -28,18 +28,18 @@ use crate::{
     marks::cluster as marks,
 };
 
-/// One way between a bus and the database, which are close to each other.
-const WAY_US: (u64, u64) = (500, 3_000);
-/// How far the replica of the standbys is behind. It may well be ahead of the synchronous one.
+/// The range of the one-way latency between a bus and the database, which are close to each other.
+const LATENCY_US: (u64, u64) = (500, 3_000);
+/// The lag of the replica that standbys read from. It may well be ahead of the synchronous replica.
 const REPLAY_US: (u64, u64) = (500, 30_000);
 /// How much later an asynchronous replica has a write.
 const ASYNCHRONOUS_US: u64 = 200_000;
-/// How often what a link holds back tries again.
-const HELD_US: u64 = 10_000;
+/// How often a call or reply that a link holds back is tried again.
+const HELD_RETRY_US: u64 = 10_000;
 
-/// Something that is due.
+/// A scheduled step of the database.
 pub(super) enum Step {
-    /// A call arrives, on a connection that was opened after so many crashes.
+    /// A call arrives. `crashes` is the number of the primary's crashes when its connection was opened.
     Arrive {
         id: u64,
         from: NodeName,
@@ -50,13 +50,13 @@ pub(super) enum Step {
         id: u64,
         answer: Result<Answer, StoreError>,
     },
-    /// The synchronous replica would have the writes up to this number.
+    /// The synchronous replica gets the writes up to this number, unless a fault prevents that.
     Confirm(u64),
-    /// So would the replica of the standbys.
+    /// The replica of the standbys gets them, likewise.
     Replay(u64),
 }
 
-/// An answer, and what the call has written.
+/// A call's result, and the entry that it has written.
 type Reply = (Result<Answer, StoreError>, Option<Arc<Entry>>);
 
 /// A call whose caller waits.
@@ -64,9 +64,9 @@ pub(super) struct OpenCall {
     pub(super) from: NodeName,
     reply: oneshot::Sender<Reply>,
     entry: Option<Arc<Entry>>,
-    /// A fault makes it late, or has swallowed it.
+    /// Whether a fault delays the call, or has dropped it.
     pub(super) is_faulted: bool,
-    /// Its connection breaks before the answer.
+    /// Whether its connection breaks before the reply.
     breaks: bool,
 }
 
@@ -76,7 +76,7 @@ impl OpenCall {
     }
 }
 
-pub(super) fn broken() -> StoreError {
+pub(super) fn connection_error() -> StoreError {
     StoreError::Io("the connection to the database broke".to_owned())
 }
 
@@ -90,7 +90,7 @@ pub(super) fn client(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>) 
         let (reply, replied) = oneshot::channel();
         let open = OpenCall { from: incarnation.host.clone(), reply, entry: None, is_faulted: false, breaks: false };
         cluster.send(&run_state, open, call);
-        run_state.attend();
+        run_state.wake_engine();
         let (run_state, incarnation) = (Arc::clone(&run_state), Arc::clone(&incarnation));
         Box::pin(async move {
             let (answer, entry) = replied.await.expect("a call is open while it is awaited");
@@ -103,7 +103,7 @@ pub(super) fn client(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>) 
     })
 }
 
-/// A process hears that its write is durable, unless it dies just before.
+/// Records that a process has learnt that its write is durable, unless it dies just before.
 fn acknowledge(run_state: &RunState, incarnation: &Incarnation, entry: &Entry) {
     if let Some(commit) = &entry.commit {
         run_state
@@ -114,18 +114,18 @@ fn acknowledge(run_state: &RunState, incarnation: &Incarnation, entry: &Entry) {
     }
 }
 
-/// Whether a fault strikes what this host sends or gets now.
+/// Whether a fault affects what this host sends or receives now.
 fn is_hit(run_state: &RunState, fault: u32, host: &NodeName, permille: u32) -> bool {
     run_state.chance.happens("database call struck", &(fault, host, run_state.now()), permille)
 }
 
-fn way_us(run_state: &RunState, host: &NodeName) -> u64 {
-    run_state.chance.between("database way", &(host, run_state.now()), WAY_US)
+fn latency_us(run_state: &RunState, host: &NodeName) -> u64 {
+    run_state.chance.between("database way", &(host, run_state.now()), LATENCY_US)
 }
 
 impl Cluster {
     fn send(&mut self, run_state: &RunState, mut open: OpenCall, call: Call) {
-        let (id, from, faults) = (self.planned, open.from.clone(), run_state.faults());
+        let (id, from, faults) = (self.scheduled, open.from.clone(), run_state.faults());
         let mut late_us = faults.extra_latency_us(&from, &database()) + faults.extra_store_us();
         let mut is_applied = None;
         if let Call::Write(write) = &call {
@@ -140,30 +140,30 @@ impl Cluster {
         }
         (open.is_faulted, open.breaks) = (late_us > 0, is_applied.is_some());
         self.open.insert(id, open);
-        let after_us = way_us(run_state, &from) + late_us;
+        let after_us = latency_us(run_state, &from) + late_us;
         let step = match is_applied {
-            Some(false) => Step::Return { id, answer: Err(broken()) },
+            Some(false) => Step::Return { id, answer: Err(connection_error()) },
             _ => Step::Arrive { id, from, crashes: self.servers.crashes, call },
         };
-        self.plan(run_state, after_us, step);
+        self.schedule(run_state, after_us, step);
     }
 
-    pub(super) fn take(&mut self, run_state: &RunState, step: Step) {
+    pub(super) fn run_step(&mut self, run_state: &RunState, step: Step) {
         if let Some((id, link @ (LinkState::Held | LinkState::Cut))) = self.link_of(run_state, &step) {
-            self.apply_faults(id);
+            self.mark_faulted(id);
             if link == LinkState::Held {
-                self.plan(run_state, HELD_US, step);
+                self.schedule(run_state, HELD_RETRY_US, step);
             }
             return;
         }
         self.servers.set_time(run_state.now().0);
         match step {
-            Step::Arrive { id, crashes, .. } if !self.servers.is_connected(crashes) => self.break_off(run_state, id),
+            Step::Arrive { id, crashes, .. } if !self.servers.is_connected(crashes) => self.fail_call(run_state, id),
             Step::Arrive { id, from, call, .. } => self.arrive(run_state, id, &from, call),
             Step::Return { id, answer } => {
                 if let Some(open) = self.open.remove(&id) {
                     // The caller may have given up in this very moment.
-                    let _ = open.reply.send((if open.breaks { Err(broken()) } else { answer }, open.entry));
+                    let _ = open.reply.send((if open.breaks { Err(connection_error()) } else { answer }, open.entry));
                 }
             }
             Step::Confirm(number) => self.servers.confirm(number),
@@ -172,7 +172,7 @@ impl Cluster {
         self.drain(run_state);
     }
 
-    /// The call that travels in this step, and what its way does to it.
+    /// The call that travels in this step, and the state of its link.
     fn link_of(&self, run_state: &RunState, step: &Step) -> Option<(u64, LinkState)> {
         let faults = run_state.faults();
         match step {
@@ -192,18 +192,18 @@ impl Cluster {
 
     fn arrive(&mut self, run_state: &RunState, id: u64, from: &NodeName, call: Call) {
         let (servers, identity) = (&mut self.servers, (from, run_state.now()));
-        // Some hosts have connections to both.
+        // Some hosts have connections to both the old primary and the new one.
         let former = servers.former.as_mut().filter(|(_, until_us)| {
             run_state.chance.happens("reaches the former primary", &(from, *until_us), 500)
                 && run_state.chance.happens("asks the former primary", &identity, 750)
         });
         match call {
-            // It has no replica any more, so the write waits for ever.
-            Call::Write(_) if former.is_some() => self.apply_faults(id),
+            // The old primary has no replica any more, so the write waits for ever.
+            Call::Write(_) if former.is_some() => self.mark_faulted(id),
             Call::Write(write) => servers.primary.write(id, *write),
             Call::Replication => {
                 let replication = servers.replication();
-                self.answer(run_state, id, 0, Ok(Box::new(replication)));
+                self.send_reply(run_state, id, 0, Ok(Box::new(replication)));
             }
             Call::Read(sight, question) => {
                 let answer = question(match (sight, former) {
@@ -216,42 +216,42 @@ impl Cluster {
                 });
                 let read_us =
                     sight.map(|_| times::read_us(&run_state.plan.settings, &run_state.chance, "database", &identity));
-                self.answer(run_state, id, read_us.unwrap_or_default(), answer);
+                self.send_reply(run_state, id, read_us.unwrap_or_default(), answer);
             }
         }
     }
 
-    fn answer(&mut self, run_state: &RunState, id: u64, after_us: u64, answer: Result<Answer, StoreError>) {
+    fn send_reply(&mut self, run_state: &RunState, id: u64, after_us: u64, answer: Result<Answer, StoreError>) {
         let Some(open) = self.open.get(&id) else { return };
         let after_us =
-            after_us + way_us(run_state, &open.from) + run_state.faults().extra_latency_us(&open.from, &database());
-        self.plan(run_state, after_us, Step::Return { id, answer });
+            after_us + latency_us(run_state, &open.from) + run_state.faults().extra_latency_us(&open.from, &database());
+        self.schedule(run_state, after_us, Step::Return { id, answer });
     }
 
-    fn apply_faults(&mut self, id: u64) {
+    fn mark_faulted(&mut self, id: u64) {
         self.open.entry(id).and_modify(|open| open.is_faulted = true);
     }
 
-    /// A call has met a primary that is gone.
-    pub(super) fn break_off(&mut self, run_state: &RunState, id: u64) {
-        self.apply_faults(id);
+    /// Fails a call whose primary is gone. If its machine is silent, the caller gets no reply at all.
+    pub(super) fn fail_call(&mut self, run_state: &RunState, id: u64) {
+        self.mark_faulted(id);
         if !self.servers.condition.is_silent() {
-            self.answer(run_state, id, 0, Err(broken()));
+            self.send_reply(run_state, id, 0, Err(connection_error()));
         }
     }
 
-    /// The calls that this host has under way get no answer but an error.
+    /// Makes all calls that this host has in flight end with an error.
     pub(in crate::engine::stack) fn reset(&mut self, host: &NodeName) {
         for open in self.open.values_mut().filter(|open| open.from == *host) {
             (open.is_faulted, open.breaks) = (true, true);
         }
     }
 
-    /// Records what the primary has done, and plans what follows from it.
+    /// Records what the primary has done, and schedules what follows from it.
     pub(super) fn drain(&mut self, run_state: &RunState) {
-        while let Some(happened) = self.servers.primary.happened.pop_front() {
-            match happened {
-                PrimaryEvent::Entered { call, entry } => self.entered(run_state, call, &entry),
+        while let Some(event) = self.servers.primary.events.pop_front() {
+            match event {
+                PrimaryEvent::Entered { call, entry } => self.on_write_entered(run_state, call, &entry),
                 PrimaryEvent::Replicated(entry) => {
                     if let Some(commit) = entry.commit.clone() {
                         run_state.observe(&commit);
@@ -259,14 +259,14 @@ impl Cluster {
                     }
                 }
                 PrimaryEvent::Answered { call, written } => {
-                    self.answer(run_state, call, 0, written.map(|written| Box::new(written) as Answer));
+                    self.send_reply(run_state, call, 0, written.map(|written| Box::new(written) as Answer));
                 }
                 PrimaryEvent::Mark(name) => run_state.mark(&database(), name),
             }
         }
     }
 
-    fn entered(&mut self, run_state: &RunState, call: u64, entry: &Arc<Entry>) {
+    fn on_write_entered(&mut self, run_state: &RunState, call: u64, entry: &Arc<Entry>) {
         let (number, kind) = (entry.number, entry.kind);
         let term = entry.commit.as_ref().map_or(entry.row.tenure.term, |commit| commit.term);
         run_state.record(&entry.by, What::Cluster(InCluster::Wrote { number, kind, term }));
@@ -283,8 +283,8 @@ impl Cluster {
             confirm_us += ASYNCHRONOUS_US;
             self.servers.primary.end_wait(Ok(Written::Acknowledged));
         }
-        self.plan(run_state, confirm_us, Step::Confirm(number));
-        self.plan(
+        self.schedule(run_state, confirm_us, Step::Confirm(number));
+        self.schedule(
             run_state,
             run_state.chance.between("database replay", &run_state.now(), REPLAY_US),
             Step::Replay(number),

@@ -1,4 +1,5 @@
-//! Which buses could lead, as far as the faults go. The time of a takeover counts only while one could.
+//! Records which buses could lead, given the faults. A *hindrance* is a reason why a bus cannot. The time that a takeover may
+//! take counts only while some bus has none.
 
 use dacapo_core::{
     NodeName,
@@ -15,19 +16,19 @@ use crate::{
 };
 
 impl Cluster {
-    /// Records what has changed.
-    pub(super) fn note_hindrances(&mut self, run_state: &RunState) {
+    /// Records each bus's hindrance, if that has changed.
+    pub(super) fn record_hindrances(&mut self, run_state: &RunState) {
         self.servers.primary.session.take_if(|bus| reachable(run_state, bus) == Some(Reachability::Refuses));
         for index in 0..self.hindrances.len() {
             let bus = &self.hindrances[index].0;
             self.paused_until.extend(run_state.faults().paused_until(bus).map(|until| (bus.clone(), until)));
             let hindrance = self.hindrance(run_state, bus);
-            note(run_state, &mut self.hindrances[index], hindrance);
+            update(run_state, &mut self.hindrances[index], hindrance);
         }
     }
 
     pub(super) fn hinder_all(&mut self, run_state: &RunState, reason: &'static str) {
-        self.hindrances.iter_mut().for_each(|noted| note(run_state, noted, Some(reason)));
+        self.hindrances.iter_mut().for_each(|noted| update(run_state, noted, Some(reason)));
     }
 
     fn hindrance(&self, run_state: &RunState, bus: &NodeName) -> Option<&'static str> {
@@ -46,7 +47,7 @@ impl Cluster {
             .or_else(|| self.has_faulted_call(bus).then_some("a call is late or lost"))
     }
 
-    /// Whether a bus waits in vain, or a call is still on its way that it or a former process has given up.
+    /// Whether the bus waits for a late or lost call, or a call is in flight that it or an earlier process has given up.
     fn has_faulted_call(&self, bus: &NodeName) -> bool {
         let is_orphan =
             |step: &Step| matches!(step, Step::Arrive { id, from, .. } if from == bus && !self.open.contains_key(id));
@@ -58,7 +59,7 @@ fn reachable(run_state: &RunState, bus: &NodeName) -> Option<Reachability> {
     run_state.id(bus).map(|id| run_state.sockets.reachable(id))
 }
 
-fn note(run_state: &RunState, (bus, noted): &mut (NodeName, Option<&'static str>), hindrance: Option<&'static str>) {
+fn update(run_state: &RunState, (bus, noted): &mut (NodeName, Option<&'static str>), hindrance: Option<&'static str>) {
     if std::mem::replace(noted, hindrance) != hindrance {
         let hindered = hindrance.map(|reason| InCluster::Hindered { reason: reason.to_owned() });
         run_state.record(bus, What::Cluster(hindered.unwrap_or(InCluster::Unhindered {})));

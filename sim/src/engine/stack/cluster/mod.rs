@@ -2,12 +2,12 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `calls` | the way of a call to the database and back |
+//! | `calls` | how a call travels to the database and back |
 //! | `servers` | what the faults do to the primary and its replicas |
 //! | `hindrances` | which buses could lead |
 //! | `reader` | a client that reads the log from every bus |
 //!
-//! The database is no task. The engine moves it on, so a call goes its way also when its process has died.
+//! The database is not a task. The engine advances it, so a call still takes effect after its process has died.
 
 mod calls;
 mod hindrances;
@@ -30,21 +30,21 @@ use super::{
 };
 use crate::{cluster::buses, engine::setup, liveness::LogProgress, marks, plan::Plan};
 
-/// How often the operator looks for a loss.
-const OPERATOR_LOOKS: Duration = Duration::from_millis(700);
+/// How often the operator checks whether the database has lost commits.
+const CHECK_EVERY: Duration = Duration::from_millis(700);
 
-/// The database of a run, and the calls under way.
+/// The database of a run, and the calls in flight.
 pub(crate) struct Cluster {
     servers: Servers,
-    /// By time, then in the order of planning.
+    /// The scheduled steps, by their time, and then in the order in which they were scheduled.
     agenda: BTreeMap<(u64, u64), Step>,
-    planned: u64,
+    scheduled: u64,
     open: BTreeMap<u64, OpenCall>,
     /// The bus that took over last.
     pub(super) leader: NodeName,
-    /// Each bus with what was last recorded of it.
+    /// Each bus, with the last recorded reason why it cannot lead.
     hindrances: Vec<(NodeName, Option<&'static str>)>,
-    /// A process sleeps through its pause, also if the healing ends the fault before.
+    /// A process sleeps through its whole pause, even if the healing ends the fault earlier.
     paused_until: BTreeMap<NodeName, Timestamp>,
 }
 
@@ -54,7 +54,7 @@ impl Cluster {
         Self {
             servers: Servers::new(setup::planted(plan), empty.clone()),
             agenda: BTreeMap::new(),
-            planned: 0,
+            scheduled: 0,
             open: BTreeMap::new(),
             leader,
             paused_until: BTreeMap::new(),
@@ -62,21 +62,21 @@ impl Cluster {
         }
     }
 
-    /// Does what is due; `has_changed`: faults or hosts have. When the next thing is due.
+    /// Does what is due, and returns when the next thing is. `has_changed` says whether faults or hosts have changed.
     pub(super) fn reconcile(&mut self, run_state: &RunState, has_changed: bool) -> u64 {
         let now_us = run_state.now().0;
-        // A call that will be late hinders its bus from now on, though nothing is due before it arrives.
+        // A call that will be late hinders its bus from now on, although nothing is due before it arrives.
         let has_faulted = self.open.values().any(|open| open.is_faulted);
         if has_changed || has_faulted || self.due_us() <= now_us {
             if has_changed || self.servers.condition.until_us <= now_us {
-                self.follow_faults(run_state);
+                self.reconcile_servers(run_state);
             }
             while let Some(due) = self.agenda.first_entry().filter(|due| due.key().0 <= now_us) {
                 let step = due.remove();
-                self.take(run_state, step);
+                self.run_step(run_state, step);
             }
             self.open.retain(|_, open| open.is_awaited());
-            self.note_hindrances(run_state);
+            self.record_hindrances(run_state);
         }
         self.due_us()
     }
@@ -85,13 +85,13 @@ impl Cluster {
         self.agenda.keys().next().map_or(u64::MAX, |(at_us, _)| *at_us).min(self.servers.condition.until_us)
     }
 
-    fn plan(&mut self, run_state: &RunState, after_us: u64, step: Step) {
-        self.planned += 1;
-        self.agenda.insert((run_state.now().0 + after_us, self.planned), step);
+    fn schedule(&mut self, run_state: &RunState, after_us: u64, step: Step) {
+        self.scheduled += 1;
+        self.agenda.insert((run_state.now().0 + after_us, self.scheduled), step);
     }
 }
 
-/// The store port of one incarnation of a bus, with the times of production.
+/// The store port of one incarnation of a bus, with the timeouts of production.
 pub(super) fn member(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, world: &World) -> Member {
     let mut config = Config::new(format!("http://{}:{BUS_PORT}", incarnation.host));
     config.planted = setup::planted(&run_state.plan);
@@ -102,9 +102,9 @@ pub(super) fn member(run_state: &Arc<RunState>, incarnation: &Arc<Incarnation>, 
 pub(super) async fn accept_losses(run_state: Arc<RunState>, incarnation: Arc<Incarnation>) {
     let database = calls::client(&run_state, &incarnation);
     loop {
-        sleep(OPERATOR_LOOKS).await;
+        sleep(CHECK_EVERY).await;
         let holder = run_state.chance.number("accepts a loss", &run_state.now());
-        if let Ok(Ok(Some(_))) = timeout(OPERATOR_LOOKS, accept_loss(&database, holder)).await {
+        if let Ok(Ok(Some(_))) = timeout(CHECK_EVERY, accept_loss(&database, holder)).await {
             run_state.mark(&incarnation.host, marks::cluster::LOSS_ACCEPTED);
         }
     }

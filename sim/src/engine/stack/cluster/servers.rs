@@ -1,4 +1,4 @@
-//! What the faults do to the primary and its two replicas. Commits wait for one of them; standbys read the other.
+//! Applies the faults to the database's primary and its two replicas. Commits wait for one replica, and standbys read the other.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use dacapo_core::{
 
 use super::{
     Cluster,
-    calls::{Step, broken},
+    calls::{Step, connection_error},
 };
 use crate::{
     cluster::database,
@@ -24,28 +24,29 @@ use crate::{
     marks::cluster as marks,
 };
 
-/// So long after a failover the replica of the standbys still shows what it had of the former primary.
+/// For this long after a failover, the replica of the standbys still shows what it had from the old primary.
 const REWIND_US: u64 = 500_000;
 
 /// The combined effect of the active faults.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct Condition {
+    /// How the primary is down. `None` while it is up.
     primary: Option<Down>,
     pub(super) is_paused: bool,
     pub(super) is_asynchronous: bool,
     replica_is_down: bool,
     replica_lags: bool,
-    /// Waits are cancelled: with a warning, or with their connections.
+    /// `Some` if waits for the replica are cancelled: `true` with a warning, and `false` by breaking their connections.
     warns: Option<bool>,
-    /// When it changes by itself.
+    /// When this condition changes by itself next.
     pub(super) until_us: u64,
 }
 
-/// A failover that is under way.
+/// A failover in progress.
 #[derive(Default)]
 struct Promotion {
-    /// Of a replica that is behind: its last write, and the last step that it knows of.
+    /// If the promoted replica is behind: the number of its last write, and the last step of the trace that it covers.
     behind: Option<(u64, u64)>,
     lingers_us: u64,
     clock_us: i64,
@@ -56,20 +57,20 @@ struct Promotion {
 pub(super) struct Servers {
     pub(super) primary: Primary,
     pub(super) replica: Server,
-    /// A primary that was replaced, and until when it answers.
+    /// A primary that was replaced, and until when it still responds.
     pub(super) former: Option<(Server, u64)>,
     pub(super) condition: Condition,
     pub(super) crashes: u64,
-    /// By fault.
+    /// The failovers in progress, by the ids of their faults.
     promotions: BTreeMap<u32, Promotion>,
     rewinds_at_us: u64,
     clock_ahead_us: i64,
-    /// Of an empty log.
-    no_progress: LogProgress,
+    /// The progress of an empty log.
+    empty_progress: LogProgress,
 }
 
 impl Condition {
-    fn of(faults: &FaultTable, now_us: u64) -> Self {
+    fn from_faults(faults: &FaultTable, now_us: u64) -> Self {
         let refused = faults.refuses(&database()).map(|hangs| if hangs { Down::Silent } else { Down::Killed });
         let mut it = Self {
             primary: faults.down(&database(), now_us).max(refused),
@@ -116,8 +117,8 @@ impl Condition {
 }
 
 impl Servers {
-    pub(super) fn new(planted: Planted, no_progress: LogProgress) -> Self {
-        Self { primary: Primary::new(planted), replica: Server::with(planted, &[]), no_progress, ..Self::default() }
+    pub(super) fn new(planted: Planted, empty_progress: LogProgress) -> Self {
+        Self { primary: Primary::new(planted), replica: Server::with(planted, &[]), empty_progress, ..Self::default() }
     }
 
     pub(super) fn set_time(&mut self, now_us: u64) {
@@ -125,7 +126,7 @@ impl Servers {
         self.former.take_if(|(_, until_us)| *until_us <= now_us);
     }
 
-    /// Whether a connection still works that was opened after so many crashes.
+    /// Whether a connection still works that was opened when the primary had crashed `crashes` times.
     pub(super) fn is_connected(&self, crashes: u64) -> bool {
         self.condition.primary.is_none() && crashes == self.crashes
     }
@@ -135,13 +136,13 @@ impl Servers {
             self.primary.confirm(number);
         } else if let Some(warns) = self.condition.warns {
             let warning = Written::Warned("the wait for the replica was cancelled".to_owned());
-            self.primary.end_wait(if warns { Ok(warning) } else { Err(broken()) });
+            self.primary.end_wait(if warns { Ok(warning) } else { Err(connection_error()) });
         }
     }
 
     pub(super) fn replay(&mut self, number: u64, now_us: u64) {
         if !self.condition.replica_lags && self.condition.primary.is_none() && now_us >= self.rewinds_at_us {
-            self.replica.follow(self.primary.server.through(number));
+            self.replica.follow(self.primary.server.entries_up_to(number));
         }
     }
 
@@ -153,7 +154,7 @@ impl Servers {
         Replication { awaited: usize::from(waits), replicas, unsafe_setting: None }
     }
 
-    /// Why no bus may be able to lead.
+    /// A reason why no bus may be able to lead, if there is one.
     pub(super) fn hindrance(&self) -> Option<&'static str> {
         let is_halted = self.primary.server.visible().last().is_some_and(|entry| entry.row.lost.is_some());
         let reasons = [
@@ -167,9 +168,9 @@ impl Servers {
 }
 
 impl Cluster {
-    /// Brings the servers to where the faults want them.
-    pub(super) fn follow_faults(&mut self, run_state: &RunState) {
-        let condition = Condition::of(&run_state.faults(), run_state.now().0);
+    /// Brings the servers into the state that the active faults want.
+    pub(super) fn reconcile_servers(&mut self, run_state: &RunState) {
+        let condition = Condition::from_faults(&run_state.faults(), run_state.now().0);
         let before = std::mem::replace(&mut self.servers.condition, condition);
         if before.primary.is_none() && self.servers.condition.primary.is_some() {
             self.crash(run_state);
@@ -183,11 +184,11 @@ impl Cluster {
             run_state.mark(&database(), marks::UNREPLICATED_VISIBLE);
         }
         if !before.replicates() {
-            self.plan(run_state, 0, Step::Confirm(primary.written));
+            self.schedule(run_state, 0, Step::Confirm(primary.written));
         }
     }
 
-    /// Takes note of the failovers that have begun, and returns those that have ended.
+    /// Records the failovers that have begun, and returns those that have ended.
     fn due_promotions(&mut self, run_state: &RunState) -> Vec<Promotion> {
         let behind = run_state.with_recorder(|recorder| (self.servers.primary.replicated, recorder.step()));
         let mut ended = std::mem::take(&mut self.servers.promotions);
@@ -205,7 +206,7 @@ impl Cluster {
     fn crash(&mut self, run_state: &RunState) {
         self.servers.crashes += 1;
         for call in self.servers.primary.crash() {
-            self.break_off(run_state, call);
+            self.fail_call(run_state, call);
         }
     }
 
@@ -216,18 +217,18 @@ impl Cluster {
         let durable = servers.primary.replicated;
         let kept = promotion.behind.map_or(durable, |(kept, _)| kept.min(durable));
         let former = servers.primary.promote(kept);
-        let lost = (former.through(durable).len() - former.through(kept).len()) as u64;
+        let lost = (former.entries_up_to(durable).len() - former.entries_up_to(kept).len()) as u64;
         servers.former = Some((former, now_us.saturating_add(promotion.lingers_us)));
         servers.rewinds_at_us = now_us + REWIND_US;
         servers.clock_ahead_us = servers.clock_ahead_us.saturating_add(promotion.clock_us);
         let position = servers.primary.server.row().end.position;
         run_state.record(&database(), What::Cluster(InCluster::FailedOver { kept, lost, position }));
         if let Some((_, as_of)) = promotion.behind.filter(|_| lost > 0) {
-            let mut progress = servers.no_progress.clone();
+            let mut progress = servers.empty_progress.clone();
             for commit in servers.primary.server.visible().iter().filter_map(|entry| entry.commit.as_ref()) {
                 progress.observe(commit);
             }
-            run_state.go_back_to(progress);
+            run_state.rewind_to(progress);
             run_state.record(&database(), What::LogReplaced { as_of, position });
         }
         self.drain(run_state);

@@ -39,14 +39,14 @@ impl SharedNetwork {
         self.lock().due_us().unwrap_or(u64::MAX)
     }
 
-    /// Acts on the network, or looks at it. The engine is woken in time for what was sent.
+    /// Runs a function on the network, and makes sure that the engine wakes up in time for the next packet.
     pub(crate) fn act<R>(&self, run_state: &RunState, act: impl FnOnce(&mut Network, Moment<'_>) -> R) -> R {
         let now_us = run_state.now().0;
         let faults = run_state.faults();
         let mut network = self.lock();
         let result = act(&mut network, Moment { now_us, faults: &faults });
         if let Some(due_us) = network.due_us() {
-            run_state.attend_by(due_us);
+            run_state.wake_engine_by(due_us);
         }
         result
     }
@@ -60,8 +60,8 @@ impl Sockets for SharedNetwork {
         port: u16,
     ) -> io::Result<Box<dyn Accept>> {
         self.act(run_state, |network, _| network.listen(incarnation, port))?;
-        Ok(Box::new(Callers {
-            wires: self.clone(),
+        Ok(Box::new(Acceptor {
+            net: self.clone(),
             run_state: Arc::clone(run_state),
             incarnation: Arc::clone(incarnation),
             port,
@@ -78,7 +78,7 @@ impl Sockets for SharedNetwork {
         let connection = self.act(run_state, |network, moment| network.open(moment, incarnation.id, to, port));
         let id = (connection, Side::Caller);
         let stream =
-            End { wires: self.clone(), run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation), id };
+            End { net: self.clone(), run_state: Arc::clone(run_state), incarnation: Arc::clone(incarnation), id };
         Box::pin(async move {
             poll_fn(|context| stream.act(|network, _| network.poll_opened(connection, context))).await?;
             Ok(Box::new(stream) as Box<dyn Stream>)
@@ -86,7 +86,7 @@ impl Sockets for SharedNetwork {
     }
 
     fn break_off(&self, run_state: &RunState, a: HostId, b: HostId) {
-        self.act(run_state, |network, _| network.break_off(a, b));
+        self.act(run_state, |network, _| network.reset_between(a, b));
     }
 
     fn latency_us(&self, run_state: &RunState, from: HostId, to: HostId) -> u64 {
@@ -104,7 +104,7 @@ impl Sockets for SharedNetwork {
 
 /// One end of a connection.
 struct End {
-    wires: SharedNetwork,
+    net: SharedNetwork,
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
     id: EndId,
@@ -112,7 +112,7 @@ struct End {
 
 impl End {
     fn act<R>(&self, act: impl FnOnce(&mut Network, Moment<'_>) -> R) -> R {
-        self.wires.act(&self.run_state, act)
+        self.net.act(&self.run_state, act)
     }
 }
 
@@ -132,7 +132,7 @@ impl AsyncWrite for End {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.act(|network, moment| network.shut(moment, self.id));
+        self.act(|network, moment| network.shutdown(moment, self.id));
         Poll::Ready(Ok(()))
     }
 }
@@ -143,30 +143,30 @@ impl Drop for End {
     }
 }
 
-/// Those who want in on a port.
-struct Callers {
-    wires: SharedNetwork,
+/// A listening socket.
+struct Acceptor {
+    net: SharedNetwork,
     run_state: Arc<RunState>,
     incarnation: Arc<Incarnation>,
     port: u16,
 }
 
-impl Drop for Callers {
+impl Drop for Acceptor {
     fn drop(&mut self) {
-        self.wires.act(&self.run_state, |network, moment| network.deafen(moment, &self.incarnation, self.port));
+        self.net.act(&self.run_state, |network, moment| network.stop_listening(moment, &self.incarnation, self.port));
     }
 }
 
-impl Accept for Callers {
+impl Accept for Acceptor {
     fn accept(&mut self) -> BoxFuture<'_, (Box<dyn Stream>, NodeName)> {
         Box::pin(async move {
             let accepted = poll_fn(|context| {
-                self.wires.act(&self.run_state, |network, _| network.poll_accept(&self.incarnation, self.port, context))
+                self.net.act(&self.run_state, |network, _| network.poll_accept(&self.incarnation, self.port, context))
             });
             let (connection, caller) = accepted.await;
             let id = (connection, Side::Listener);
             let (run_state, incarnation) = (Arc::clone(&self.run_state), Arc::clone(&self.incarnation));
-            let stream: Box<dyn Stream> = Box::new(End { wires: self.wires.clone(), run_state, incarnation, id });
+            let stream: Box<dyn Stream> = Box::new(End { net: self.net.clone(), run_state, incarnation, id });
             (stream, self.run_state.name(caller).clone())
         })
     }

@@ -63,7 +63,7 @@ impl World {
             self.now_us += 1_000;
             self.faults.begin_due(self.now_us);
             self.faults.end_due(self.now_us);
-            self.network.arrive(Self::moment(&self.faults, self.now_us));
+            self.network.deliver_due(Self::moment(&self.faults, self.now_us));
         }
     }
 
@@ -207,7 +207,7 @@ fn a_port_that_nobody_listens_on_refuses() {
     let knocking = world.open();
     world.wait(HOP_US);
     let moment = World::moment(&world.faults, world.now_us);
-    world.network.deafen(moment, &world.other, PORT);
+    world.network.stop_listening(moment, &world.other, PORT);
     let late = world.open();
     world.wait(HOP_US * 2);
     let kind = |opened: Poll<io::Result<()>>| match opened {
@@ -230,7 +230,7 @@ fn a_dead_incarnations_listener_gives_way_to_the_next_and_takes_nothing_from_it(
     let next = Arc::new(Incarnation::new(world.other.host.clone(), HostId(1), 2));
     world.network.listen(&next, PORT).expect("the dead do not listen");
     let moment = World::moment(&world.faults, world.now_us);
-    world.network.deafen(moment, &world.other, PORT);
+    world.network.stop_listening(moment, &world.other, PORT);
     let id = world.open();
     world.wait(HOP_US);
     assert_eq!(world.network.poll_accept(&next, PORT, &context()), Poll::Ready((id, HostId(0))));
@@ -241,7 +241,7 @@ fn breaking_off_loses_what_is_under_way() {
     let mut world = World::new(Vec::new());
     let (caller, listener) = world.connected();
     world.write(caller, "ab");
-    world.network.break_off(HostId(1), HostId(0));
+    world.network.reset_between(HostId(1), HostId(0));
     world.wait(HOP_US);
     assert_eq!(world.read(listener), "connection reset");
     assert_eq!(world.read(caller), "connection reset");
