@@ -1,8 +1,9 @@
-//! The cache: a SQLite file that holds the fold of a log up to one position.
+//! The cache: a SQLite file that holds the fold of a log up to one position. A *dossier* is its entry for one id.
 //!
-//! * A batch is one transaction, and nothing lasts outside the file. So a kill loses one batch, and processes can share a cache.
+//! * A batch is one transaction, and all state is in the file. So a kill loses one batch, and processes can share a cache.
 //! * States and messages may have personal values. Only the owner can read the file, and what is deleted is overwritten.
-//! * `problems`, `not_judged` and `cases` are indexes of the dossiers. Only an ended case of a repeated workflow outlasts its place there.
+//! * `problems`, `not_judged` and `cases` are indexes of the dossiers. The exception is an ended case of a repeated workflow:
+//!   its row in `cases` stays after the dossier has moved on to the next case.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,14 +23,14 @@ use crate::{Error, Rules, shapes::Shape};
 const FORMAT: i64 = 3;
 
 /// How long one step waits for the batch of another process.
-const BUSY_WAIT: Duration = Duration::from_secs(2);
-/// The last process that closes a cache locks it whole, until its write-ahead log is written back.
-const OPENING_WAIT: Duration = Duration::from_secs(60);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Long, because the last process to close a cache locks the whole file until its write-ahead log is written back.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A declaration stops after so many calls that have not ended. Each of them holds all others up.
+/// A declaration is stopped after this many calls of its code have not ended, since each such call delays all others.
 const ENDLESS_MAX: u64 = 5;
 
-const SETTINGS: &str = "
+const PRAGMAS: &str = "
     PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;
     PRAGMA cache_size = -16000; PRAGMA wal_autocheckpoint = 16000;";
 
@@ -48,22 +49,23 @@ const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS cases (declaration INT, state INT, path INT, first INT, id TEXT, began INT, duration INT,
         since INT, PRIMARY KEY (declaration, state, path, first, id)) WITHOUT ROWID;";
 
-/// How far the fold has come, and its sums.
+/// How far the log has been folded, and the totals up to there.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Head {
+    /// The digest of the rules.
     pub(crate) rules: u64,
-    /// With these two, a program that lacks the rules can show their verdicts.
+    /// With `outlines` and `acceptances`, a program that lacks the rules can show their verdicts.
     pub(crate) outlines: Vec<Outline>,
     pub(crate) acceptances: String,
     pub(crate) position: Position,
-    /// The checksum of the event at that position. A restored log has another.
+    /// The checksum of the event at `position`. It differs in a restored log.
     pub(crate) checksum: u64,
     /// When that event happened, and when the bus accepted it.
     pub(crate) happened: WallTime,
     pub(crate) accepted_at: WallTime,
     /// The latest time of any event. An import may have put older ones after it.
     pub(crate) latest: WallTime,
-    /// Where the log ended when the fold began. What was forgotten up to there has never been read.
+    /// Where the log ended when the fold began. Values that were forgotten up to there have never been read.
     pub(crate) first_end: Position,
     /// When the latest event of each type happened.
     pub(crate) types: BTreeMap<EventType, WallTime>,
@@ -72,7 +74,7 @@ pub(crate) struct Head {
     pub(crate) tallies: Vec<Tally>,
 }
 
-/// The sums of one declaration.
+/// The totals of one declaration.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Tally {
     pub(crate) ids: u64,
@@ -80,40 +82,40 @@ pub(crate) struct Tally {
     pub(crate) not_judged: u64,
     pub(crate) forgotten: u64,
     pub(crate) accepted: u64,
-    /// The types that it has folded into an id.
+    /// The event types that the declaration has folded into an id.
     pub(crate) types: BTreeSet<EventType>,
     pub(crate) turns: u64,
     pub(crate) spent_us: u64,
-    /// The absent fields that its closures have asked for.
+    /// The fields that the declaration's closures have asked for, but that were absent.
     pub(crate) missed: BTreeSet<String>,
-    /// Its first mistake.
+    /// The first mistake in the declaration's code.
     pub(crate) mistake: Option<String>,
-    /// Its calls that have not ended.
+    /// How many calls of the declaration's code have not ended.
     pub(crate) endless: u64,
     /// The first event whose id is unknown, since `by` or a form has a mistake.
     pub(crate) first_lost: Option<Position>,
-    /// It has rules, and an unknown id of it misses an event.
+    /// Whether the declaration has rules, and one of its ids (it is unknown which) is missing an event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) misses_event: bool,
-    /// One for each of its rules.
+    /// One tally for each of the declaration's rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) rules: Vec<RuleTally>,
 }
 
 impl Tally {
-    fn of(declaration: &Declaration) -> Self {
+    fn new(declaration: &Declaration) -> Self {
         Self { rules: vec![RuleTally::default(); declaration.rules.len()], ..Self::default() }
     }
 
-    /// Says that a lost event may be all that is wrong with an id. Only a violation before the first is certain.
-    pub(crate) fn doubt(&self, violated_at: Option<Position>) -> Option<String> {
+    /// Returns a caveat if a problem may only be due to a lost event. Only a violation before `first_lost` is certain.
+    pub(crate) fn caveat(&self, violated_at: Option<Position>) -> Option<String> {
         let lost = self.first_lost.filter(|lost| violated_at.is_none_or(|violation| violation > *lost))?;
         Some(format!("it may just lack an event whose id a mistake hides (the first is at position {lost})"))
     }
 
-    /// The message of a violated or stuck id, with its doubt.
-    pub(crate) fn with_doubt(&self, message: String, violated_at: Option<Position>) -> String {
-        self.doubt(violated_at).into_iter().fold(message, |message, doubt| format!("{message}; {doubt}"))
+    /// Appends the caveat, if there is one, to the message of a violated or stuck id.
+    pub(crate) fn with_caveat(&self, message: String, violated_at: Option<Position>) -> String {
+        self.caveat(violated_at).into_iter().fold(message, |message, caveat| format!("{message}; {caveat}"))
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -127,13 +129,13 @@ impl Head {
             rules: rules.digest,
             outlines: rules.list().iter().map(Outline::from).collect(),
             acceptances: rules.acceptances.clone(),
-            tallies: rules.list().iter().map(Tally::of).collect(),
+            tallies: rules.list().iter().map(Tally::new).collect(),
             ..Self::default()
         }
     }
 
     pub(crate) fn read(cache: &Connection) -> Result<Option<Self>, Error> {
-        json(cache, "SELECT json FROM head", [])
+        query_json(cache, "SELECT json FROM head", [])
     }
 
     pub(crate) fn write(&self, cache: &Connection) -> Result<(), Error> {
@@ -141,17 +143,17 @@ impl Head {
     }
 }
 
-/// Opens or creates the file. Without one, the cache is temporary.
+/// Opens or creates the cache file. If `file` is `None`, the cache is temporary.
 pub(crate) fn open(file: Option<&Path>) -> Result<Connection, Error> {
-    let Some(file) = file else { return with_tables(Connection::open("")?) };
+    let Some(file) = file else { return create_tables(Connection::open("")?) };
     // Processes that start together take turns. SQLite does not wait when two of them set a new file up.
-    let _turn = file.parent().and_then(|folder| File::open(folder).ok()).filter(|folder| folder.lock().is_ok());
+    let _lock = file.parent().and_then(|folder| File::open(folder).ok()).filter(|folder| folder.lock().is_ok());
     let cache = open_or_replace(file)?;
-    cache.busy_timeout(BUSY_WAIT)?;
+    cache.busy_timeout(BUSY_TIMEOUT)?;
     Ok(cache)
 }
 
-/// Opens a temporary cache twice. Its files lose their names at once, so not even a kill leaves them behind.
+/// Opens two connections to a temporary cache. Its files are unlinked at once, so not even a kill leaves them behind.
 pub(crate) fn open_temporary_pair() -> Result<(Connection, Connection), Error> {
     let folder = tempfile::tempdir().map_err(|error| {
         Error::Monitor(format!(
@@ -162,11 +164,11 @@ pub(crate) fn open_temporary_pair() -> Result<(Connection, Connection), Error> {
     Ok((open(Some(&file))?, open(Some(&file))?))
 }
 
-/// Opens the cache of another program, which is never changed or replaced.
+/// Opens the cache of another program, read-only. It is never replaced.
 pub(crate) fn open_foreign(file: &Path) -> Result<Connection, Error> {
     let unusable = |why: &str| Error::Monitor(format!("cannot use its cache {}: {why}", file.display()));
     let opened = Connection::open_with_flags(file, OpenFlags::SQLITE_OPEN_READ_ONLY).and_then(|cache| {
-        cache.busy_timeout(OPENING_WAIT)?;
+        cache.busy_timeout(OPEN_TIMEOUT)?;
         Ok((cache.pragma_query_value(None, "user_version", |row| row.get::<_, i64>(0))?, cache))
     });
     match opened {
@@ -179,21 +181,21 @@ pub(crate) fn open_foreign(file: &Path) -> Result<Connection, Error> {
 fn open_or_replace(file: &Path) -> Result<Connection, Error> {
     let cache = connect(file)?;
     let is_usable = match cache.pragma_query_value(None, "user_version", |row| row.get::<_, i64>(0)) {
-        Ok(0) => return with_tables(cache),
+        Ok(0) => return create_tables(cache),
         Ok(format) => FORMAT == format && Head::read(&cache).is_ok(),
         Err(error) if is_busy(&error) => return Err(error.into()),
         Err(_) => false,
     };
     if is_usable {
-        cache.execute_batch(SETTINGS)?;
+        cache.execute_batch(PRAGMAS)?;
         return Ok(cache);
     }
     drop(cache);
-    for ending in ["db", "db-wal", "db-shm"] {
-        // What cannot be removed fails below.
-        drop(fs::remove_file(file.with_extension(ending)));
+    for extension in ["db", "db-wal", "db-shm"] {
+        // If a file cannot be removed, connecting fails below.
+        drop(fs::remove_file(file.with_extension(extension)));
     }
-    with_tables(connect(file)?)
+    create_tables(connect(file)?)
 }
 
 fn connect(file: &Path) -> Result<Connection, Error> {
@@ -206,12 +208,12 @@ fn connect(file: &Path) -> Result<Connection, Error> {
     if cache.is_readonly(MAIN_DB)? {
         return Err(Error::Cache(format!("{} is read-only", file.display())));
     }
-    cache.busy_timeout(OPENING_WAIT)?;
+    cache.busy_timeout(OPEN_TIMEOUT)?;
     Ok(cache)
 }
 
-fn with_tables(cache: Connection) -> Result<Connection, Error> {
-    cache.execute_batch(&format!("{SETTINGS} BEGIN IMMEDIATE; {TABLES} PRAGMA user_version = {FORMAT}; COMMIT;"))?;
+fn create_tables(cache: Connection) -> Result<Connection, Error> {
+    cache.execute_batch(&format!("{PRAGMAS} BEGIN IMMEDIATE; {TABLES} PRAGMA user_version = {FORMAT}; COMMIT;"))?;
     Ok(cache)
 }
 
@@ -219,7 +221,7 @@ pub(crate) fn is_busy(error: &rusqlite::Error) -> bool {
     error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy)
 }
 
-/// Only the kept violations stay.
+/// Empties all tables except `kept`, which holds the violations that outlast the cache.
 pub(crate) fn clear(cache: &Connection) -> Result<(), Error> {
     for table in ["head", "dossiers", "calls", "paths", "problems", "not_judged", "cases"] {
         cache.execute(&format!("DELETE FROM {table}"), [])?;
@@ -227,7 +229,7 @@ pub(crate) fn clear(cache: &Connection) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes deleted rows from the write-ahead log too. Returns false if another connection is in the way.
+/// Removes deleted rows from the write-ahead log too. Returns false if another connection blocks that.
 pub(crate) fn scrub(cache: &Connection) -> Result<bool, Error> {
     let is_blocked: bool = cache.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))?;
     Ok(!is_blocked)
@@ -239,7 +241,7 @@ pub(crate) fn execute(cache: &Connection, sql: &str, parameters: impl Params) ->
 }
 
 /// Reads the JSON that a query selects.
-pub(crate) fn json<T: DeserializeOwned>(
+pub(crate) fn query_json<T: DeserializeOwned>(
     cache: &Connection,
     sql: &str,
     parameters: impl Params,

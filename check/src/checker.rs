@@ -1,11 +1,11 @@
 //! Brings a cache up to date with its log, a batch at a time.
 //!
-//! * The fold begins again if the rules have changed, if the log no longer has the last folded event, or after a forgetting.
+//! * The fold restarts if the rules have changed, if the log no longer has the last folded event, or if a person is forgotten.
 //! * A batch ends between two commits, unless one of them alone is too long. The events of a commit have the same time.
-//! * A rule judges a request before its events, and its record stands behind those. So a page that ends within a commit comes
-//!   with the events that follow, and no verdict depends on where pages or batches end.
-//! * A checker of another program's cache folds nothing. It only finds out how far that has come.
-//! * Nothing is known of the time after the last read. So an id gets stuck only as of that moment, however long the log is away.
+//! * A rule judges a request before its events, but the request's record comes after them in the log. So if a page ends within
+//!   a commit, the following events are read too, and no verdict depends on where pages or batches end.
+//! * A checker of another program's (*foreign*) cache folds nothing. It only finds out how far that program has come.
+//! * Nothing is known of the time after the last read. So ids are stuck only as of that read, however long the log is unreachable.
 
 use std::{
     fs,
@@ -38,32 +38,33 @@ use crate::{
     kept,
 };
 
-/// These bound the memory of a batch, and what a kill loses. A busy id is read and written once in each, so short ones are slow.
+/// These limit a batch's memory, and what a kill loses. Short batches are slow, since each reads and writes every busy id.
 const BATCH_EVENTS_MAX: usize = 50_000;
 const BATCH_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A report on another program's cache looks so often, and so far apart, whether that has reached the log's end.
-const MONITOR_LOOKS: usize = 30;
-const MONITOR_LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often, and at what interval, a report checks whether another program's cache has reached the log's end.
+const MONITOR_POLLS: usize = 30;
+const MONITOR_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const FORGOTTEN: &str = "$Forgotten";
-const RULES_OF_RUN: &str = "the invariants of the run";
+const RUN_RULES_NAME: &str = "the invariants of the run";
 
 #[doc(hidden)]
 pub struct Checker {
     pub(crate) rules: Arc<Rules>,
     file: Option<PathBuf>,
     pub(crate) is_foreign: bool,
-    /// When the simulated run has ended, whose log this is.
+    /// If the log is from a simulated run, the time at which that run ended.
     end_of_run: Option<WallTime>,
     source: Source,
     cache: Connection,
     clock: SystemClock,
+    /// The result of the latest step.
     last: Step,
     is_scrubbed: bool,
 }
 
-/// Where a batch has left the fold.
+/// The state of the fold after a batch.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
@@ -87,16 +88,16 @@ impl Step {
     }
 }
 
-/// How the reading for a batch has ended.
-enum Read {
-    /// The log ended here.
+/// The result of reading the log for one batch.
+enum ReadEnd {
+    /// The log ended at this position.
     Until(Position),
     /// What is cached no longer holds, for this reason.
     Outdated(&'static str),
 }
 
 impl Checker {
-    /// `file` is that of the cache, and ends in `.db`.
+    /// `file` is the path of the cache, and ends in `.db`.
     pub fn open(rules: Rules, source: Source, file: Option<&Path>) -> Result<Self, Error> {
         Ok(Self::with_cache(rules, source, cache::open(file)?, file))
     }
@@ -106,35 +107,35 @@ impl Checker {
         let rules = Rules::new(&file.display().to_string(), Declarations::default());
         let mut checker =
             Self { is_foreign: true, ..Self::with_cache(rules, source, cache::open_foreign(file)?, Some(file)) };
-        checker.demand_verdicts()?;
+        checker.require_verdicts()?;
         Ok(checker)
     }
 
     /// Judges the log of a simulated run, and leaves the cache in a file for [`Self::of_run`].
     pub fn judge_run(declarations: Declarations, log: &Path, file: &Path) -> Result<(), Error> {
-        let mut rules = Rules::new(RULES_OF_RUN, declarations);
-        rules.digest = digest_of(0, RULES_OF_RUN);
+        let mut rules = Rules::new(RUN_RULES_NAME, declarations);
+        rules.digest = digest_of(0, RUN_RULES_NAME);
         // Two campaigns may record the same failure at once.
-        let own = file.with_extension(format!("{}.db", process::id()));
-        let folding = Self::open(rules, Source::store(log), Some(&own)).and_then(|mut checker| {
+        let temp = file.with_extension(format!("{}.db", process::id()));
+        let folding = Self::open(rules, Source::store(log), Some(&temp)).and_then(|mut checker| {
             while !checker.step()?.is_current {}
-            // So it can be read in a folder that cannot be written.
+            // Without a write-ahead log, the cache can be read in a read-only folder.
             Ok(checker.cache.execute_batch("PRAGMA journal_mode = DELETE")?)
         });
-        let written = folding.and_then(|()| fs::rename(&own, file).map_err(|error| Error::Cache(error.to_string())));
-        written.inspect_err(|_| drop(fs::remove_file(&own)))
+        let written = folding.and_then(|()| fs::rename(&temp, file).map_err(|error| Error::Cache(error.to_string())));
+        written.inspect_err(|_| drop(fs::remove_file(&temp)))
     }
 
     /// Reads the verdicts on a simulated run. Its ids are stuck as of its end.
     pub fn of_run(file: &Path, log: &Path, end: WallTime) -> Result<Self, Error> {
-        let (rules, cache) = (Rules::new(RULES_OF_RUN, Declarations::default()), cache::open_foreign(file)?);
+        let (rules, cache) = (Rules::new(RUN_RULES_NAME, Declarations::default()), cache::open_foreign(file)?);
         let checker = Self::with_cache(rules, Source::store(log), cache, Some(file));
         let mut checker = Self { is_foreign: true, end_of_run: Some(end), ..checker };
-        checker.demand_verdicts()?;
+        checker.require_verdicts()?;
         Ok(checker)
     }
 
-    fn demand_verdicts(&mut self) -> Result<(), Error> {
+    fn require_verdicts(&mut self) -> Result<(), Error> {
         if self.step()?.is_current {
             return Ok(());
         }
@@ -146,10 +147,10 @@ impl Checker {
     #[expect(clippy::disallowed_methods, reason = "no other program says when it has written")]
     fn wait_for_monitor(&mut self) -> Result<u64, Error> {
         let end = self.last.end;
-        for _ in 0..MONITOR_LOOKS {
+        for _ in 0..MONITOR_POLLS {
             if self.last.position < end {
-                thread::sleep(MONITOR_LOOK_EVERY);
-                self.demand_verdicts()?;
+                thread::sleep(MONITOR_POLL_INTERVAL);
+                self.require_verdicts()?;
             }
         }
         Ok(end.0.saturating_sub(self.last.position.0))
@@ -157,11 +158,21 @@ impl Checker {
 
     fn with_cache(rules: Rules, source: Source, cache: Connection, file: Option<&Path>) -> Self {
         let (rules, file, clock) = (Arc::new(rules), file.map(Path::to_owned), SystemClock::new());
-        let last = Step::default();
-        Self { rules, file, is_foreign: false, end_of_run: None, source, cache, clock, last, is_scrubbed: false }
+        let last_step = Step::default();
+        Self {
+            rules,
+            file,
+            is_foreign: false,
+            end_of_run: None,
+            source,
+            cache,
+            clock,
+            last: last_step,
+            is_scrubbed: false,
+        }
     }
 
-    /// Opens its cache for another thread. A temporary one begins anew.
+    /// Opens a second connection to the cache, for another thread. A temporary cache starts again empty.
     pub(crate) fn share_cache(&mut self) -> Result<Connection, Error> {
         match self.file.as_deref() {
             Some(file) if self.is_foreign => cache::open_foreign(file),
@@ -181,9 +192,9 @@ impl Checker {
         self.step_by(BATCH_EVENTS_MAX)
     }
 
-    /// Folds at most so many events.
+    /// Folds at most `events_max` events.
     pub fn step_by(&mut self, events_max: usize) -> Result<Step, Error> {
-        let step = if self.is_foreign { self.look_at_foreign() } else { self.try_step(events_max) };
+        let step = if self.is_foreign { self.poll_foreign() } else { self.try_step(events_max) };
         self.source.release();
         self.last = step?;
         if !self.is_scrubbed && !self.is_foreign {
@@ -193,15 +204,15 @@ impl Checker {
     }
 
     pub fn snapshot(&self) -> Result<Snapshot<'_>, Error> {
-        unless_emptied(Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)
+        unless_emptied(Snapshot::at(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)
     }
 
     /// `now` replaces the time of the last read.
     pub fn report(&mut self, now: Option<WallTime>) -> Result<Report, Error> {
         let behind = if self.is_foreign { self.wait_for_monitor()? } else { 0 };
-        let mut snapshot = unless_emptied(Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)?;
+        let mut snapshot = unless_emptied(Snapshot::at(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)?;
         snapshot.now = now.unwrap_or(snapshot.now);
-        Report::of(&snapshot, &mut self.source, behind)
+        Report::build(&snapshot, &mut self.source, behind)
     }
 
     fn try_step(&mut self, events_max: usize) -> Result<Step, Error> {
@@ -209,35 +220,35 @@ impl Checker {
             // Another process does the work.
             Err(error) if cache::is_busy(&error) => {
                 let Head { position, happened, .. } = Head::read(&self.cache)?.unwrap_or_default();
-                let end = self.source.after(Position::ZERO, 1)?.read_at;
+                let end = self.source.page_after(Position::ZERO, 1)?.read_at;
                 return Ok(Step { position, end, as_of: happened, ..Step::default() });
             }
             transaction => transaction?,
         };
-        let asked = self.clock.now().wall;
+        let read_time = self.clock.now().wall;
         let head = Head::read(&transaction)?.unwrap_or_else(|| Head::new(&self.rules));
         let (from, mut evaluator) = (head.position, Evaluator::new(self.rules.declarations.clone()));
         let mut batch = Batch::new(&transaction, &self.rules, head)?;
         let read = if batch.head.rules == self.rules.digest {
-            fold(&mut batch, &mut evaluator, &mut self.source, events_max)?
+            fold_pages(&mut batch, &mut evaluator, &mut self.source, events_max)?
         } else {
-            Read::Outdated("the invariants have changed")
+            ReadEnd::Outdated("the invariants have changed")
         };
         let step = match read {
-            Read::Outdated(why) => {
+            ReadEnd::Outdated(reason) => {
                 kept::keep_all(&transaction)?;
                 cache::clear(&transaction)?;
                 self.is_scrubbed = false;
-                Step { end: self.last.end, restart: Some(why), ..Step::default() }
+                Step { end: self.last.end, restart: Some(reason), ..Step::default() }
             }
-            Read::Until(end) => {
+            ReadEnd::Until(end) => {
                 let folded = batch.head.position.0 - from.0;
                 let Head { position, accepted_at, .. } =
                     if folded > 0 { batch.save(&mut evaluator)? } else { batch.head };
                 if position >= end && kept::drop_all(&transaction)? {
                     self.is_scrubbed = false;
                 }
-                let as_of = if position >= end { asked } else { accepted_at };
+                let as_of = if position >= end { read_time } else { accepted_at };
                 Step { position, end, is_current: position >= end, as_of, restart: None, folded }
             }
         };
@@ -245,9 +256,10 @@ impl Checker {
         Ok(step)
     }
 
-    /// Verdicts are not shown while they are of a part of the log, of another log, or may hold forgotten values.
-    fn look_at_foreign(&mut self) -> Result<Step, Error> {
-        let (asked, head) = (self.clock.now().wall, Head::read(&self.cache)?);
+    /// Finds out how far a foreign cache has come. It is not current while its verdicts cover only a part of the log, are about
+    /// another log, or may hold forgotten values.
+    fn poll_foreign(&mut self) -> Result<Step, Error> {
+        let (read_time, head) = (self.clock.now().wall, Head::read(&self.cache)?);
         let cursor = head.as_ref().map(|head| head.position.max(head.first_end));
         let types = vec![EventType::of(FORGOTTEN)];
         let later = self.source.query(&Query { cursor, types, limit: 1, ..Query::default() })?;
@@ -255,13 +267,13 @@ impl Checker {
         let Some(head) = head.filter(|head| head.position >= head.first_end && later.events.is_empty()) else {
             return Ok(Step { end, ..Step::default() });
         };
-        if self.source.at(head.position)?.map(|event| checksum(&event)) != Some(head.checksum) {
+        if self.source.event_at(head.position)?.map(|event| checksum(&event)) != Some(head.checksum) {
             return Ok(Step { end, ..Step::default() });
         }
         if head.rules != self.rules.digest {
-            self.rules = Arc::new(Rules::of_head(&self.rules.name, &head).map_err(Error::Monitor)?);
+            self.rules = Arc::new(Rules::from_head(&self.rules.name, &head).map_err(Error::Monitor)?);
         }
-        let as_of = if head.position >= end { self.end_of_run.unwrap_or(asked) } else { head.accepted_at };
+        let as_of = if head.position >= end { self.end_of_run.unwrap_or(read_time) } else { head.accepted_at };
         Ok(Step { position: head.position, end, is_current: true, as_of, restart: None, folded: 0 })
     }
 }
@@ -274,18 +286,18 @@ fn unless_emptied<'a>(snapshot: Snapshot<'a>, last: &Step) -> Result<Snapshot<'a
 }
 
 /// Folds pages while another thread reads the next ones.
-fn fold(
+fn fold_pages(
     batch: &mut Batch<'_>,
     evaluator: &mut Evaluator,
     source: &mut Source,
     events_max: usize,
-) -> Result<Read, Error> {
+) -> Result<ReadEnd, Error> {
     let (clock, from) = (SystemClock::new(), (batch.head.position, batch.head.checksum));
     let (deadline, has_rules) =
         (clock.now().monotonic + BATCH_TIME_MAX, evaluator.declarations().rules().next().is_some());
     thread::scope(|scope| {
         let (sender, pages) = mpsc::sync_channel(1);
-        let reader = scope.spawn(move || read(source, from, (events_max, has_rules), &sender));
+        let reader = scope.spawn(move || read_pages(source, from, (events_max, has_rules), &sender));
         'pages: for (page, records) in pages {
             // A restore may shorten the log ahead of the fold.
             if batch.head.position == Position::ZERO || page.read_at < batch.head.first_end {
@@ -294,7 +306,7 @@ fn fold(
             let forgets =
                 |event: &Arc<Event>| event.position > batch.head.first_end && event.event_type.as_str() == FORGOTTEN;
             if page.events.iter().any(forgets) {
-                return Ok(Read::Outdated("a person was forgotten"));
+                return Ok(ReadEnd::Outdated("a person was forgotten"));
             }
             for record in records {
                 evaluator.announce(record);
@@ -312,48 +324,48 @@ fn fold(
 }
 
 /// Sends the pages that follow the event with this position and checksum. For rules, each comes with the records of its requests.
-fn read(
+fn read_pages(
     source: &mut Source,
     mut last: (Position, u64),
-    (mut left, has_rules): (usize, bool),
+    (mut remaining, has_rules): (usize, bool),
     pages: &SyncSender<(QueryPage, Vec<RecordedRequest>)>,
-) -> Result<Read, Error> {
+) -> Result<ReadEnd, Error> {
     loop {
-        let mut page = source.after(last.0, left.min(PAGE_EVENTS_MAX))?;
-        // This comes second, so that a restore between both reads is noticed.
-        if source.at(last.0)?.map_or(0, |event| checksum(&event)) != last.1 {
-            return Ok(Read::Outdated("the log was restored, or values in it were forgotten"));
+        let mut page = source.page_after(last.0, remaining.min(PAGE_EVENTS_MAX))?;
+        // This check comes after the read, so that a restore between the two is noticed.
+        if source.event_at(last.0)?.map_or(0, |event| checksum(&event)) != last.1 {
+            return Ok(ReadEnd::Outdated("the log was restored, or values in it were forgotten"));
         }
         let end = page.read_at;
-        let Some(newest) = page.events.last().cloned() else { return Ok(Read::Until(end)) };
-        (last, left) = ((newest.position, checksum(&newest)), left.saturating_sub(page.events.len()));
+        let Some(newest) = page.events.last().cloned() else { return Ok(ReadEnd::Until(end)) };
+        (last, remaining) = ((newest.position, checksum(&newest)), remaining.saturating_sub(page.events.len()));
         let has_more = newest.position < end;
-        if has_more && left == 0 {
+        if has_more && remaining == 0 {
             let end_of_commit = page.events.iter().rposition(|event| event.time != newest.time);
             page.events.truncate(end_of_commit.map_or(usize::MAX, |index| index + 1));
         }
-        let records = if has_rules { records_of(source, &page, end)? } else { Vec::new() };
-        if pages.send((page, records)).is_err() || left == 0 || !has_more {
-            return Ok(Read::Until(end));
+        let records = if has_rules { read_records(source, &page, end)? } else { Vec::new() };
+        if pages.send((page, records)).is_err() || remaining == 0 || !has_more {
+            return Ok(ReadEnd::Until(end));
         }
     }
 }
 
-/// The records of the requests that have an event in a page. The last of them may stand behind it, in the same commit.
-fn records_of(source: &mut Source, page: &QueryPage, end: Position) -> Result<Vec<RecordedRequest>, Error> {
+/// The records of the requests that have an event in a page. The last record may come after the page, in the same commit.
+fn read_records(source: &mut Source, page: &QueryPage, end: Position) -> Result<Vec<RecordedRequest>, Error> {
     /// Most commits are short.
-    const FIRST_LOOK_EVENTS: usize = 16;
-    let (mut events, mut limit) = (page.events.clone(), FIRST_LOOK_EVENTS);
+    const FIRST_READ_EVENTS: usize = 16;
+    let (mut events, mut limit) = (page.events.clone(), FIRST_READ_EVENTS);
     let Some(last) = page.events.last() else { return Ok(Vec::new()) };
     let is_record = |event: &Arc<Event>| event.event_type.as_str() == REQUEST_ANSWERED;
     while let Some(newest) = events.last().filter(|it| it.position < end && it.time == last.time && !is_record(it))
         && events.len() - page.events.len() < limits::BATCH_EVENTS_MAX
     {
-        let mut further = source.after(newest.position, limit)?.events;
+        let mut further = source.page_after(newest.position, limit)?.events;
         if further.is_empty() {
             break;
         }
-        further.truncate(further.iter().position(is_record).map_or(usize::MAX, |place| place + 1));
+        further.truncate(further.iter().position(is_record).map_or(usize::MAX, |index| index + 1));
         events.append(&mut further);
         limit = PAGE_EVENTS_MAX;
     }

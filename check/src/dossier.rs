@@ -1,9 +1,9 @@
-//! All that is known of one id.
+//! A *dossier* is all that the cache knows of one id: one record for each declaration that has judged it.
 //!
-//! * An id keeps its first violation that is not accepted. It stays violated, and is not counted as stuck besides.
+//! * An id keeps its first violation that is not accepted. It stays violated, and is not also counted as stuck.
 //! * An id that is not judged keeps an earlier violation. Without one, it has no other state.
 //! * A case is violated if any declaration objects to its id during that case.
-//! * *Stuck* is never stored. It is *open* for longer than `within`, and so depends on when one asks.
+//! * *Stuck* is never stored. It means *open* for longer than `within`, and so depends on the time of the query.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,10 @@ use crate::{Error, Rules, cache};
 
 pub(crate) const MESSAGE_CHARS_MAX: usize = 400;
 
-/// An id keeps the positions of its first event and of its newest ones, so many in all.
+/// An id's *trail* holds the positions of its first event and of its newest ones, at most this many in total.
 pub(crate) const TRAIL_MAX: usize = 100;
 
-/// How an id or a case stands, the worst first.
+/// The state of an id or a case, the worst first.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
@@ -42,8 +42,8 @@ impl State {
         self <= Self::Stuck
     }
 
-    /// Its number in the tables.
-    pub(crate) fn stored(self) -> i64 {
+    /// The number that stands for this state in the cache's tables.
+    pub(crate) fn db_code(self) -> i64 {
         (if self == Self::Stuck { Self::Open } else { self }) as i64
     }
 }
@@ -52,7 +52,7 @@ impl State {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Dossier {
-    /// By the place of the declaration.
+    /// The records, by the index of their declaration.
     pub records: BTreeMap<usize, Box<Record>>,
 }
 
@@ -88,17 +88,17 @@ pub(crate) struct Violation {
 
 impl Dossier {
     pub(crate) fn read(cache: &Connection, id: &str) -> Result<Option<Self>, Error> {
-        cache::json(cache, "SELECT json FROM dossiers WHERE id = ?", [id])
+        cache::query_json(cache, "SELECT json FROM dossiers WHERE id = ?", [id])
     }
 }
 
 impl Record {
     /// The first event that is not judged, and why.
     pub fn not_judged(&self) -> Option<(Position, String)> {
-        self.entry.not_judged.as_ref().map(|why| (why.position, reason(why)))
+        self.entry.not_judged.as_ref().map(|why| (why.position, describe(why)))
     }
 
-    pub(crate) fn note_event(&mut self, position: Position) {
+    pub(crate) fn add_event(&mut self, position: Position) {
         if self.trail.len() == TRAIL_MAX {
             self.trail.remove(1);
         }
@@ -106,26 +106,26 @@ impl Record {
         self.events += 1;
     }
 
-    /// Returns its state as it is stored, and since when it has had that.
-    pub(crate) fn standing(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
+    /// Returns the id's stored state (never `Stuck`), and since when the id has been in that state.
+    pub(crate) fn stored_state(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
         match &self.violation {
             Some(violation) => (State::Violated, violation.time),
-            None => self.at_rest(rules, declaration),
+            None => self.state_at_rest(rules, declaration),
         }
     }
 
-    /// Returns the stored state of the case at an index, and since when it has had that.
-    pub(crate) fn standing_of_case(&self, rules: &Rules, declaration: usize, index: usize) -> (State, WallTime) {
+    /// Returns the stored state of the case at `index`, and since when the case has been in that state.
+    pub(crate) fn case_state(&self, rules: &Rules, declaration: usize, index: usize) -> (State, WallTime) {
         let case = &self.cases.list()[index];
-        let is_present = self.cases.is_open(index) || index + 1 == self.cases.list().len();
-        if case.is_violated || !is_present {
-            return standing_of_ended(case);
+        let is_current = self.cases.is_open(index) || index + 1 == self.cases.list().len();
+        if case.is_violated || !is_current {
+            return ended_case_state(case);
         }
-        let (state, since) = self.at_rest(rules, declaration);
+        let (state, since) = self.state_at_rest(rules, declaration);
         (state, since.max(case.began))
     }
 
-    fn at_rest(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
+    fn state_at_rest(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
         let entry = &self.entry;
         let state = match &entry.unsatisfied {
             _ if entry.not_judged.is_some() => State::NotJudged,
@@ -139,11 +139,11 @@ impl Record {
     }
 }
 
-pub(crate) fn standing_of_ended(case: &Case) -> (State, WallTime) {
+pub(crate) fn ended_case_state(case: &Case) -> (State, WallTime) {
     (if case.is_violated { State::Violated } else { State::Satisfied }, case.time)
 }
 
-pub(crate) fn reason(why: &NotJudged) -> String {
+pub(crate) fn describe(why: &NotJudged) -> String {
     let message = clipped(&why.message, MESSAGE_CHARS_MAX);
     why.line.as_ref().map_or_else(|| message.clone(), |line| format!("{line}: {message}"))
 }

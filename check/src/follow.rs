@@ -1,4 +1,4 @@
-//! A monitor of closures, in the program that has them.
+//! A monitor for declarations that are Rust closures. It runs inside the program that defines them.
 
 use std::{
     convert::Infallible,
@@ -17,9 +17,9 @@ use tokio::{net::TcpListener, runtime::Builder};
 
 use crate::{Checker, Error, Monitor, News, Rules, Source};
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Makes the monitor that `dacapo check --follow` runs for a file in Lua.
+/// Creates a monitor, like the one that `dacapo check --follow` runs for a Lua file.
 ///
 /// ```no_run
 /// # use dacapo_check::Source;
@@ -67,7 +67,7 @@ impl Follow {
 
     /// Judges the log for ever, and prints what changes. It blocks its thread, and returns only if a person must help.
     pub fn run(self) -> Result<Infallible, Error> {
-        // It has runtimes of its own, which must not run inside the caller's.
+        // The monitor has async runtimes of its own, which must not run inside the caller's.
         thread::spawn(move || self.start()).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
@@ -80,15 +80,15 @@ impl Follow {
         let outlines: Vec<Outline> = rules.list().iter().map(Outline::from).collect();
         rules.digest = digest_of(0, &(program, acceptances, serde_json::to_string(&outlines)?));
 
-        let lock = claim(&cache)?;
+        let lock = lock_cache(&cache)?;
         let checker = Checker::open(rules, source, lock.as_ref().map(|_| &*cache))?;
         let monitor = Arc::new(Monitor::start(checker, || Ok(None))?);
         let runtime = Builder::new_current_thread().enable_all().build().map_err(|it| failed("cannot start", &it))?;
         runtime.block_on(async {
             if let Some(address) = address {
-                let cannot = |error| failed(&format!("cannot listen at {address}"), &error);
-                let listener = TcpListener::bind(&address).await.map_err(cannot)?;
-                print(&format!("metrics http://{}/metrics", listener.local_addr().map_err(cannot)?));
+                let failure = |error| failed(&format!("cannot listen at {address}"), &error);
+                let listener = TcpListener::bind(&address).await.map_err(failure)?;
+                print(&format!("metrics http://{}/metrics", listener.local_addr().map_err(failure)?));
                 tokio::spawn(Arc::clone(&monitor).serve_metrics(listener));
             }
             watch(&monitor).await
@@ -99,12 +99,12 @@ impl Follow {
 async fn watch(monitor: &Monitor) -> Result<Infallible, Error> {
     let (mut news, mut reported_broken) = (News::default(), 0);
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         if monitor.has_died() {
             return Err(Error::Monitor("it has met a bug of Dacapo; start it again".to_owned()));
         }
         let status = monitor.status();
-        if let Some(error) = status.error.filter(|it| it.is_of_token() || (news.is_empty() && it.is_no_store())) {
+        if let Some(error) = status.error.filter(|it| it.is_of_token() || (news.is_empty() && it.is_not_a_store())) {
             return Err(Error::Monitor(error.to_string()));
         }
         for line in news.update(monitor)? {
@@ -118,8 +118,8 @@ async fn watch(monitor: &Monitor) -> Result<Infallible, Error> {
     }
 }
 
-/// Locks the cache, since two programs would drop each other's fold for ever. None if its folder cannot be written.
-fn claim(cache: &Path) -> Result<Option<File>, Error> {
+/// Locks the cache, since two programs would clear each other's fold for ever. Returns `None` if its folder is not writable.
+fn lock_cache(cache: &Path) -> Result<Option<File>, Error> {
     let folder = cache.parent().unwrap_or(cache);
     let created = fs::create_dir_all(folder).and_then(|()| File::create(cache.with_extension("lock")));
     let lock = match created {
@@ -143,7 +143,7 @@ fn failed(what: &str, error: &io::Error) -> Error {
     Error::Monitor(format!("{what}: {error}"))
 }
 
-/// A monitor goes on when nobody reads its output.
+/// Ignores write errors, so that the monitor continues when nobody reads its output.
 fn print(line: &str) {
     drop(writeln!(io::stdout(), "{line}"));
 }

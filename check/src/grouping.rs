@@ -1,7 +1,7 @@
-//! Finds violated and stuck ids by what they have broken, and by their events.
+//! Groups violated and stuck ids by what they have broken, and finds them by their events.
 //!
-//! * Ids are in one group if the same line has objected to them, in the same words apart from ids and numbers.
-//! * A line with many wordings puts data into its message, so all its ids are one group.
+//! * Ids are in one group if the same line of code has objected to them with the same *wording*: its message without data.
+//! * A line with many wordings evidently puts other data into its message, so all its ids form one group.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -9,12 +9,12 @@ use dacapo_core::Position;
 
 use crate::{Error, Problem, Snapshot, State};
 
-/// The oldest ids of a declaration that are grouped. Each costs a read of its dossier.
+/// At most this many ids of a declaration are grouped, the oldest first. Each costs a read of its dossier.
 const GROUPED_MAX: usize = 20_000;
-/// The wordings that one line of a fold may have.
+/// If one line of a fold has more wordings than this, they form one group.
 const WORDINGS_MAX: usize = 8;
-/// Stands for what differs between the messages of a group.
-const BLANK: &str = "…";
+/// Replaces the words that differ between the messages of a group.
+const PLACEHOLDER: &str = "…";
 
 /// The ids that have broken one declaration in the same way.
 #[doc(hidden)]
@@ -31,20 +31,20 @@ pub struct Group {
     pub ids: Vec<String>,
 }
 
-struct Complaint {
+struct IdMessage {
     id: String,
     message: String,
     line: String,
 }
 
 impl Snapshot<'_> {
-    /// The violated or the stuck ids of a declaration in groups, the largest first. Of very many ids it has the oldest.
+    /// Groups the violated or the stuck ids of a declaration, the largest group first. Of very many ids it covers the oldest.
     pub fn groups(&self, declaration: usize, state: State) -> Result<Vec<Group>, Error> {
         // The messages of a workflow consist of types, which may have digits.
         let is_fold = self.rules.list()[declaration].steps().is_none();
-        let complaints = self.complaints(declaration, state)?;
+        let messages = self.messages(declaration, state)?;
         let mut by_line: BTreeMap<&str, BTreeMap<String, Vec<usize>>> = BTreeMap::new();
-        for (index, Complaint { id, message, line }) in complaints.iter().enumerate() {
+        for (index, IdMessage { id, message, line }) in messages.iter().enumerate() {
             let wording = if is_fold { wording(message, id) } else { message.clone() };
             by_line.entry(line).or_default().entry(wording).or_default().push(index);
         }
@@ -56,10 +56,10 @@ impl Snapshot<'_> {
                 by_wording = BTreeMap::from([(format!("various messages of {line}"), all)]);
             }
             for (wording, members) in by_wording {
-                let first = &complaints[members[0]].message;
-                let is_same = members.iter().all(|index| complaints[*index].message == *first);
+                let first = &messages[members[0]].message;
+                let is_same = members.iter().all(|index| messages[*index].message == *first);
                 let message = if is_same { first.clone() } else { wording.clone() };
-                let ids = members.iter().map(|index| complaints[*index].id.clone()).collect();
+                let ids = members.iter().map(|index| messages[*index].id.clone()).collect();
                 groups.push(Group { line: line.to_owned(), wording, message, ids });
             }
         }
@@ -67,7 +67,7 @@ impl Snapshot<'_> {
         Ok(groups)
     }
 
-    /// The ids that one of these events has violated, or that are stuck after one; at most so many.
+    /// Returns at most `limit` ids that were violated by one of these events, or that are stuck after one.
     pub fn problems_among(
         &self,
         positions: impl IntoIterator<Item = Position>,
@@ -95,7 +95,7 @@ impl Snapshot<'_> {
         Ok(problems)
     }
 
-    fn complaints(&self, declaration: usize, state: State) -> Result<Vec<Complaint>, Error> {
+    fn messages(&self, declaration: usize, state: State) -> Result<Vec<IdMessage>, Error> {
         let member = if state == State::Violated { "violation" } else { "entry.unsatisfied" };
         let path = format!("$.\"{declaration}\".{member}");
         let sql = format!(
@@ -106,13 +106,13 @@ impl Snapshot<'_> {
         );
         let declared_at = &self.rules.list()[declaration].line;
         let mut statement = self.cache.prepare(&sql)?;
-        let complaints = statement.query_map(self.bounds(declaration, state), |row| {
+        let rows = statement.query_map(self.bounds(declaration, state), |row| {
             let line: Option<String> = row.get(2)?;
             let violated_at = (state == State::Violated).then_some(Position(row.get::<_, i64>(3)? as u64));
-            let message = self.head.tallies[declaration].with_doubt(row.get(1)?, violated_at);
-            Ok(Complaint { id: row.get(0)?, message, line: line.unwrap_or_else(|| declared_at.clone()) })
+            let message = self.head.tallies[declaration].with_caveat(row.get(1)?, violated_at);
+            Ok(IdMessage { id: row.get(0)?, message, line: line.unwrap_or_else(|| declared_at.clone()) })
         })?;
-        Ok(complaints.collect::<Result<_, _>>()?)
+        Ok(rows.collect::<Result<_, _>>()?)
     }
 }
 
@@ -121,6 +121,6 @@ pub(crate) fn wording(message: &str, id: &str) -> String {
     let is_data = |word: &str| {
         word.contains(|letter: char| letter.is_ascii_digit()) || word.trim_matches(['"', '\'', ',', ':', '.']) == id
     };
-    let words: Vec<&str> = message.split(' ').map(|word| if is_data(word) { BLANK } else { word }).collect();
+    let words: Vec<&str> = message.split(' ').map(|word| if is_data(word) { PLACEHOLDER } else { word }).collect();
     words.join(" ")
 }

@@ -1,8 +1,8 @@
-//! Violations that outlast a new fold. After a forgetting, a rule that reads the value cannot find them again.
+//! Violations that are kept when the cache is rebuilt. Once a value is forgotten, a rule that reads it cannot find them again.
 //!
 //! * Messages and ids may hold personal values. So the message is dropped, and the id is kept as a digest until the fold is done.
-//! * A kept violation counts only if its event is in the log, and a forgotten value keeps its id from being judged there.
-//! * A doubtful violation is not kept. It would outlast the mistake that may have caused it.
+//! * A kept violation counts only if its event is in the log, and a forgotten value prevents judging its id at that event.
+//! * A violation that may only be due to a lost event is not kept. It would outlast the mistake that may have caused it.
 
 use dacapo_core::{EventId, digest::digest_of};
 use dacapo_service::invariants::Objection;
@@ -21,7 +21,7 @@ pub(crate) struct KeptViolation {
 }
 
 impl KeptViolation {
-    pub(crate) fn is_of(&self, id: &str) -> bool {
+    pub(crate) fn matches_id(&self, id: &str) -> bool {
         self.id_digest == digest(id)
     }
 
@@ -42,7 +42,7 @@ pub(crate) fn keep_all(cache: &Connection) -> Result<(), Error> {
         let (id, json): (String, String) = (row.get(0)?, row.get(1)?);
         for (declaration, record) in serde_json::from_str::<Dossier>(&json)?.records {
             let (Some(violation), Some(outline)) = (record.violation, head.outlines.get(declaration)) else { continue };
-            if head.tallies[declaration].doubt(Some(violation.position)).is_some() {
+            if head.tallies[declaration].caveat(Some(violation.position)).is_some() {
                 continue;
             }
             let row = (violation.event.as_str(), &outline.name, digest(&id), &violation.line);
@@ -52,7 +52,7 @@ pub(crate) fn keep_all(cache: &Connection) -> Result<(), Error> {
     Ok(())
 }
 
-pub(crate) fn of_event(cache: &Connection, event: &EventId, invariant: &str) -> Result<Vec<KeptViolation>, Error> {
+pub(crate) fn for_event(cache: &Connection, event: &EventId, invariant: &str) -> Result<Vec<KeptViolation>, Error> {
     let mut kept = cache.prepare_cached("SELECT id, line FROM kept WHERE event = ? AND invariant = ?")?;
     let rows = kept.query_map([event.as_str(), invariant], |row| {
         Ok(KeptViolation { id_digest: row.get(0)?, line: row.get(1)? })
@@ -64,7 +64,7 @@ pub(crate) fn has_any(cache: &Connection) -> Result<bool, Error> {
     Ok(cache.prepare_cached("SELECT 1 FROM kept")?.exists([])?)
 }
 
-/// Returns whether there were any.
+/// Deletes all kept violations. Returns whether there were any.
 pub(crate) fn drop_all(cache: &Connection) -> Result<bool, Error> {
     Ok(has_any(cache)? && cache.execute("DELETE FROM kept", [])? > 0)
 }

@@ -19,13 +19,13 @@
 //! | `rules` | what is judged, and what is accepted |
 //! | `source` | reads a store or a bus, and notices a gap |
 //! | `checker`, `batch` | bring the cache up to date, a batch of events at a time |
-//! | `cache`, `dossier`, `kept` | the file; what it keeps of one id; the violations that outlast a forgetting |
-//! | `snapshot`, `variants`, `grouping` | questions to the cache |
-//! | `warnings`, `shapes` | what judges less than it seems to; the fields that have stopped coming |
+//! | `cache`, `dossier`, `kept` | the cache file; its entry for one id; the violations that remain after data is forgotten |
+//! | `snapshot`, `variants`, `grouping` | query the cache |
+//! | `warnings`, `shapes` | warn of declarations that judge less than they seem to; find fields that events no longer have |
 //! | `history` | the events of one id, and why it is stuck |
 //! | `report` | the verdict, in words |
-//! | `monitor`, `news`, `metrics` | follow a log in a thread; tell people; tell Prometheus |
-//! | `follow` | a monitor of closures |
+//! | `monitor`, `news`, `metrics` | follow a log in a thread; report changes to people; serve Prometheus metrics |
+//! | `follow` | a monitor for declarations that are Rust closures |
 
 mod batch;
 mod cache;
@@ -87,7 +87,7 @@ pub fn check(declarations: impl Into<Declarations>, source: Source) -> Result<Re
 #[non_exhaustive]
 pub enum Error {
     /// The store cannot be read.
-    #[error("{}", of_reading(.0))]
+    #[error("{}", describe_store_error(.0))]
     Store(StoreError),
     /// The bus cannot be read.
     #[error(transparent)]
@@ -119,13 +119,13 @@ impl Error {
         }
     }
 
-    fn is_no_store(&self) -> bool {
+    fn is_not_a_store(&self) -> bool {
         matches!(self, Self::Store(StoreError::NotAStore(_)))
     }
 }
 
-/// The sentence of a failed medium goes on to say what a bus does then.
-fn of_reading(error: &StoreError) -> String {
+/// The usual text of `StoreError::Io` also says what a bus does next, which does not apply to a check.
+fn describe_store_error(error: &StoreError) -> String {
     if let StoreError::Io(why) = error { format!("the store cannot be read: {why}") } else { error.to_string() }
 }
 

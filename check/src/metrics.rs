@@ -1,6 +1,6 @@
 //! The metrics of a monitor. The only labels are the name of a declaration, and a type that one of them names.
 //!
-//! Ids are counted only over the whole log. A part would end true alerts, and raise others for ids that have long recovered.
+//! Ids are counted only over the whole log. Counts over a part would clear true alerts, and raise some for recovered ids.
 
 use std::{
     collections::BTreeMap,
@@ -23,9 +23,10 @@ use crate::{Error, Monitor, Row, Snapshot};
 const CONNECTIONS_MAX: usize = 256;
 const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
 
+/// A gauge's name, its help text, and how to get its value from a declaration's row.
 type Gauge = (&'static str, &'static str, fn(&Row) -> u64);
 
-const OF_EACH: [Gauge; 8] = [
+const DECLARATION_GAUGES: [Gauge; 8] = [
     ("ids", "Ids that were judged.", |row| row.ids),
     ("open", "Ids that are unsatisfied, and still in time.", |row| row.open),
     ("stuck", "Ids that have been unsatisfied for too long.", |row| row.stuck),
@@ -36,7 +37,7 @@ const OF_EACH: [Gauge; 8] = [
     ("forgotten", "Ids that are not judged, since a value is forgotten.", |row| row.forgotten),
 ];
 
-/// What the metrics last said of the whole log.
+/// The figures from the last time that the monitor had judged the whole log.
 pub(crate) struct WholeLog {
     rows: Vec<Row>,
     warnings: usize,
@@ -48,8 +49,8 @@ pub(crate) struct WholeLog {
 impl Monitor {
     /// Serves `/metrics` until the future is dropped.
     pub async fn serve_metrics(self: Arc<Self>, listener: TcpListener) -> std::io::Result<()> {
-        let failed = |error: Error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
-        let page = move || std::future::ready(self.metrics().map_err(failed));
+        let to_response = |error: Error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+        let page = move || std::future::ready(self.metrics().map_err(to_response));
         let routes = Router::new().route("/metrics", get(page));
         let serving = dacapo_http::accept(listener, pending(), |io, connections| {
             if connections.len() < CONNECTIONS_MAX {
@@ -65,15 +66,15 @@ impl Monitor {
     pub fn metrics(&self) -> Result<String, Error> {
         self.look(|snapshot, status| {
             let mut page = MetricsPage::new();
-            let mut whole = self.whole.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut whole = self.whole_log.lock().unwrap_or_else(PoisonError::into_inner);
             if status.has_caught_up {
-                *whole = Some(WholeLog::of(snapshot)?);
+                *whole = Some(WholeLog::from_snapshot(snapshot)?);
             }
             write_whole_log(&mut page, whole.as_ref());
 
             let tallies = || snapshot.declarations().map(|(it, tally)| (it.name.as_str(), tally));
             let stopped = tallies().map(|(name, it)| (name, u8::from(it.mistake.is_some())));
-            family(
+            write_family(
                 &mut page,
                 "stopped",
                 "1 if a mistake keeps the invariant from judging some id.",
@@ -81,7 +82,7 @@ impl Monitor {
                 stopped,
             );
             let spent = tallies().map(|(name, it)| (name, it.spent_us as f64 / 1e6));
-            family(&mut page, "spent_seconds_total", "Time that the invariant has taken.", "invariant", spent);
+            write_family(&mut page, "spent_seconds_total", "Time that the invariant has taken.", "invariant", spent);
             let position = snapshot.position().0;
             let unjudged = status.step.end.0.saturating_sub(position);
             for (name, help, value) in [
@@ -92,7 +93,7 @@ impl Monitor {
                 ("file_broken", "1 if the edited file cannot be used.", status.bad_edit.is_some().into()),
                 ("lost_variables", "Variables that invariants change.", snapshot.lost_variables().len() as f64),
             ] {
-                single(&mut page, name, help, Some(value));
+                write_single(&mut page, name, help, Some(value));
             }
             Ok(page.into_text())
         })
@@ -100,7 +101,7 @@ impl Monitor {
 }
 
 impl WholeLog {
-    fn of(snapshot: &Snapshot<'_>) -> Result<Self, Error> {
+    fn from_snapshot(snapshot: &Snapshot<'_>) -> Result<Self, Error> {
         let newest = (snapshot.position() > Position::ZERO).then_some(snapshot.head.accepted_at);
         let (rows, warnings) = (snapshot.rows()?, snapshot.warnings().len());
         Ok(Self { rows, warnings, newest, last_events: snapshot.last_events() })
@@ -109,20 +110,20 @@ impl WholeLog {
 
 /// Until a monitor has caught up, these families are empty.
 fn write_whole_log(page: &mut MetricsPage, whole: Option<&WholeLog>) {
-    for (name, help, value) in OF_EACH {
+    for (name, help, value) in DECLARATION_GAUGES {
         let rows = whole.into_iter().flat_map(|it| &it.rows);
-        family(page, name, help, "invariant", rows.map(|row| (row.name.as_str(), value(row))));
+        write_family(page, name, help, "invariant", rows.map(|row| (row.name.as_str(), value(row))));
     }
-    single(page, "warnings", "Warnings that rules judge less than they seem to.", whole.map(|it| it.warnings));
+    write_single(page, "warnings", "Warnings that rules judge less than they seem to.", whole.map(|it| it.warnings));
     let now = SystemClock::new().now().wall;
     let age = |time: WallTime| now.0.saturating_sub(time.0) / 1_000_000;
     let newest = whole.and_then(|it| it.newest).map(age);
-    single(page, "newest_event_age_seconds", "Time since the bus accepted the newest event.", newest);
+    write_single(page, "newest_event_age_seconds", "Time since the bus accepted the newest event.", newest);
     let ages = whole.into_iter().flat_map(|it| &it.last_events).map(|(name, time)| (name.as_str(), age(*time)));
-    family(page, "type_age_seconds", "Time since the newest event of the type happened.", "type", ages);
+    write_family(page, "type_age_seconds", "Time since the newest event of the type happened.", "type", ages);
 }
 
-fn single(page: &mut MetricsPage, name: &str, help: &str, value: Option<impl Display>) {
+fn write_single(page: &mut MetricsPage, name: &str, help: &str, value: Option<impl Display>) {
     let name = format!("dacapo_check_{name}");
     page.header_by_name(&name, help);
     if let Some(value) = value {
@@ -130,7 +131,7 @@ fn single(page: &mut MetricsPage, name: &str, help: &str, value: Option<impl Dis
     }
 }
 
-fn family<'a>(
+fn write_family<'a>(
     page: &mut MetricsPage,
     name: &str,
     help: &str,
@@ -139,7 +140,7 @@ fn family<'a>(
 ) {
     let name = format!("dacapo_check_{name}");
     page.header_by_name(&name, help);
-    for (of, value) in samples {
-        page.labelled(&name, label, of, value);
+    for (label_value, value) in samples {
+        page.labelled(&name, label, label_value, value);
     }
 }

@@ -1,7 +1,7 @@
-//! Follows a log in a thread of its own, and answers from the cache meanwhile.
+//! Follows a log in a thread of its own, and answers queries from the cache meanwhile.
 //!
-//! It asks for pages as any reader does, so no bus ever waits for it. After an error it keeps what it knows, and tries again.
-//! A file that is edited badly leaves the former rules in force.
+//! The monitor reads pages as any reader does, so no bus ever waits for it. After an error it keeps its results, and retries.
+//! If the invariants file is edited and becomes invalid, the previous rules stay in force.
 
 use std::{
     fmt,
@@ -19,14 +19,14 @@ use rusqlite::Connection;
 
 use crate::{Checker, Error, Rules, Snapshot, Step, metrics::WholeLog};
 
-const POLL_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Its thread ends when it is dropped.
+/// Judges a log continuously, in a thread that ends when the monitor is dropped.
 #[doc(hidden)]
 pub struct Monitor {
     shared: Arc<Shared>,
     cache: Mutex<Connection>,
-    pub(crate) whole: Mutex<Option<WholeLog>>,
+    pub(crate) whole_log: Mutex<Option<WholeLog>>,
     wake: SyncSender<()>,
     thread: JoinHandle<()>,
 }
@@ -41,8 +41,9 @@ struct Shared {
 #[derive(Debug, Clone)]
 pub struct Status {
     pub rules: Arc<Rules>,
+    /// The result of the latest successful step.
     pub step: Step,
-    /// It has been current since its fold began.
+    /// Whether the monitor has reached the log's end since its fold began.
     pub has_caught_up: bool,
     /// How often the fold has begun again, and the last reason.
     pub restarts: (u64, &'static str),
@@ -52,15 +53,15 @@ pub struct Status {
     pub error: Option<Arc<Error>>,
     /// Why the edited file cannot be used.
     pub bad_edit: Option<String>,
-    /// When the last step began that made it current; at first, when it started.
+    /// The start of the last step that reached the log's end; initially, the start of the monitor.
     current_at: Timestamp,
 }
 
 impl Monitor {
-    /// `edited` returns new rules if there are any.
+    /// Starts the thread. It calls `reload` before each step, which returns new rules if the file has been edited.
     pub fn start(
         mut checker: Checker,
-        edited: impl FnMut() -> Result<Option<Rules>, String> + Send + 'static,
+        reload: impl FnMut() -> Result<Option<Rules>, String> + Send + 'static,
     ) -> Result<Self, Error> {
         let (cache, clock) = (Mutex::new(checker.share_cache()?), SystemClock::new());
         let status = Mutex::new(Status {
@@ -74,40 +75,41 @@ impl Monitor {
             current_at: clock.now().monotonic,
         });
         let shared = Arc::new(Shared { status, changed: Condvar::new(), clock });
-        let ((wake, woken), of_thread) = (mpsc::sync_channel(1), Arc::clone(&shared));
-        let thread = thread::spawn(move || of_thread.follow(checker, edited, &woken));
-        Ok(Self { shared, cache, whole: Mutex::default(), wake, thread })
+        let ((wake, woken), worker) = (mpsc::sync_channel(1), Arc::clone(&shared));
+        let thread = thread::spawn(move || worker.follow(checker, reload, &woken));
+        Ok(Self { shared, cache, whole_log: Mutex::default(), wake, thread })
     }
 
     pub fn status(&self) -> Status {
         self.shared.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits at most so long until all that is in the log now is folded.
-    pub fn refresh(&self, patience: Duration) {
-        let asked = self.shared.clock.now().monotonic;
-        // If that is full, the thread is about to look anyway.
+    /// Waits at most `timeout` until everything that is in the log now has been folded.
+    pub fn refresh(&self, timeout: Duration) {
+        let now = self.shared.clock.now().monotonic;
+        // If the channel is full, the thread is about to wake anyway.
         let _ = self.wake.try_send(());
         let status = self.shared.status.lock().unwrap_or_else(PoisonError::into_inner);
-        drop(self.shared.changed.wait_timeout_while(status, patience, |status| status.current_at < asked));
+        drop(self.shared.changed.wait_timeout_while(status, timeout, |status| status.current_at < now));
     }
 
-    /// For how long it has not been current.
+    /// How long ago the monitor was last current.
     pub(crate) fn lag(&self) -> Duration {
         self.shared.clock.now().monotonic.since(self.status().current_at)
     }
 
-    /// Only a panic ends its thread.
+    /// Whether the monitor's thread has ended, which only a panic causes.
     pub fn has_died(&self) -> bool {
         self.thread.is_finished()
     }
 
-    pub fn look<T, E: From<Error>>(&self, ask: impl FnOnce(&Snapshot<'_>, &Status) -> Result<T, E>) -> Result<T, E> {
+    /// Calls `query` with a snapshot of the cache and the matching status.
+    pub fn look<T, E: From<Error>>(&self, query: impl FnOnce(&Snapshot<'_>, &Status) -> Result<T, E>) -> Result<T, E> {
         let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let mut status = self.status();
-        let snapshot = Snapshot::of(&cache, Arc::clone(&status.rules), &status.step)?;
+        let snapshot = Snapshot::at(&cache, Arc::clone(&status.rules), &status.step)?;
         status.has_caught_up &= snapshot.position() >= status.step.position;
-        ask(&snapshot, &status)
+        query(&snapshot, &status)
     }
 }
 
@@ -121,19 +123,19 @@ impl Shared {
     fn follow(
         &self,
         mut checker: Checker,
-        mut edited: impl FnMut() -> Result<Option<Rules>, String>,
+        mut reload: impl FnMut() -> Result<Option<Rules>, String>,
         woken: &Receiver<()>,
     ) {
         loop {
             let began = self.clock.now().monotonic;
-            let bad_edit = edited().map(|rules| rules.map(|rules| checker.set_rules(rules))).err();
+            let bad_edit = reload().map(|rules| rules.map(|rules| checker.set_rules(rules))).err();
             let step = checker.step();
             let has_work = !checker.is_foreign && step.as_ref().is_ok_and(|step| !step.is_current);
-            let pause = if has_work { Duration::ZERO } else { POLL_EVERY };
+            let pause = if has_work { Duration::ZERO } else { POLL_INTERVAL };
 
             let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
             (status.rules, status.bad_edit) = (Arc::clone(&checker.rules), bad_edit);
-            status.error = step.map(|step| status.note(step, began)).err().map(Arc::new);
+            status.error = step.map(|step| status.record_step(step, began)).err().map(Arc::new);
             drop(status);
             self.changed.notify_all();
             if woken.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
@@ -144,16 +146,16 @@ impl Shared {
 }
 
 impl Status {
-    fn note(&mut self, mut step: Step, began: Timestamp) {
-        if let Some(why) = step.restart {
-            self.restarts = (self.restarts.0 + 1, why);
+    fn record_step(&mut self, mut step: Step, began: Timestamp) {
+        if let Some(reason) = step.restart {
+            self.restarts = (self.restarts.0 + 1, reason);
         }
         if step.is_current {
             (self.has_caught_up, self.current_at) = (true, began);
         } else if step.position < self.step.position {
             self.has_caught_up = false;
         } else if self.has_caught_up {
-            // A step that lags must not free the ids that are stuck.
+            // A step that lags must not move `as_of` back, or stuck ids would count as open again.
             step.as_of = step.as_of.max(self.step.as_of);
         }
         self.folded += step.folded;

@@ -1,6 +1,6 @@
-//! What a monitor prints: each sentence when it is new.
+//! The lines that a monitor prints. A sentence is printed only when it differs from the previous one on its topic.
 //!
-//! These lines end up in logs, which no forgetting reaches. So they have ids, but neither data nor the messages of violations.
+//! These lines end up in logs, where nothing can be forgotten. So they have ids, but no data and no messages of violations.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use dacapo_picture::words::grouped;
 
 use crate::{Error, Monitor, Snapshot, State, Status};
 
-/// The newest violated or stuck ids that a line names.
+/// A line names at most this many violated or stuck ids, the newest ones.
 const IDS_MAX: usize = 3;
 
 /// The last sentence of each topic.
@@ -19,12 +19,12 @@ pub struct News(BTreeMap<String, String>);
 impl News {
     /// Returns the lines that differ from the last ones.
     pub fn update(&mut self, monitor: &Monitor) -> Result<Vec<String>, Error> {
-        let former = std::mem::replace(&mut self.0, monitor.look(sentences)?);
-        let new = self.0.iter().filter(|(topic, sentence)| former.get(*topic) != Some(sentence));
+        let previous = std::mem::replace(&mut self.0, monitor.look(sentences)?);
+        let new = self.0.iter().filter(|(topic, sentence)| previous.get(*topic) != Some(sentence));
         Ok(new.map(|(_, sentence)| readable(&sentence.replace('\n', " ")).into_owned()).collect())
     }
 
-    /// Whether nothing was said yet.
+    /// Whether no line has been produced yet.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -32,11 +32,11 @@ impl News {
 
 fn sentences(snapshot: &Snapshot<'_>, status: &Status) -> Result<BTreeMap<String, String>, Error> {
     let mut news = BTreeMap::new();
-    if let (number @ 1.., why) = status.restarts {
-        news.insert(format!("again {number}"), format!("reading the whole log again, since {why}"));
+    if let (number @ 1.., reason) = status.restarts {
+        news.insert(format!("again {number}"), format!("reading the whole log again, since {reason}"));
     }
-    if let Some(why) = &status.bad_edit {
-        news.insert("edit".to_owned(), format!("error: {why}; the former invariants stay in force"));
+    if let Some(reason) = &status.bad_edit {
+        news.insert("edit".to_owned(), format!("error: {reason}; the former invariants stay in force"));
     }
     let progress = match &status.error {
         Some(error) => format!("waiting: {error}"),
@@ -44,7 +44,7 @@ fn sentences(snapshot: &Snapshot<'_>, status: &Status) -> Result<BTreeMap<String
         None => format!("catching up: {} %", snapshot.position().0 * 10 / status.step.end.0.max(1) * 10),
     };
     news.insert("progress".to_owned(), progress);
-    let warnings = if status.has_caught_up { snapshot.warnings() } else { snapshot.slow() };
+    let warnings = if status.has_caught_up { snapshot.warnings() } else { snapshot.slow_warnings() };
     for (label, sentences) in [("error", snapshot.mistakes()), ("warning", warnings)] {
         news.extend(sentences.iter().map(|it| (format!("{label} {it}"), format!("{label}: {it}"))));
     }
@@ -52,20 +52,20 @@ fn sentences(snapshot: &Snapshot<'_>, status: &Status) -> Result<BTreeMap<String
         return Ok(news);
     }
     for (declaration, row) in snapshot.rows()?.iter().enumerate() {
-        let violated = ids(snapshot, declaration, State::Violated, row.violated)?;
-        let stuck = ids(snapshot, declaration, State::Stuck, row.stuck)?;
+        let violated = format_ids(snapshot, declaration, State::Violated, row.violated)?;
+        let stuck = format_ids(snapshot, declaration, State::Stuck, row.stuck)?;
         let figures = format!("{} violated{violated}, {} stuck{stuck}", grouped(row.violated), grouped(row.stuck));
-        let blind =
+        let unjudged =
             if row.not_judged > 0 { format!(", {} not judged", grouped(row.not_judged)) } else { String::new() };
         let may_be_wrong = row.violated + row.stuck > 0 && snapshot.head.tallies[declaration].first_lost.is_some();
         let doubt = if may_be_wrong { "; its mistake may have caused some of these" } else { "" };
-        news.insert(format!("row {}", row.name), format!("{}: {figures}{blind}{doubt}", row.name));
+        news.insert(format!("row {}", row.name), format!("{}: {figures}{unjudged}{doubt}", row.name));
     }
     Ok(news)
 }
 
-/// ` (…, order-7, order-8, order-9)`
-fn ids(snapshot: &Snapshot<'_>, declaration: usize, state: State, count: u64) -> Result<String, Error> {
+/// Formats the newest ids in a state, such as ` (…, order-7, order-8, order-9)`.
+fn format_ids(snapshot: &Snapshot<'_>, declaration: usize, state: State, count: u64) -> Result<String, Error> {
     let older = count.saturating_sub(IDS_MAX as u64);
     let newest: Vec<String> =
         snapshot.problems(declaration, state, older, IDS_MAX)?.into_iter().map(|it| it.id).collect();

@@ -1,4 +1,4 @@
-//! The verdict on a log, for programs and in words.
+//! The report on a log: its verdict as data for programs, and as text for people.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -15,14 +15,14 @@ use serde::Serialize;
 
 use crate::{Error, Snapshot, Source, State, history::Inquiry};
 
-/// So many violated ids of each declaration are told, and as many stuck ones.
+/// At most this many violated ids of each declaration are reported, and as many stuck ones.
 const IDS_MAX: usize = 10;
-/// So many ids of each declaration are told that are not judged.
+/// At most this many unjudged ids of each declaration are printed.
 const NOT_JUDGED_MAX: usize = 3;
-/// So many ids of each cause are named.
-const IDS_OF_CAUSE_MAX: usize = 4;
+/// At most this many ids are named for each cause.
+const IDS_PER_CAUSE_MAX: usize = 4;
 const EVENTS_MAX: usize = 12;
-/// So many of a key's newest events are searched for those that came after a stuck id's last one.
+/// This many of a key's newest events are searched for those that came after a stuck id's last event.
 const LATER_EVENTS_MAX: usize = 6;
 const DATA_CHARS_MAX: usize = 100;
 const STATE_CHARS_MAX: usize = 300;
@@ -62,12 +62,12 @@ pub struct Report {
     mistakes: Vec<String>,
     #[serde(skip)]
     acceptances: Vec<String>,
-    /// The events that the monitor has not judged, whose cache this is of.
+    /// If the report is from a monitor's cache, the number of events that the monitor has not judged yet.
     #[serde(skip)]
     behind: u64,
 }
 
-/// An id in a list of all.
+/// An entry in one of the report's complete lists of ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct ListedId {
@@ -141,7 +141,7 @@ pub struct RuleRow {
 }
 
 impl RuleRow {
-    pub(crate) fn of((rule, tally): (&Rule, &RuleTally)) -> Self {
+    pub(crate) fn new((rule, tally): (&Rule, &RuleTally)) -> Self {
         Self { name: rule.name.clone(), judged: tally.judged, skipped: tally.skipped_count() }
     }
 }
@@ -161,7 +161,7 @@ pub struct Problem {
     pub invariant: String,
     /// The id.
     pub id: String,
-    /// Otherwise it is violated.
+    /// Whether the id is stuck. If not, it is violated.
     pub is_stuck: bool,
     /// When it was violated, or became unsatisfied.
     pub since: WallTime,
@@ -173,7 +173,7 @@ pub struct Problem {
     pub positions: Vec<Position>,
     /// The last twelve of those events.
     pub events: Vec<Arc<Event>>,
-    /// If it is stuck and a key: the newest events of that key which came after those. They often show why it is stuck.
+    /// If the id is stuck and is also a key: the key's newest events after `events`. They often show why it is stuck.
     pub later_events: Vec<Arc<Event>>,
     /// If a rule has objected: the states that it has read.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -184,7 +184,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// The violation of a simulated run, as that has recorded it. Only an event that is to blame is its last position.
+    /// A violation as a simulated run has recorded it. `positions` is empty if the last of them is not the event to blame.
     #[doc(hidden)]
     pub fn of_run(invariant: &str, breach: Breach, since: WallTime) -> Self {
         let Breach { id, message, line, positions, ending, .. } = breach;
@@ -219,7 +219,7 @@ impl Report {
         self.acceptances.clone()
     }
 
-    pub(crate) fn of(snapshot: &Snapshot<'_>, source: &mut Source, behind: u64) -> Result<Self, Error> {
+    pub(crate) fn build(snapshot: &Snapshot<'_>, source: &mut Source, behind: u64) -> Result<Self, Error> {
         let (rows, mistakes, mut problems) = (snapshot.rows()?, snapshot.mistakes(), Vec::new());
         for state in [State::Violated, State::Stuck] {
             for declaration in 0..rows.len() {
@@ -230,13 +230,13 @@ impl Report {
             problem.later_events = problem.read_later_events(source)?;
             let Problem { positions, events, .. } = problem;
             for position in &positions[positions.len().saturating_sub(EVENTS_MAX)..] {
-                events.extend(source.at(*position)?);
+                events.extend(source.event_at(*position)?);
             }
         }
         let (mut violated, mut stuck, mut not_judged) = (Vec::new(), Vec::new(), Vec::new());
         for declaration in 0..rows.len() {
-            violated.extend(snapshot.list(declaration, State::Violated)?);
-            stuck.extend(snapshot.list(declaration, State::Stuck)?);
+            violated.extend(snapshot.list_ids(declaration, State::Violated)?);
+            stuck.extend(snapshot.list_ids(declaration, State::Stuck)?);
             not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
         }
         let keeps_variable = !snapshot.lost_variables().is_empty();
@@ -255,7 +255,7 @@ impl Report {
             warnings.push(format!("the monitor has not judged the last {newest}; see whether it runs"));
         }
         let mut causes = Vec::new();
-        // The verdict holds without them.
+        // The verdict does not depend on the causes, so a failure to find them is only reported.
         if !stuck.is_empty() {
             match source.inquire(snapshot.now, |inquiry| find_causes(inquiry, snapshot, &mut problems)) {
                 Ok(lines) => causes = lines,
@@ -282,8 +282,8 @@ impl Report {
     }
 
     fn write_not_judged(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for of_row in self.not_judged.chunk_by(|one, next| one.invariant == next.invariant) {
-            for ListedId { invariant, id, position, reason } in of_row.iter().take(NOT_JUDGED_MAX) {
+        for row_ids in self.not_judged.chunk_by(|one, next| one.invariant == next.invariant) {
+            for ListedId { invariant, id, position, reason } in row_ids.iter().take(NOT_JUDGED_MAX) {
                 let reason = reason.as_deref().unwrap_or_default();
                 writeln!(
                     f,
@@ -291,7 +291,7 @@ impl Report {
                     one_line(&format!("{invariant}: {id}, from position {position}: {reason}"))
                 )?;
             }
-            if let more @ 1.. = of_row.len().saturating_sub(NOT_JUDGED_MAX) {
+            if let more @ 1.. = row_ids.len().saturating_sub(NOT_JUDGED_MAX) {
                 writeln!(f, "… and {}", count(more as u64, "newer id", "newer ids"))?;
             }
             writeln!(f)?;
@@ -299,15 +299,15 @@ impl Report {
         Ok(())
     }
 
-    /// The oldest comes first, since that may have been renamed.
+    /// Writes when each type last occurred. The oldest comes first, since that type may have been renamed.
     fn write_last_events(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut types = Vec::from_iter(&self.last_events);
         types.sort_by_key(|(_, time)| **time);
         let mut line = "last came:".to_owned();
-        for (place, (name, time)) in types.iter().enumerate() {
-            let comma = if place + 1 < types.len() { "," } else { "" };
+        for (index, (name, time)) in types.iter().enumerate() {
+            let comma = if index + 1 < types.len() { "," } else { "" };
             let part = format!(" {} {} ago{comma}", readable(name.as_str()), age(self.now.0.saturating_sub(time.0)));
-            if place > 0 && line.len() + part.len() > LINE_CHARS_MAX {
+            if index > 0 && line.len() + part.len() > LINE_CHARS_MAX {
                 writeln!(f, "{}", std::mem::replace(&mut line, " ".to_owned()))?;
             }
             line += &part;
@@ -327,7 +327,7 @@ fn find_causes(
     }
     let (attention, mut lines) = (inquiry.attention(Some(snapshot))?, Vec::new());
     for cause in attention.causes.iter().filter(|cause| !cause.ids.is_empty()) {
-        let (named, others) = cause.ids.split_at(cause.ids.len().min(IDS_OF_CAUSE_MAX));
+        let (named, others) = cause.ids.split_at(cause.ids.len().min(IDS_PER_CAUSE_MAX));
         let more = if others.is_empty() { "" } else { ", …" };
         lines.push(format!("{}: {} ({}{more})", attention.share_of(cause), cause.words(), named.join(", ")));
     }
@@ -335,6 +335,7 @@ fn find_causes(
     Ok(lines)
 }
 
+/// Formats an age that is given in microseconds.
 fn age(us: u64) -> String {
     const DAY_US: u64 = 86_400_000_000;
     if us >= 2 * DAY_US { format!("{} days", grouped(us / DAY_US)) } else { span(us) }
@@ -347,9 +348,9 @@ impl fmt::Display for Report {
         }
         let violated: u64 = self.rows.iter().map(|row| row.violated).sum();
         let stuck: u64 = self.rows.iter().map(|row| row.stuck).sum();
-        let untold = violated + stuck - self.problems.len() as u64;
-        if untold > 0 {
-            writeln!(f, "… and {}\n", count(untold, "newer id", "newer ids"))?;
+        let omitted = violated + stuck - self.problems.len() as u64;
+        if omitted > 0 {
+            writeln!(f, "… and {}\n", count(omitted, "newer id", "newer ids"))?;
         }
         if !self.causes.is_empty() {
             writeln!(f, "why ids are stuck:")?;

@@ -1,4 +1,4 @@
-//! What a log is judged by.
+//! The rules that a log is judged by: its declarations, and the acceptances that excuse old violations and stuck ids.
 //!
 //! An acceptance has a position and a time, and covers only what lies before both. So it hides nothing new after a restore,
 //! which uses positions again, or in a shorter log. A comment that only resembles one accepts nothing, and gets a warning.
@@ -10,8 +10,8 @@ use serde_json::json;
 
 use crate::cache::Head;
 
-/// Begins the comment of an acceptance. Campaigns pass over it.
-const COMMENT: &str = "-- accept-old:";
+/// The prefix of a Lua comment that is an acceptance. Campaigns ignore such comments.
+const PREFIX: &str = "-- accept-old:";
 
 #[doc(hidden)]
 #[derive(Debug)]
@@ -19,22 +19,22 @@ pub struct Rules {
     /// The file, as messages name it.
     pub name: String,
     pub declarations: Declarations,
-    /// A cache of another digest is dropped.
+    /// A digest of the rules. A cache with a different digest is dropped.
     pub digest: u64,
     /// The invariants that only a simulation can judge.
     pub not_run: Vec<String>,
-    /// The fields that are absent on purpose. A `*` at the end stands for any rest.
+    /// The paths of fields that are absent on purpose. A trailing `*` matches any suffix.
     pub untested: Vec<String>,
     accepted: Vec<Acceptance>,
-    /// Their lines.
+    /// The source lines of the acceptances.
     pub(crate) acceptances: String,
     /// A warning for each comment that resembles an acceptance.
-    pub(crate) unread_acceptances: Vec<String>,
-    /// The texts of all its scripts.
+    pub(crate) malformed_acceptances: Vec<String>,
+    /// The concatenated source of all scripts.
     pub(crate) text: String,
 }
 
-/// The old violations and stuck ids of one declaration.
+/// Accepts the violations and stuck ids of one declaration up to a position and a time.
 #[derive(Debug)]
 struct Acceptance {
     declaration: usize,
@@ -61,14 +61,14 @@ impl Rules {
             text: String::new(),
             accepted: Vec::new(),
             acceptances: String::new(),
-            unread_acceptances: Vec::new(),
+            malformed_acceptances: Vec::new(),
             not_run: Vec::new(),
             untested: Vec::new(),
         }
     }
 
-    /// The rules of a cache, without their functions.
-    pub(crate) fn of_head(name: &str, head: &Head) -> Result<Self, String> {
+    /// Rebuilds the rules from a cache's head, without their functions.
+    pub(crate) fn from_head(name: &str, head: &Head) -> Result<Self, String> {
         let declarations = head.outlines.iter().cloned().fold(Declarations::default(), Declarations::and);
         let mut rules = Self { digest: head.rules, ..Self::new(name, declarations) };
         rules.add_acceptances(name, &head.acceptances).map(|()| rules)
@@ -91,23 +91,23 @@ impl Rules {
 
     pub(crate) fn add_acceptances(&mut self, file: &str, text: &str) -> Result<(), String> {
         for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
-            if let Some(json) = line.trim().strip_prefix(COMMENT) {
-                let accepted = self.read(json).map_err(|why| format!("{file}:{number}: cannot accept this: {why}"))?;
+            if let Some(json) = line.trim().strip_prefix(PREFIX) {
+                let accepted = self.parse(json).map_err(|why| format!("{file}:{number}: cannot accept this: {why}"))?;
                 self.accepted.push(accepted);
                 self.acceptances.extend([line, "\n"]);
             } else if resembles_acceptance(line) {
-                self.unread_acceptances
-                    .push(format!("{file}:{number} accepts nothing; begin the line with `{COMMENT}`"));
+                self.malformed_acceptances
+                    .push(format!("{file}:{number} accepts nothing; begin the line with `{PREFIX}`"));
             }
         }
         Ok(())
     }
 
     pub(crate) fn is_untested(&self, path: &str) -> bool {
-        self.untested.iter().any(|it| it.strip_suffix('*').map_or(it == path, |begin| path.starts_with(begin)))
+        self.untested.iter().any(|it| it.strip_suffix('*').map_or(it == path, |prefix| path.starts_with(prefix)))
     }
 
-    fn read(&self, json: &str) -> Result<Acceptance, String> {
+    fn parse(&self, json: &str) -> Result<Acceptance, String> {
         let AcceptanceJson { invariant, position, time, reason } =
             serde_json::from_str(json).map_err(|error| format!("{error}; copy the line that `dacapo check` prints"))?;
         let Some(declaration) = self.list().iter().position(|it| it.name == invariant) else {
@@ -122,7 +122,7 @@ impl Rules {
         Ok(Acceptance { declaration, position, time: parsed.time, reason })
     }
 
-    /// What the functions have read. The names of other fields are left out, since data may have personal values as names.
+    /// The fields that the functions have read. Other field names are left out, since data may have personal values as names.
     pub(crate) fn reading(&self) -> Reading {
         let mut reading = self.declarations.reading(&[]);
         for Fields { missed, present, .. } in reading.fields.values_mut().flat_map(|groups| groups.values_mut()) {
@@ -154,7 +154,7 @@ impl Rules {
     }
 }
 
-/// One that is commented out once more is meant not to count.
+/// Whether a line looks like an acceptance. One that is commented out a second time (`-- --`) is disabled on purpose.
 fn resembles_acceptance(line: &str) -> bool {
     let Some((before, json)) = line.rsplit_once('{') else { return false };
     let letters: String = before.to_lowercase().matches(char::is_alphabetic).collect();
@@ -162,8 +162,8 @@ fn resembles_acceptance(line: &str) -> bool {
     (has_its_fields || letters.ends_with("acceptold")) && !before.contains("-- --")
 }
 
-/// The comment that accepts all that is wrong so far. Its reason is empty.
-pub(crate) fn accepting(name: &str, position: Position, time: WallTime) -> String {
+/// Formats the comment that accepts everything that is wrong so far. Its reason is empty.
+pub(crate) fn acceptance_line(name: &str, position: Position, time: WallTime) -> String {
     let (name, time) = (json!(name), calendar::rfc3339_micros(time));
-    format!(r#"{COMMENT} {{"invariant": {name}, "position": {position}, "time": "{time}", "reason": ""}}"#)
+    format!(r#"{PREFIX} {{"invariant": {name}, "position": {position}, "time": "{time}", "reason": ""}}"#)
 }

@@ -1,8 +1,8 @@
-//! Notices a field that the events of a type have had, and no longer have. A rule that reads it passes whatever happens.
+//! Detects a field that the events of a type once had, and no longer have. A rule that reads it passes whatever happens.
 //!
-//! * Optional fields come and go. So a field is *lost* only after ten times as many events as it was usually apart.
+//! * Optional fields come and go. So a field is *lost* only when it is absent for ten times its usual gap, counted in events.
 //! * A field that is null is absent.
-//! * Only the tables that a script names are looked into.
+//! * Nested fields are tracked only below fields that a script names.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 const GAPS_UNTIL_LOST: u64 = 10;
 
-/// A table may have ids as its keys. Beyond so many, only names of the script are kept.
+/// An object may have ids as its keys. Beyond this many names, only those that occur in the script are tracked.
 const NAMES_MAX: usize = 200;
 
 /// The fields of one type's events.
@@ -22,7 +22,7 @@ pub(crate) struct Shape {
     data: Place,
 }
 
-/// What has been in one field.
+/// The fields and list items that have been seen in one JSON value.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Place {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -31,7 +31,7 @@ struct Place {
     items: Option<Box<Place>>,
 }
 
-/// The events of a type are numbered from 1.
+/// Statistics on one field. `first` and `last` are numbers of events, counted from 1 within the type.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Field {
     count: u64,
@@ -42,30 +42,30 @@ struct Field {
     below: Place,
 }
 
-/// A field that has stopped coming.
+/// A field that events no longer have.
 pub(crate) struct LostField {
     /// It is written as in `event.data.items[].price`.
     pub(crate) path: String,
     pub(crate) last_time: WallTime,
-    /// The newest field beside it that all events since then have had.
+    /// The newest sibling field that all events since then have had. It may be the lost field's new name.
     pub(crate) successor: Option<String>,
 }
 
-/// The event that is being noted.
-struct Noting<'a> {
+/// The event whose fields are being recorded.
+struct CurrentEvent<'a> {
     number: u64,
     time: WallTime,
     script: &'a str,
 }
 
 impl Shape {
-    /// `script` is the text of the rules.
-    pub(crate) fn note(&mut self, data: &Value, time: WallTime, script: &str) {
+    /// Records the fields of one event. `script` is the source text of the rules.
+    pub(crate) fn record(&mut self, data: &Value, time: WallTime, script: &str) {
         self.events += 1;
-        self.data.note(data, &Noting { number: self.events, time, script });
+        self.data.record(data, &CurrentEvent { number: self.events, time, script });
     }
 
-    pub(crate) fn lost(&self) -> Vec<LostField> {
+    pub(crate) fn lost_fields(&self) -> Vec<LostField> {
         let mut lost = Vec::new();
         self.data.find_lost("event.data", self.events, &mut lost);
         lost
@@ -73,19 +73,19 @@ impl Shape {
 }
 
 impl Place {
-    fn note(&mut self, value: &Value, event: &Noting<'_>) {
+    fn record(&mut self, value: &Value, event: &CurrentEvent<'_>) {
         for item in value.as_array().into_iter().flatten().filter(|item| item.is_object() || item.is_array()) {
-            self.items.get_or_insert_default().note(item, event);
+            self.items.get_or_insert_default().record(item, event);
         }
         for (name, value) in value.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
             if let Some(field) = self.fields.get_mut(name) {
-                field.note(value, event);
+                field.record(value, event);
                 continue;
             }
             let is_named = event.script.contains(name);
             if is_named || self.fields.len() < NAMES_MAX {
                 let new = Field { first: event.number, is_named, ..Field::default() };
-                self.fields.entry(name.clone()).or_insert(new).note(value, event);
+                self.fields.entry(name.clone()).or_insert(new).record(value, event);
             }
         }
     }
@@ -93,7 +93,7 @@ impl Place {
     fn find_lost(&self, path: &str, events: u64, lost: &mut Vec<LostField>) {
         for (name, field) in &self.fields {
             let path = format!("{path}.{name}");
-            // A few events do not show that a field is new, and not rare.
+            // With only a few occurrences, a field may be rare rather than new, so its gap is measured from the first event.
             let since = if field.count < GAPS_UNTIL_LOST { 1 } else { field.first };
             let usual_gap = (field.last - since + 1).div_ceil(field.count);
             if events - field.last >= usual_gap * GAPS_UNTIL_LOST {
@@ -110,18 +110,18 @@ impl Place {
     fn successor_of(&self, lost: &Field, events: u64) -> Option<String> {
         let newer = self.fields.iter().filter(|(_, it)| it.first > lost.first && it.count >= events - lost.last);
         let newest = newer.max_by_key(|(_, it)| it.first).map(|(name, _)| name.clone());
-        // A table may have names or addresses of persons as its keys, and no forgetting reaches a printed warning.
+        // An object may have personal names or addresses as its keys, and a printed warning cannot be forgotten.
         newest.filter(|name| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_'))
     }
 }
 
 impl Field {
-    fn note(&mut self, value: &Value, event: &Noting<'_>) {
-        // Each item of a list may have it.
+    fn record(&mut self, value: &Value, event: &CurrentEvent<'_>) {
+        // Count each event once, although every item of a list may have the field.
         self.count += u64::from(self.last != event.number);
         (self.last, self.last_time) = (event.number, event.time);
         if self.is_named {
-            self.below.note(value, event);
+            self.below.record(value, event);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One moment of a cache: its sums, its violated and stuck ids, and those that are not judged.
+//! A consistent view of a cache, for queries: its totals, its violated and stuck ids, and the ids that are not judged.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,10 +15,10 @@ use rusqlite::{Connection, Transaction};
 use crate::{
     Dossier, Error, ListedId, Problem, Record, Row, RuleRow, Rules, State, Step,
     cache::{Head, Tally},
-    rules::accepting,
+    rules::acceptance_line,
 };
 
-const OF_STATE: &str = "FROM problems WHERE declaration = ? AND state = ? AND since >= ? AND since < ?";
+const IN_STATE: &str = "FROM problems WHERE declaration = ? AND state = ? AND since >= ? AND since < ?";
 
 #[doc(hidden)]
 pub struct Snapshot<'a> {
@@ -30,7 +30,7 @@ pub struct Snapshot<'a> {
 }
 
 impl<'a> Snapshot<'a> {
-    pub(crate) fn of(cache: &'a Connection, rules: Arc<Rules>, step: &Step) -> Result<Self, Error> {
+    pub(crate) fn at(cache: &'a Connection, rules: Arc<Rules>, step: &Step) -> Result<Self, Error> {
         let cache = cache.unchecked_transaction()?;
         let head = Head::read(&cache)?.filter(|head| head.rules == rules.digest).unwrap_or_else(|| Head::new(&rules));
         // The fold may have begun again since that step.
@@ -49,20 +49,20 @@ impl<'a> Snapshot<'a> {
 
     pub fn rows(&self) -> Result<Vec<Row>, Error> {
         let mut rows = Vec::new();
-        for (place, (declaration, tally)) in self.declarations().enumerate() {
+        for (index, (declaration, tally)) in self.declarations().enumerate() {
             rows.push(Row {
                 name: declaration.name.clone(),
                 ids: tally.ids,
-                open: self.count(place, State::Open)?,
-                stuck: self.count(place, State::Stuck)?,
-                violated: self.count(place, State::Violated)?,
+                open: self.count(index, State::Open)?,
+                stuck: self.count(index, State::Stuck)?,
+                violated: self.count(index, State::Violated)?,
                 late: tally.late,
                 accepted: tally.accepted,
                 not_judged: tally.not_judged,
                 forgotten: tally.forgotten,
-                reasons: self.rules.reasons(place),
+                reasons: self.rules.reasons(index),
                 mistake: tally.mistake.clone(),
-                rules: declaration.rules.iter().zip(&tally.rules).map(RuleRow::of).collect(),
+                rules: declaration.rules.iter().zip(&tally.rules).map(RuleRow::new).collect(),
             });
         }
         Ok(rows)
@@ -76,7 +76,7 @@ impl<'a> Snapshot<'a> {
         skipped: u64,
         limit: usize,
     ) -> Result<Vec<Problem>, Error> {
-        let sql = format!("SELECT id {OF_STATE} ORDER BY since, position, id LIMIT {limit} OFFSET {skipped}");
+        let sql = format!("SELECT id {IN_STATE} ORDER BY since, position, id LIMIT {limit} OFFSET {skipped}");
         let (mut ids, mut problems) = (self.cache.prepare(&sql)?, Vec::new());
         for id in ids.query_map(self.bounds(declaration, state), |row| row.get::<_, String>(0))? {
             problems.extend(self.problem(declaration, &id?)?);
@@ -96,7 +96,7 @@ impl<'a> Snapshot<'a> {
             (None, Some(it)) if state == State::Stuck => (it.message, it.line, record.trail, Vec::new()),
             _ => return Ok(None),
         };
-        let message = self.head.tallies[declaration].with_doubt(message, violated_at);
+        let message = self.head.tallies[declaration].with_caveat(message, violated_at);
         let declared = &self.rules.list()[declaration];
         let (invariant, line) = (declared.name.clone(), line.unwrap_or_else(|| declared.line.clone()));
         let (id, is_stuck) = (id.to_owned(), state == State::Stuck);
@@ -122,24 +122,24 @@ impl<'a> Snapshot<'a> {
 
     /// The state of an id, and since when it has had that.
     pub fn standing(&self, declaration: usize, record: &Record) -> (State, WallTime) {
-        self.by_now(declaration, record.standing(&self.rules, declaration))
+        self.as_of_now(declaration, record.stored_state(&self.rules, declaration))
     }
 
     /// The path and the state of the newest case of an id.
     pub fn newest_case<'r>(&self, declaration: usize, record: &'r Record) -> Option<(&'r Path, State)> {
         let index = record.cases.list().len().checked_sub(1)?;
-        let (state, _) = self.by_now(declaration, record.standing_of_case(&self.rules, declaration, index));
+        let (state, _) = self.as_of_now(declaration, record.case_state(&self.rules, declaration, index));
         Some((&record.cases.list()[index].path, state))
     }
 
     /// All violated or all stuck ids of a declaration, the oldest first.
-    pub(crate) fn list(&self, declaration: usize, state: State) -> Result<Vec<ListedId>, Error> {
+    pub(crate) fn list_ids(&self, declaration: usize, state: State) -> Result<Vec<ListedId>, Error> {
         let mut ids =
-            self.cache.prepare(&format!("SELECT id, position, NULL {OF_STATE} ORDER BY since, position, id"))?;
+            self.cache.prepare(&format!("SELECT id, position, NULL {IN_STATE} ORDER BY since, position, id"))?;
         let listed = ids.query_map(self.bounds(declaration, state), |row| {
             let listed = self.listed(declaration, row)?;
             let violated_at = (state == State::Violated).then_some(listed.position);
-            Ok(ListedId { reason: self.head.tallies[declaration].doubt(violated_at), ..listed })
+            Ok(ListedId { reason: self.head.tallies[declaration].caveat(violated_at), ..listed })
         })?;
         Ok(listed.collect::<Result<_, _>>()?)
     }
@@ -165,7 +165,7 @@ impl<'a> Snapshot<'a> {
     pub(crate) fn unwatched(&self) -> Vec<String> {
         let mut named = self.named_types();
         named.extend(self.head.tallies.iter().flat_map(|tally| &tally.rules).flat_map(|rule| &rule.emits));
-        self.types_of_services().filter(|(name, _)| !named.contains(name)).map(|(name, _)| name.to_string()).collect()
+        self.service_types().filter(|(name, _)| !named.contains(name)).map(|(name, _)| name.to_string()).collect()
     }
 
     /// How many ids are violated or stuck, and the comments that would accept them.
@@ -173,7 +173,7 @@ impl<'a> Snapshot<'a> {
         let (mut ids, mut lines) = (0, Vec::new());
         for row in self.rows()?.iter().filter(|row| row.violated + row.stuck > 0) {
             ids += row.violated + row.stuck;
-            lines.push(accepting(&row.name, self.position(), self.now.max(self.head.accepted_at)));
+            lines.push(acceptance_line(&row.name, self.position(), self.now.max(self.head.accepted_at)));
         }
         Ok((ids, lines))
     }
@@ -190,28 +190,29 @@ impl<'a> Snapshot<'a> {
             State::Open => (self.stuck_before(declaration).0 as i64, i64::MAX),
             _ => (0, i64::MAX),
         };
-        [declaration as i64, state.stored(), from, until]
+        [declaration as i64, state.db_code(), from, until]
     }
 
-    /// If so, the tables may still be of other rules.
+    /// Whether nothing has been folded under these rules. The tables may then still hold rows from other rules.
     fn is_empty(&self) -> bool {
         self.head.position == Position::ZERO
     }
 
-    /// A stopped declaration has missed the events that ended its ids, so none is stuck.
+    /// An id that has been open since before this time is stuck. None is stuck in a stopped declaration, which has missed events.
     fn stuck_before(&self, declaration: usize) -> WallTime {
         let within = self.rules.list()[declaration].within.filter(|_| !self.head.tallies[declaration].is_stopped());
         let within_us = within.and_then(|within| within.as_micros().try_into().ok()).unwrap_or(u64::MAX);
         WallTime(self.now.0.saturating_sub(within_us))
     }
 
-    fn by_now(&self, declaration: usize, (state, since): (State, WallTime)) -> (State, WallTime) {
+    /// Turns the stored state `Open` into `Stuck` if it has lasted too long.
+    fn as_of_now(&self, declaration: usize, (state, since): (State, WallTime)) -> (State, WallTime) {
         let is_stuck = state == State::Open && since < self.stuck_before(declaration);
         (if is_stuck { State::Stuck } else { state }, since)
     }
 
     fn count(&self, declaration: usize, state: State) -> Result<u64, Error> {
-        let mut count = self.cache.prepare_cached(&format!("SELECT count(*) {OF_STATE}"))?;
+        let mut count = self.cache.prepare_cached(&format!("SELECT count(*) {IN_STATE}"))?;
         Ok(count.query_row(self.bounds(declaration, state), |row| row.get::<_, i64>(0))? as u64)
     }
 
@@ -222,11 +223,11 @@ impl<'a> Snapshot<'a> {
     }
 
     fn named_types(&self) -> BTreeSet<&EventType> {
-        let of_rules = self.rules.declarations.rules().flat_map(Rule::types);
-        self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).chain(of_rules).collect()
+        let rule_types = self.rules.declarations.rules().flat_map(Rule::types);
+        self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).chain(rule_types).collect()
     }
 
-    pub(crate) fn types_of_services(&self) -> impl Iterator<Item = (&EventType, &WallTime)> {
+    pub(crate) fn service_types(&self) -> impl Iterator<Item = (&EventType, &WallTime)> {
         self.head.types.iter().filter(|(name, _)| !is_bookkeeping(name) && !name.as_str().starts_with(CALL_REQUESTED))
     }
 }

@@ -1,7 +1,7 @@
-//! Reads a log in pages, and only a whole one.
+//! Reads a log in pages, from a store or a bus. It fails if any part of the log is hidden.
 //!
 //! * Positions have no gaps, so a gap means that events are hidden.
-//! * A token that is limited to types is refused before any gap shows. A cache may hold what another token has read.
+//! * A token that is limited to types is refused even before a gap shows, since a cache may hold what another token has read.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -38,7 +38,7 @@ impl Source {
         Self(Kind::Bus { client, runtime: None, reads_all_types: false })
     }
 
-    pub(crate) fn after(&mut self, cursor: Position, limit: usize) -> Result<QueryPage, Error> {
+    pub(crate) fn page_after(&mut self, cursor: Position, limit: usize) -> Result<QueryPage, Error> {
         let page = self.query(&Query { cursor: Some(cursor), limit, ..Query::default() })?;
         let mut expected = cursor.next();
         for event in &page.events {
@@ -53,9 +53,9 @@ impl Source {
         Ok(page)
     }
 
-    pub(crate) fn at(&mut self, position: Position) -> Result<Option<Arc<Event>>, Error> {
+    pub(crate) fn event_at(&mut self, position: Position) -> Result<Option<Arc<Event>>, Error> {
         let Some(before) = position.0.checked_sub(1) else { return Ok(None) };
-        Ok(self.after(Position(before), 1)?.events.pop())
+        Ok(self.page_after(Position(before), 1)?.events.pop())
     }
 
     /// Closes a file, since a restore or a following backup may put another in its place.
@@ -67,23 +67,23 @@ impl Source {
         }
     }
 
-    /// Asks why ids are stuck.
+    /// Calls `run` with an `Inquiry` of this source, which finds out why ids are stuck.
     pub(crate) fn inquire<T>(
         &mut self,
         now: WallTime,
-        ask: impl FnOnce(&mut Inquiry<'_>) -> Result<T, Error>,
+        run: impl FnOnce(&mut Inquiry<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let end = self.query(&Query { limit: 1, ..Query::default() })?.read_at;
         match &mut self.0 {
             Kind::Store { reader: Some(store), .. } => {
                 let standing = standing_of(store)?;
                 let overview = overview_of(&mut **store, &standing, now)?;
-                ask(&mut Inquiry::new(&mut **store, &standing, &overview))
+                run(&mut Inquiry::new(&mut **store, &standing, &overview))
             }
             Kind::Bus { client, runtime: Some(runtime), .. } => {
                 let mut bus = BusReader { client, runtime };
                 let (standing, overview) = (bus.standing(end)?, bus.overview()?);
-                ask(&mut Inquiry::new(&mut bus, &standing, &overview))
+                run(&mut Inquiry::new(&mut bus, &standing, &overview))
             }
             _ => unreachable!("the query has opened it"),
         }
@@ -94,7 +94,7 @@ impl Source {
             Kind::Store { location, reader, was_opened } => {
                 let mut open = match reader.take() {
                     Some(open) => open,
-                    // It has warned of missing personal values already.
+                    // The first opening has already warned of missing personal values, so logging is off.
                     None if *was_opened => Box::new(with_default(NoSubscriber::new(), || StoreReader::open(location))?),
                     None => Box::new(StoreReader::open(location)?),
                 };
@@ -108,7 +108,7 @@ impl Source {
                 let own = runtime.insert(own.map_err(|error| StoreError::Io(error.to_string()))?);
                 let page = own.block_on(client.query(query)).map_err(|error| Error::Bus(Box::new(error)))?;
                 if !*reads_all_types {
-                    own.block_on(demand_all_types(client))?;
+                    own.block_on(require_all_types(client))?;
                     *reads_all_types = true;
                 }
                 let events = page.events.into_iter().map(Arc::new).collect();
@@ -118,8 +118,8 @@ impl Source {
     }
 }
 
-/// Of the tokens that may read, only those that are limited to types are refused the list of keys.
-async fn demand_all_types(client: &Client) -> Result<(), Error> {
+/// Fails if the token is limited to types. Among tokens that may read, only those are refused the list of keys.
+async fn require_all_types(client: &Client) -> Result<(), Error> {
     match client.keys(None).await {
         Ok(_) => Ok(()),
         Err(ClientError::Answered { status: 403, .. }) => Err(Error::LimitedToken),

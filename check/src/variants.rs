@@ -17,7 +17,7 @@ pub struct Selection {
     pub before: Option<Position>,
 }
 
-/// The cases that have the same path, and stand alike.
+/// The cases that have the same path and the same state.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -27,7 +27,7 @@ pub struct Variant {
     /// The digest of its path.
     pub digest: u64,
     pub count: u64,
-    /// These are the times from the first step to the last.
+    /// The median and the longest time from a case's first step to its last.
     pub median_us: u64,
     pub longest_us: u64,
 }
@@ -90,11 +90,11 @@ impl Snapshot<'_> {
     }
 
     pub fn path(&self, variant: &Variant) -> Result<Path, Error> {
-        let path = cache::json(&self.cache, "SELECT json FROM paths WHERE digest = ?", [variant.digest as i64])?;
+        let path = cache::query_json(&self.cache, "SELECT json FROM paths WHERE digest = ?", [variant.digest as i64])?;
         path.ok_or_else(|| Error::Cache("a case has no path".to_owned()))
     }
 
-    /// The name of a variant in addresses.
+    /// The id of a variant in URLs.
     pub fn variant_id(&self, declaration: usize, state: State, path_digest: u64) -> String {
         format!("{:016x}", digest_of(path_digest, &(&self.rules.list()[declaration].name, state)))
     }

@@ -1,6 +1,6 @@
-//! Names what judges less than it seems to. No warning changes an exit code, but those of lost variables.
+//! Warns of declarations that judge less than they seem to. Only the warnings of lost variables change the exit code.
 //!
-//! A monitor prints a sentence whenever it is new. So none has a count.
+//! A monitor prints a sentence again whenever it changes, so no warning contains a count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use dacapo_service::invariants::{Declaration, Reading, RuleTally, Skip};
 
 use crate::{Snapshot, cache::Tally, shapes::LostField};
 
-/// A declaration is slow if its turns take so long on average, and so long together.
-const SLOW_TURN_US: u64 = 1_000;
+/// A declaration is slow if its calls take at least `SLOW_CALL_US` on average, and `SLOW_TOTAL_US` in total.
+const SLOW_CALL_US: u64 = 1_000;
 const SLOW_TOTAL_US: u64 = 1_000_000;
 
 impl Snapshot<'_> {
@@ -28,18 +28,18 @@ impl Snapshot<'_> {
 
     /// All warnings.
     pub fn warnings(&self) -> Vec<String> {
-        let real: BTreeSet<String> = self.types_of_services().map(|(name, _)| name.to_string()).collect();
-        let mut sentences = self.rules.unread_acceptances.clone();
-        if real.is_empty() {
+        let logged: BTreeSet<String> = self.service_types().map(|(name, _)| name.to_string()).collect();
+        let mut sentences = self.rules.malformed_acceptances.clone();
+        if logged.is_empty() {
             sentences.push("the log has no event of a service or a publisher yet".to_owned());
         }
-        for (declaration, tally) in self.declarations().filter(|(_, tally)| !tally.is_stopped() && !real.is_empty()) {
+        for (declaration, tally) in self.declarations().filter(|(_, tally)| !tally.is_stopped() && !logged.is_empty()) {
             let name = &declaration.name;
             if tally.ids == 0 && tally.rules.iter().all(|rule| rule.judged == 0) {
                 sentences.push(format!("`{name}` has judged no id"));
             }
             for missing in declaration.types.difference(&tally.types) {
-                sentences.push(self.missing_type(name, missing, &real));
+                sentences.push(self.missing_type(name, missing, &logged));
             }
             if declaration.demands_rest() && declaration.within.is_none() {
                 sentences.push(format!("`{name}` has no `within`, so none of its ids is ever stuck"));
@@ -47,7 +47,7 @@ impl Snapshot<'_> {
             sentences.extend(self.lost_fields(declaration, tally));
             sentences.extend(self.rules_without_verdicts(declaration, tally));
         }
-        sentences.extend(self.slow());
+        sentences.extend(self.slow_warnings());
         let mut reading = self.head.reading.clone();
         reading.excuse(|path| self.rules.is_untested(path));
         sentences.extend(reading.slips());
@@ -64,24 +64,24 @@ impl Snapshot<'_> {
     }
 
     /// Names the slow declarations.
-    pub(crate) fn slow(&self) -> Vec<String> {
+    pub(crate) fn slow_warnings(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         for (declaration, tally) in self.declarations() {
-            if tally.spent_us >= SLOW_TOTAL_US.max(tally.turns * SLOW_TURN_US) && tally.mistake.is_none() {
-                let (name, limit) = (&declaration.name, span(SLOW_TURN_US));
+            if tally.spent_us >= SLOW_TOTAL_US.max(tally.turns * SLOW_CALL_US) && tally.mistake.is_none() {
+                let (name, limit) = (&declaration.name, span(SLOW_CALL_US));
                 sentences.push(format!("`{name}` is slow: a call takes more than {limit}"));
             }
         }
         sentences
     }
 
-    /// Names the rules that a real log cannot be judged by, or not always.
+    /// Warns of the rules that cannot judge a real log, either never or not always.
     fn rules_without_verdicts(&self, declaration: &Declaration, tally: &Tally) -> Vec<String> {
         let (mut reads, mut idle, mut skipping) = (Vec::new(), Vec::new(), BTreeMap::<Skip, Vec<&str>>::new());
         for (rule, RuleTally { judged, skipped, .. }) in declaration.rules.iter().zip(&tally.rules) {
             let name = rule.name.as_str();
-            for why in skipped.keys() {
-                skipping.entry(*why).or_default().push(name);
+            for skip in skipped.keys() {
+                skipping.entry(*skip).or_default().push(name);
             }
             if *judged > 0 || !skipped.is_empty() {
                 continue;
@@ -101,8 +101,8 @@ impl Snapshot<'_> {
             sentences
                 .push(format!("`{name}` has rules that no event or recorded request has reached: {}", idle.join(", ")));
         }
-        for (why, rules) in skipping {
-            sentences.push(format!("`{name}` has no verdict where {}: {}", why.words(), rules.join(", ")));
+        for (skip, rules) in skipping {
+            sentences.push(format!("`{name}` has no verdict where {}: {}", skip.words(), rules.join(", ")));
         }
         sentences
     }
@@ -115,17 +115,17 @@ impl Snapshot<'_> {
         }
     }
 
-    /// Names the fields that it has read in vain, and that its types have stopped having.
+    /// Warns of fields that the declaration has read and found absent, and that events of its types no longer have.
     fn lost_fields(&self, declaration: &Declaration, tally: &Tally) -> Vec<String> {
         let name = &declaration.name;
         let is_missed = |path: &str| {
-            let mut of_script = self.head.reading.fields.get(name).into_iter().flat_map(|groups| groups.values());
-            let is_of_closure = path.strip_prefix("event.data.").is_some_and(|field| tally.missed.contains(field));
-            is_of_closure || of_script.any(|fields| fields.missed.contains(path))
+            let mut by_script = self.head.reading.fields.get(name).into_iter().flat_map(|groups| groups.values());
+            let by_closure = path.strip_prefix("event.data.").is_some_and(|field| tally.missed.contains(field));
+            by_closure || by_script.any(|fields| fields.missed.contains(path))
         };
         let mut sentences = Vec::new();
         for (event_type, shape) in self.head.shapes.iter().filter(|(it, _)| declaration.types.contains(*it)) {
-            for LostField { path, last_time, successor } in shape.lost() {
+            for LostField { path, last_time, successor } in shape.lost_fields() {
                 if !is_missed(&path) || self.rules.is_untested(&path) {
                     continue;
                 }

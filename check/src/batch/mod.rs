@@ -1,6 +1,6 @@
-//! Folds some events into the cache. Only the ids that they touch are in memory.
+//! Folds one batch of events into the cache. Only the ids that the events touch are in memory.
 //!
-//! A mistake ends the judging of one id. A whole declaration stops only if its functions keep running without end.
+//! A mistake in a declaration ends the judging of one id. The whole declaration stops only if its functions keep failing to end.
 
 mod rulings;
 
@@ -23,36 +23,37 @@ use serde_json::Value;
 use crate::{
     Dossier, Error, Record, Rules, State,
     cache::{self, Head, execute},
-    dossier::{MESSAGE_CHARS_MAX, Violation, reason, standing_of_ended},
+    dossier::{MESSAGE_CHARS_MAX, Violation, describe, ended_case_state},
     kept,
 };
 
-/// A closure may ask for fields by names that are values.
+/// Limits the absent fields recorded per declaration, since a closure may use data values as field names.
 const MISSED_MAX: usize = 200;
 
-/// So many types of the log are kept for hints, besides those that are declared.
+/// Besides the declared types, at most this many types of the log are stored for hints.
 const TYPES_MAX: usize = 2_000;
 
 pub(crate) struct Batch<'a> {
     pub(crate) head: Head,
     cache: &'a Connection,
     rules: &'a Rules,
-    /// The dossiers in the order of their first use. Their rows in the indexes are taken out until they are saved.
+    /// The dossiers in the order of their first use. Their rows in the index tables are removed until they are saved.
     dossiers: Vec<(String, Dossier)>,
-    places: Unordered<String, usize>,
-    /// The dossiers that only rules have read. They are not saved, and one in `dossiers` is newer.
+    /// The index of each id in `dossiers`.
+    slots: Unordered<String, usize>,
+    /// The dossiers that only rules have read. They are not saved, and an entry in `dossiers` takes precedence.
     looked_up: Unordered<String, Dossier>,
-    /// None stands for a call that has had its response.
+    /// The calls that this batch has touched. `None` stands for a call that has had its response.
     calls: BTreeMap<EventId, Option<OpenCall>>,
     has_stored_calls: bool,
     has_kept_violations: bool,
     live: LiveStates,
     stored_paths: BTreeSet<i64>,
-    /// The evaluator cannot take an error, so the first one waits here.
+    /// The evaluator's callbacks cannot return an error, so the first one is stored here.
     failure: Option<Error>,
     clock: SystemClock,
     /// The declaration that is running, and since when.
-    turn: Option<(usize, Timestamp)>,
+    running: Option<(usize, Timestamp)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,7 +69,7 @@ impl<'a> Batch<'a> {
             cache,
             rules,
             dossiers: Vec::new(),
-            places: Unordered::default(),
+            slots: Unordered::default(),
             looked_up: Unordered::default(),
             calls: BTreeMap::new(),
             has_stored_calls: cache.prepare_cached("SELECT 1 FROM calls")?.exists([])?,
@@ -77,7 +78,7 @@ impl<'a> Batch<'a> {
             stored_paths: BTreeSet::new(),
             failure: None,
             clock: SystemClock::new(),
-            turn: None,
+            running: None,
         })
     }
 
@@ -88,7 +89,7 @@ impl<'a> Batch<'a> {
             let times = (happened(event), event.time);
             if times != (self.head.happened, self.head.accepted_at) {
                 let mistakes = evaluator.settle(self);
-                self.note_mistakes(mistakes);
+                self.record_mistakes(mistakes);
             }
             (self.head.position, (self.head.happened, self.head.accepted_at)) = (event.position, times);
             self.head.latest = self.head.latest.max(self.head.happened);
@@ -102,10 +103,10 @@ impl<'a> Batch<'a> {
 
     pub(crate) fn save(mut self, evaluator: &mut Evaluator) -> Result<Head, Error> {
         let mistakes = evaluator.put_away(&mut self);
-        self.note_mistakes(mistakes);
+        self.record_mistakes(mistakes);
         self.failure.take().map_or(Ok(()), Err)?;
         for (id, dossier) in std::mem::take(&mut self.dossiers) {
-            self.index(&id, &dossier, Change::Add)?;
+            self.update_indexes(&id, &dossier, Change::Add)?;
             let sql = "INSERT INTO dossiers VALUES (?1, ?2) ON CONFLICT (id) DO UPDATE SET json = ?2";
             execute(self.cache, sql, (id, serde_json::to_string(&dossier)?))?;
         }
@@ -125,7 +126,7 @@ impl<'a> Batch<'a> {
 
     fn observe(&mut self, evaluator: &mut Evaluator, event: &Event) -> Result<(), Error> {
         let notices = evaluator.observe(self, event);
-        self.pass_turn(None);
+        self.switch_timer(None);
         if let Some(latest) = self.head.types.get_mut(&event.event_type) {
             *latest = self.head.happened.max(*latest);
         } else if self.head.types.len() < TYPES_MAX || !notices.is_empty() {
@@ -138,10 +139,10 @@ impl<'a> Batch<'a> {
         for Notice { declaration, id, .. } in &notices {
             self.head.tallies[*declaration].types.extend(rules.list()[*declaration].type_of(event).cloned());
             let record = self.record(*declaration, id);
-            record.note_event(event.position);
+            record.add_event(event.position);
             let Some(steps) = rules.list()[*declaration].steps() else { continue };
             for ended in record.cases.take(steps, &record.entry, event) {
-                self.index_case(*declaration, id, &ended, standing_of_ended(&ended), Change::Add)?;
+                self.index_case(*declaration, id, &ended, ended_case_state(&ended), Change::Add)?;
             }
         }
         for Notice { declaration, id, objection, is_lost, is_missed, .. } in notices {
@@ -151,25 +152,25 @@ impl<'a> Batch<'a> {
                 tally.first_lost.get_or_insert(event.position);
             }
             match objection {
-                Some(mistake) if mistake.is_mistake => self.note_mistake(declaration, &id, &mistake),
-                Some(violation) => self.accuse((declaration, &id), violation, event, None),
-                None if self.has_kept_violations => self.accuse_as_before(declaration, &id, event)?,
+                Some(mistake) if mistake.is_mistake => self.record_mistake(declaration, &id, &mistake),
+                Some(violation) => self.add_violation((declaration, &id), violation, event, None),
+                None if self.has_kept_violations => self.restore_violation(declaration, &id, event)?,
                 None => {}
             }
         }
         Ok(())
     }
 
-    fn note_mistakes(&mut self, mistakes: Vec<Notice>) {
-        self.pass_turn(None);
+    fn record_mistakes(&mut self, mistakes: Vec<Notice>) {
+        self.switch_timer(None);
         for Notice { declaration, id, objection, .. } in mistakes {
             if let Some(mistake) = objection {
-                self.note_mistake(declaration, &id, &mistake);
+                self.record_mistake(declaration, &id, &mistake);
             }
         }
     }
 
-    fn note_mistake(&mut self, declaration: usize, id: &str, mistake: &Objection) {
+    fn record_mistake(&mut self, declaration: usize, id: &str, mistake: &Objection) {
         let line = mistake.line.as_ref().unwrap_or(&self.rules.list()[declaration].line);
         let (message, position) = (clipped(&mistake.message, MESSAGE_CHARS_MAX), self.head.position);
         let tally = &mut self.head.tallies[declaration];
@@ -179,28 +180,28 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Takes a violation of the former fold over, if a forgotten value hides it from this one.
-    fn accuse_as_before(&mut self, declaration: usize, id: &str, event: &Event) -> Result<(), Error> {
+    /// Restores a violation of the previous fold, if a forgotten value hides it from this fold.
+    fn restore_violation(&mut self, declaration: usize, id: &str, event: &Event) -> Result<(), Error> {
         let entry = self.entry(declaration, id);
         if !entry.is_forgotten() {
             return Ok(());
         }
-        // Then `by` has read the value, and the event's key stands for the id.
-        let is_stand_in = entry.position != event.position;
-        let all = kept::of_event(self.cache, &event.id, &self.rules.list()[declaration].name)?;
-        if let Some(kept) = all.into_iter().find(|kept| is_stand_in || kept.is_of(id)) {
-            self.accuse((declaration, id), kept.into_violation(), event, None);
+        // If the entry is not at this event, `by` has read the forgotten value, and the event's key stands for the id.
+        let is_key_as_id = entry.position != event.position;
+        let all = kept::for_event(self.cache, &event.id, &self.rules.list()[declaration].name)?;
+        if let Some(kept) = all.into_iter().find(|kept| is_key_as_id || kept.matches_id(id)) {
+            self.add_violation((declaration, id), kept.into_violation(), event, None);
         }
         Ok(())
     }
 
-    /// A rule brings the events that have led to its violation, and the states that it has read.
-    fn accuse(
+    /// Records a violation of an id. For a rule, `evidence` has the events that led to the violation, and the states that it read.
+    fn add_violation(
         &mut self,
         (declaration, id): (usize, &str),
         Objection { message, line, .. }: Objection,
         event: &Event,
-        of_rule: Option<(Vec<Position>, Vec<Lookup>)>,
+        evidence: Option<(Vec<Position>, Vec<Lookup>)>,
     ) {
         let (is_accepted, time) = (self.rules.accepts_violation(declaration, event), self.head.happened);
         let record = self.record(declaration, id);
@@ -210,7 +211,7 @@ impl<'a> Batch<'a> {
         }
         if record.violation.is_none() {
             let (message, position, event) = (clipped(&message, MESSAGE_CHARS_MAX), event.position, event.id.clone());
-            let (trail, read) = of_rule.unwrap_or_else(|| (record.trail.clone(), Vec::new()));
+            let (trail, read) = evidence.unwrap_or_else(|| (record.trail.clone(), Vec::new()));
             record.violation = Some(Violation { message, line, time, position, event, trail, read });
         }
         for record in self.dossier(id).records.values_mut() {
@@ -223,17 +224,17 @@ impl<'a> Batch<'a> {
     }
 
     fn dossier(&mut self, id: &str) -> &mut Dossier {
-        let place = self.places.get(id).copied().unwrap_or(self.dossiers.len());
-        if place == self.dossiers.len() {
-            // The disk's time is not that of a declaration.
-            let running = self.pass_turn(None);
+        let slot = self.slots.get(id).copied().unwrap_or(self.dossiers.len());
+        if slot == self.dossiers.len() {
+            // Time spent on the disk is not charged to a declaration.
+            let running = self.switch_timer(None);
             let loaded = self.load(id);
-            let dossier = self.or_fail(loaded);
+            let dossier = self.defer_error(loaded);
             self.dossiers.push((id.to_owned(), dossier));
-            self.places.insert(id.to_owned(), place);
-            self.pass_turn(running);
+            self.slots.insert(id.to_owned(), slot);
+            self.switch_timer(running);
         }
-        &mut self.dossiers[place].1
+        &mut self.dossiers[slot].1
     }
 
     fn load(&mut self, id: &str) -> Result<Dossier, Error> {
@@ -241,21 +242,21 @@ impl<'a> Batch<'a> {
             Some(dossier) => dossier,
             None => Dossier::read(self.cache, id)?.unwrap_or_default(),
         };
-        self.index(id, &dossier, Change::Remove)?;
+        self.update_indexes(id, &dossier, Change::Remove)?;
         Ok(dossier)
     }
 
-    fn or_fail<T: Default>(&mut self, result: Result<T, Error>) -> T {
+    fn defer_error<T: Default>(&mut self, result: Result<T, Error>) -> T {
         result.unwrap_or_else(|error| {
             self.failure.get_or_insert(error);
             T::default()
         })
     }
 
-    /// Adds a dossier to the sums and indexes, or takes it out.
-    fn index(&mut self, id: &str, dossier: &Dossier, change: Change) -> Result<(), Error> {
+    /// Adds a dossier to the tallies and the index tables, or removes it from them.
+    fn update_indexes(&mut self, id: &str, dossier: &Dossier, change: Change) -> Result<(), Error> {
         for (&declaration, record) in &dossier.records {
-            let (state, since) = record.standing(self.rules, declaration);
+            let (state, since) = record.stored_state(self.rules, declaration);
             let tally = &mut self.head.tallies[declaration];
             for (sum, counts) in [
                 (&mut tally.ids, state != State::NotJudged),
@@ -274,19 +275,13 @@ impl<'a> Batch<'a> {
                         "DELETE FROM problems WHERE (declaration, state, since, position, id) = (?, ?, ?, ?, ?)"
                     }
                 };
-                execute(self.cache, sql, (declaration as i64, state.stored(), since.0 as i64, position.0 as i64, id))?;
+                execute(self.cache, sql, (declaration as i64, state.db_code(), since.0 as i64, position.0 as i64, id))?;
             }
             if let Some(why) = &record.entry.not_judged {
                 self.index_not_judged(declaration, id, why, change)?;
             }
             for (index, case) in record.cases.list().iter().enumerate() {
-                self.index_case(
-                    declaration,
-                    id,
-                    case,
-                    record.standing_of_case(self.rules, declaration, index),
-                    change,
-                )?;
+                self.index_case(declaration, id, case, record.case_state(self.rules, declaration, index), change)?;
             }
         }
         Ok(())
@@ -298,7 +293,7 @@ impl<'a> Batch<'a> {
             let sql = "DELETE FROM not_judged WHERE (declaration, position, id) = (?, ?, ?)";
             return execute(self.cache, sql, (declaration, position, id));
         }
-        execute(self.cache, "INSERT INTO not_judged VALUES (?, ?, ?, ?)", (declaration, position, id, reason(why)))
+        execute(self.cache, "INSERT INTO not_judged VALUES (?, ?, ?, ?)", (declaration, position, id, describe(why)))
     }
 
     fn index_case(
@@ -312,7 +307,7 @@ impl<'a> Batch<'a> {
         let (declaration, path, first) = (declaration as i64, digest_of(0, &case.path) as i64, case.first.0 as i64);
         if change == Change::Remove {
             let sql = "DELETE FROM cases WHERE (declaration, state, path, first, id) = (?, ?, ?, ?, ?)";
-            return execute(self.cache, sql, (declaration, state.stored(), path, first, id));
+            return execute(self.cache, sql, (declaration, state.db_code(), path, first, id));
         }
         if self.stored_paths.insert(path) {
             execute(
@@ -323,17 +318,17 @@ impl<'a> Batch<'a> {
         }
         let [began, duration, since] =
             [case.began.0, case.time.0.saturating_sub(case.began.0), since.0].map(|us| us as i64);
-        let row = (declaration, state.stored(), path, first, id, began, duration, since);
+        let row = (declaration, state.db_code(), path, first, id, began, duration, since);
         execute(self.cache, "INSERT INTO cases VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
     }
 
-    /// Charges the running declaration with its time, and returns it.
-    fn pass_turn(&mut self, next: Option<usize>) -> Option<usize> {
-        if self.turn.is_none() && next.is_none() {
+    /// Charges the elapsed time to the running declaration, and starts timing `next`. Returns the one that was running.
+    fn switch_timer(&mut self, next: Option<usize>) -> Option<usize> {
+        if self.running.is_none() && next.is_none() {
             return None;
         }
         let now = self.clock.now().monotonic;
-        let (running, since) = std::mem::replace(&mut self.turn, next.map(|next| (next, now)))?;
+        let (running, since) = std::mem::replace(&mut self.running, next.map(|next| (next, now)))?;
         self.head.tallies[running].spent_us += now.since(since).as_micros() as u64;
         Some(running)
     }
@@ -359,8 +354,8 @@ impl Memory for Batch<'_> {
         if !self.has_stored_calls {
             return None;
         }
-        let stored = cache::json(self.cache, "SELECT json FROM calls WHERE request = ?", [request.as_str()]);
-        let call = self.or_fail(stored)?;
+        let stored = cache::query_json(self.cache, "SELECT json FROM calls WHERE request = ?", [request.as_str()]);
+        let call = self.defer_error(stored)?;
         self.calls.insert(request.clone(), None);
         Some(call)
     }
@@ -368,7 +363,7 @@ impl Memory for Batch<'_> {
     fn gives_turn(&mut self, declaration: usize) -> bool {
         let is_judging = !self.head.tallies[declaration].is_stopped();
         self.head.tallies[declaration].turns += u64::from(is_judging);
-        self.pass_turn(is_judging.then_some(declaration));
+        self.switch_timer(is_judging.then_some(declaration));
         is_judging
     }
 
@@ -378,7 +373,7 @@ impl Memory for Batch<'_> {
 
     fn note_data(&mut self, event: &Event, data: &Value) {
         let shape = self.head.shapes.entry(event.event_type.clone()).or_default();
-        shape.note(data, self.head.happened, &self.rules.text);
+        shape.record(data, self.head.happened, &self.rules.text);
     }
 
     fn note_missed(&mut self, declaration: usize, field: &str) {

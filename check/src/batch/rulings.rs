@@ -1,8 +1,8 @@
-//! Puts what the rules say into the cache.
+//! Records the verdicts of rules in the cache.
 //!
-//! * A request is accused at its record. A rule's mistake ends the judging of no id, since a rule changes no state.
-//! * Once `by` could name no id for an event, any state may be wrong. A rule that fails on one is skipped from then on.
-//! * A violation that a forgetting hides is taken over from the former fold. If its id is forgotten too, the event's key stands for it.
+//! * A request's violation is placed at its record. A rule's mistake stops no id's judging, since a rule changes no state.
+//! * Once `by` has failed to name an id for an event, any state may be wrong. From then on, a rule that fails on one is skipped.
+//! * A violation that a forgotten value hides is restored from the previous fold. If its id is forgotten too, the key is used.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::Batch;
 use crate::{Dossier, Error, Record, dossier::TRAIL_MAX, kept};
 
-/// A violation keeps so many of the states that its rule has read, and so much of each.
+/// A violation stores at most this many of the states that its rule has read, and this many characters of each.
 const LOOKUPS_MAX: usize = 12;
 const STATE_CHARS_MAX: usize = 2_000;
 
@@ -34,30 +34,30 @@ impl Batch<'_> {
                 let rule = &self.rules.list()[outcome.declaration].rules[outcome.rule];
                 objection.line.get_or_insert_with(|| rule.line.clone());
                 if objection.is_mistake {
-                    self.note_mistake(outcome.declaration, &outcome.id, &objection);
+                    self.record_mistake(outcome.declaration, &outcome.id, &objection);
                 } else {
-                    let read = outcome.lookups.iter().take(LOOKUPS_MAX).cloned().map(bounded).collect();
+                    let read = outcome.lookups.iter().take(LOOKUPS_MAX).cloned().map(truncate).collect();
                     let facts = (self.trail_of(outcome, &outcome.id, event), read);
-                    self.accuse((outcome.declaration, &outcome.id), objection, event, Some(facts));
+                    self.add_violation((outcome.declaration, &outcome.id), objection, event, Some(facts));
                 }
             }
             RuleVerdict::Skipped(Skip::Forgotten | Skip::IdNotJudged) if self.has_kept_violations => {
-                self.accuse_of_hidden_violation(outcome, event)?;
+                self.restore_hidden_violation(outcome, event)?;
             }
             RuleVerdict::Kept | RuleVerdict::Skipped(_) => {}
         }
         Ok(())
     }
 
-    fn accuse_of_hidden_violation(&mut self, outcome: &Ruling, event: &Event) -> Result<(), Error> {
+    fn restore_hidden_violation(&mut self, outcome: &Ruling, event: &Event) -> Result<(), Error> {
         let name = &self.rules.list()[outcome.declaration].name;
-        for kept in kept::of_event(self.cache, &event.id, name)? {
+        for kept in kept::for_event(self.cache, &event.id, name)? {
             let mut ids = [&outcome.id].into_iter().chain(outcome.lookups.iter().map(|lookup| &lookup.id));
-            // At any other event, the violation may be that of a step, which finds it by itself.
-            let stand_in = outcome.request.is_some().then(|| event.key.as_str());
-            if let Some(id) = ids.find(|id| kept.is_of(id)).map(String::as_str).or(stand_in) {
+            // Only for a request may the key stand for the id. Otherwise the violation may be a step's, which restores it by itself.
+            let fallback = outcome.request.is_some().then(|| event.key.as_str());
+            if let Some(id) = ids.find(|id| kept.matches_id(id)).map(String::as_str).or(fallback) {
                 let facts = (self.trail_of(outcome, id, event), Vec::new());
-                self.accuse((outcome.declaration, id), kept.into_violation(), event, Some(facts));
+                self.add_violation((outcome.declaration, id), kept.into_violation(), event, Some(facts));
             }
         }
         Ok(())
@@ -76,23 +76,23 @@ impl Batch<'_> {
         trail.into_iter().skip(surplus).collect()
     }
 
-    /// Reads a record without making its id, and without saving its dossier again.
+    /// Reads a record without creating it, and without causing its dossier to be saved again.
     pub(super) fn find_record(&mut self, declaration: usize, id: &str) -> Option<&Record> {
-        if self.places.get(id).is_none() && self.looked_up.get(id).is_none() {
-            // The disk's time is not that of a declaration.
-            let running = self.pass_turn(None);
+        if self.slots.get(id).is_none() && self.looked_up.get(id).is_none() {
+            // Time spent on the disk is not charged to a declaration.
+            let running = self.switch_timer(None);
             let stored = Dossier::read(self.cache, id);
-            let dossier = self.or_fail(stored).unwrap_or_default();
+            let dossier = self.defer_error(stored).unwrap_or_default();
             self.looked_up.insert(id.to_owned(), dossier);
-            self.pass_turn(running);
+            self.switch_timer(running);
         }
-        let dossier = self.places.get(id).map(|place| &self.dossiers[*place].1).or_else(|| self.looked_up.get(id))?;
+        let dossier = self.slots.get(id).map(|slot| &self.dossiers[*slot].1).or_else(|| self.looked_up.get(id))?;
         dossier.records.get(&declaration).map(Box::as_ref)
     }
 }
 
-/// A large state is kept as the beginning of its text.
-fn bounded(mut lookup: Lookup) -> Lookup {
+/// Replaces a large state with the beginning of its text.
+fn truncate(mut lookup: Lookup) -> Lookup {
     if let Some(text) = lookup.state.as_ref().map(Value::to_string).filter(|text| text.len() > STATE_CHARS_MAX) {
         lookup.state = Some(clipped(&text, STATE_CHARS_MAX).into());
     }

@@ -1,7 +1,7 @@
 //! The overview of a store, at a cost that does not grow with a service's backlog.
 //!
-//! A store searches a service's open events from its frontier on, and skips any number of ended ones. Far from the log's
-//! end, they are searched page by page instead, and the count is a lower bound.
+//! A store searches a service's open events from its frontier on, skipping any number of ended ones. So if that is far from
+//! the log's end, this module searches page by page instead, and the count is a lower bound.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -12,11 +12,11 @@ use dacapo_core::{
     store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError, Taken, UnhandledEvent},
 };
 
-use super::progress::ended_by;
+use super::progress::completed_pairs;
 
-/// The store itself searches so many of the log's newest events.
+/// Within this many events of the log's end, the store's own search is used.
 const NEAR_END_MAX: u64 = 20_000;
-/// The events that are read further back, for all services together. Each service gets its first page in any case.
+/// Limits the events that are read further back, for all services together. Each service always gets its first page.
 const FAR_EVENTS_MAX: usize = 3_000;
 
 /// Returns what [`Overview::of_store`] does, but stops earlier in a long backlog, and marks it as capped.
@@ -52,7 +52,7 @@ impl BoundedReader<'_> {
         let Page::Log { events, through, more } = page else { panic!("a read of the log was answered with {page:?}") };
         self.far_events += events.len();
         let completions = self.store.completions(&events.iter().map(|event| event.position).collect::<Vec<_>>())?;
-        let ended = ended_by(&completions);
+        let ended = completed_pairs(&completions);
         let is_open = |event: &Arc<Event>| {
             let is_taken = Taken::find(taken, &event.event_type).is_some_and(|taken| taken.since < event.position);
             is_taken && !ended.contains(&(event.position, service))
@@ -70,7 +70,7 @@ impl BoundedReader<'_> {
 impl Reader for BoundedReader<'_> {
     fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
         match read {
-            // Without types, it asks for the next timers.
+            // Without types, the read asks for the next timers.
             Read::Undone { service, after, types, limit }
                 if !types.is_empty() && self.end.0.saturating_sub(after.0) > NEAR_END_MAX =>
             {

@@ -1,15 +1,15 @@
 //! The history of one id: its events from all correlations, with their causes and effects.
 //!
 //! * An event is the id's *own* if it is on the id's key, or if a declaration gives it that id.
-//! * The causes and the effects of own events belong to the history. An effect that is declared to be another id's does not.
-//! * So does the rest of their correlations, unless a correlation is *shared* with other ids, as a batch or an import is.
-//! * The cost does not grow with the log. A history says if it is not whole.
+//! * The causes and effects of own events belong to the history, except for an effect that is declared to be another id's.
+//! * The other events of their correlations belong to it too, unless a correlation is *shared* with other ids, as in an import.
+//! * The cost does not grow with the log. A history that a limit has cut short is marked as partial.
 //!
 //! | module | its job |
 //! |---|---|
-//! | `reader`, `reading` | a store or a bus as a log; the events that may belong to a history |
+//! | `reader`, `reading` | read a store or a bus as a log; collect the events that may belong to a history |
 //! | `progress`, `waits`, `parked_reasons` | which events are open; what has failed, and what is awaited |
-//! | `reason`, `silence` | the words for a cause; where an id has stopped, for which no work is open |
+//! | `reason`, `silence` | describe a cause; explain why an id has stopped although no work is open for it |
 //! | `backlogs` | the overview of a store, with bounded reads |
 //! | `attention` | the stuck ids and the troubles of services, grouped by cause |
 
@@ -49,23 +49,23 @@ use self::{
 };
 use crate::{Dossier, Problem, Snapshot};
 
-/// A correlation with more events that are unrelated to the id is shared.
+/// A correlation is shared if it has more than this many events that are unrelated to the id.
 const UNRELATED_MAX: usize = 30;
 
 /// What is known of an id before its history is read.
 pub struct Subject<'a> {
     pub id: &'a str,
-    /// All events of this key are its own.
+    /// All events of this key are the id's own.
     pub key: Option<Key>,
-    /// So are those of this key, unless one of them is another id's.
+    /// The key at which the id's workflow began. Its events are own ones too, unless one of them is another id's.
     first_key: Option<Key>,
     /// Further own events.
     pub events: Vec<Arc<Event>>,
     /// The correlations of these own events are read before all others.
-    important: BTreeSet<Position>,
-    /// The declarations that judge it.
+    priority: BTreeSet<Position>,
+    /// The declarations that judge the id.
     declarations: Vec<&'a Declaration>,
-    /// It may have own events that are not in `events`.
+    /// Whether the id may have own events that are not in `events`.
     pub lacks_events: bool,
     limits: Limits,
 }
@@ -79,14 +79,14 @@ pub struct History {
     pub own: BTreeSet<Position>,
     /// The correlations whose other events are left out.
     pub shared: BTreeSet<CorrelationId>,
-    /// The worst first.
+    /// What the id is waiting for, the worst first.
     pub waits: Vec<Wait>,
-    /// A limit has left events unread.
+    /// Whether a limit has left events unread.
     pub is_partial: bool,
     events_read: usize,
 }
 
-/// Whose an event is.
+/// Which id an event belongs to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
     Subject,
@@ -103,7 +103,7 @@ impl History {
         };
         let owners: Vec<Owner> = all.iter().map(owner).collect();
         let all_causes = causes::among(&all);
-        let is_related = related(&all_causes, &owners);
+        let is_related = find_related(&all_causes, &owners);
         let mut shared = shared_correlations(&all, &owners, &is_related);
         shared.extend(candidates.large);
 
@@ -125,13 +125,13 @@ impl History {
         self.waits.sort_by_key(|wait| wait.reason.urgency());
     }
 
-    /// Why a stuck id does not go on. A timer is the cause only if there is no other.
+    /// Why a stuck id makes no progress. A timer is the cause only if there is no other.
     pub fn cause(&self, log: &mut dyn LogReader) -> Result<Option<Wait>, StoreError> {
         let worst = self.waits.first().cloned();
         if worst.as_ref().is_some_and(|wait| !matches!(wait.reason, Reason::Timer { .. })) {
             return Ok(worst);
         }
-        let silence = silence::of(log, self)?;
+        let silence = silence::find(log, self)?;
         let is_only_untaken = matches!(&silence, Some(Wait { reason: Reason::Untaken { .. }, .. }));
         Ok(if is_only_untaken { worst.or(silence) } else { silence.or(worst) })
     }
@@ -140,7 +140,7 @@ impl History {
         self.events.binary_search_by_key(&position, |event| event.position).ok()
     }
 
-    /// Its own events without bookkeeping, in order.
+    /// The id's own events without bookkeeping, in order.
     pub fn steps(&self) -> impl DoubleEndedIterator<Item = &Arc<Event>> {
         self.events.iter().filter(|event| self.own.contains(&event.position) && !is_bookkeeping(&event.event_type))
     }
@@ -148,11 +148,11 @@ impl History {
 
 impl<'a> Subject<'a> {
     pub fn new(id: &'a str, key: Option<Key>) -> Self {
-        let (events, important, declarations) = Default::default();
-        Self { id, key, first_key: None, events, important, declarations, lacks_events: false, limits: Limits::WHOLE }
+        let (events, priority, declarations) = Default::default();
+        Self { id, key, first_key: None, events, priority, declarations, lacks_events: false, limits: Limits::WHOLE }
     }
 
-    /// Adds its declarations, and the events that those have judged.
+    /// Adds the id's declarations, and the events that they have judged.
     pub fn describe(
         &mut self,
         log: &mut dyn LogReader,
@@ -161,11 +161,11 @@ impl<'a> Subject<'a> {
         problems: &[Problem],
     ) -> Result<(), StoreError> {
         let records = || dossier.records.values();
-        self.declarations = dossier.records.keys().map(|place| &snapshot.rules.list()[*place]).collect();
-        self.important = problems.iter().filter_map(|problem| problem.positions.last().copied()).collect();
+        self.declarations = dossier.records.keys().map(|index| &snapshot.rules.list()[*index]).collect();
+        self.priority = problems.iter().filter_map(|problem| problem.positions.last().copied()).collect();
         self.lacks_events = records().any(|record| record.events > record.trail.len() as u64);
 
-        // Those that lead to a problem come before the newest.
+        // The events that lead to a problem take priority over the newest ones.
         let trails = problems.iter().map(|problem| &problem.positions).chain(records().map(|record| &record.trail));
         let mut positions: BTreeSet<Position> = records().filter_map(|record| record.trail.first().copied()).collect();
         for position in trails.flat_map(|trail| trail.iter().rev()) {
@@ -197,7 +197,7 @@ impl<'a> Subject<'a> {
 }
 
 /// For each event, whether it is an own one, or a cause or an effect of one.
-fn related(causes: &[Option<usize>], owners: &[Owner]) -> Vec<bool> {
+fn find_related(causes: &[Option<usize>], owners: &[Owner]) -> Vec<bool> {
     let mut effects = vec![Vec::new(); causes.len()];
     for (index, cause) in causes.iter().enumerate() {
         if let Some(cause) = cause {
@@ -206,12 +206,12 @@ fn related(causes: &[Option<usize>], owners: &[Owner]) -> Vec<bool> {
     }
     let own: Vec<usize> = (0..owners.len()).filter(|index| owners[*index] == Owner::Subject).collect();
     let mut is_related: Vec<bool> = owners.iter().map(|owner| *owner == Owner::Subject).collect();
-    let mut open = own.clone();
-    while let Some(index) = open.pop() {
+    let mut stack = own.clone();
+    while let Some(index) = stack.pop() {
         for &effect in &effects[index] {
             if !is_related[effect] && owners[effect] != Owner::Other {
                 is_related[effect] = true;
-                open.push(effect);
+                stack.push(effect);
             }
         }
     }
@@ -224,7 +224,7 @@ fn related(causes: &[Option<usize>], owners: &[Owner]) -> Vec<bool> {
     is_related
 }
 
-/// The correlations with an unrelated event that is another id's or has the type of an own step, or with many unrelated ones.
+/// Finds the correlations with many unrelated events, or with one that is another id's or has the type of an own step.
 fn shared_correlations(events: &[Arc<Event>], owners: &[Owner], is_related: &[bool]) -> BTreeSet<CorrelationId> {
     let mut own_types: BTreeSet<&EventType> = BTreeSet::new();
     for (event, owner) in events.iter().zip(owners) {
@@ -237,9 +237,9 @@ fn shared_correlations(events: &[Arc<Event>], owners: &[Owner], is_related: &[bo
     let mut unrelated: BTreeMap<&CorrelationId, usize> = BTreeMap::new();
     let mut shared = BTreeSet::new();
     for (index, event) in events.iter().enumerate().filter(|(index, _)| !is_related[*index]) {
-        let number = unrelated.entry(&event.correlation).or_default();
-        *number += 1;
-        if *number > UNRELATED_MAX || owners[index] == Owner::Other || own_types.contains(&event.event_type) {
+        let count = unrelated.entry(&event.correlation).or_default();
+        *count += 1;
+        if *count > UNRELATED_MAX || owners[index] == Owner::Other || own_types.contains(&event.event_type) {
             shared.insert(event.correlation.clone());
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! * An event is *open* while a service has not ended it, or while the timer that it has set waits.
 //! * A call waits as long as its request is open.
-//! * Several events have the worst [`Progress`] of any of them, since the first event that has it.
+//! * A group of events has the worst [`Progress`] of any of them, dated from the first event that has it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use dacapo_picture::causes::called;
 
 use super::LogReader;
 
-/// Timers whose keys are read for one correlation. Further ones count as waiting.
+/// The keys of at most this many timers are read for one correlation. Further timers count as waiting.
 const TIMERS_CHECKED_MAX: usize = 8;
 
 /// The states of an event, from the best to the worst.
@@ -28,7 +28,7 @@ const TIMERS_CHECKED_MAX: usize = 8;
 #[non_exhaustive]
 pub enum Progress {
     Completed,
-    /// All that was read is completed, and there is more.
+    /// Every event that was read is completed, but there are unread events.
     Unknown,
     Timer,
     Call,
@@ -90,22 +90,22 @@ impl Obstacles {
     /// Finds all obstacles among events that are in order.
     pub fn among(log: &mut dyn LogReader, standing: &Standing, events: &[Arc<Event>]) -> Result<Self, StoreError> {
         let mut obstacles = Self::of_services(log, standing, events)?;
-        for (number, request) in unended_timers(events).into_iter().enumerate() {
-            if number >= TIMERS_CHECKED_MAX || !has_ended_elsewhere(log, request)? {
+        for (index, request) in unended_timers(events).into_iter().enumerate() {
+            if index >= TIMERS_CHECKED_MAX || !has_ended_elsewhere(log, request)? {
                 obstacles.add_timer(request);
             }
         }
         Ok(obstacles)
     }
 
-    /// Finds the obstacles but for waiting timers.
+    /// Finds all obstacles except waiting timers.
     pub fn of_services(
         log: &mut dyn LogReader,
         standing: &Standing,
         events: &[Arc<Event>],
     ) -> Result<Self, StoreError> {
         let mut obstacles = Self::default();
-        let mut doubtful = Vec::new();
+        let mut maybe_open = Vec::new();
         for event in events {
             match event.event_type.as_str() {
                 timer::FAILED => obstacles.add(Progress::TimerFailed, event, None),
@@ -113,15 +113,15 @@ impl Obstacles {
                 _ => {}
             }
             if may_be_open(standing, event) {
-                doubtful.push(Arc::clone(event));
+                maybe_open.push(Arc::clone(event));
             }
         }
-        if doubtful.is_empty() {
+        if maybe_open.is_empty() {
             return Ok(obstacles);
         }
-        let completions = log.completions_of(&doubtful)?;
-        let ended = ended_by(&completions);
-        for event in &doubtful {
+        let completions = log.completions_of(&maybe_open)?;
+        let ended = completed_pairs(&completions);
+        for event in &maybe_open {
             for service in awaited_services(standing, &ended, event) {
                 let lane = lane_behind(standing, service, &event.key).filter(|lane| lane.next_version == event.version);
                 let progress = match lane {
@@ -159,7 +159,7 @@ impl Obstacles {
     }
 }
 
-/// The requests of the timers that none of these events ends, the newest first.
+/// The events that set a timer which none of `events` ends, the newest first.
 pub fn unended_timers(events: &[Arc<Event>]) -> Vec<&Arc<Event>> {
     let mut waiting: BTreeMap<TimerId, &Arc<Event>> = BTreeMap::new();
     for event in events {
@@ -175,7 +175,7 @@ pub fn unended_timers(events: &[Arc<Event>]) -> Vec<&Arc<Event>> {
     requests
 }
 
-/// Whether a later event of its key ends a timer. Any correlation can cancel or replace it.
+/// Whether a later event of the same key ends the timer that `request` set. Any correlation can cancel or replace a timer.
 pub fn has_ended_elsewhere(log: &mut dyn LogReader, request: &Event) -> Result<bool, StoreError> {
     let (Some(own), Some(set)) = (Change::of(request), SetTimer::read(&request.event_type, &request.data)) else {
         return Ok(true);
@@ -187,7 +187,7 @@ pub fn has_ended_elsewhere(log: &mut dyn LogReader, request: &Event) -> Result<b
     Ok(later.iter().any(|event| Change::of(event).is_some_and(|change| change.timer == own.timer)))
 }
 
-pub(super) fn ended_by(completions: &[Completion]) -> BTreeSet<(Position, &ServiceName)> {
+pub(super) fn completed_pairs(completions: &[Completion]) -> BTreeSet<(Position, &ServiceName)> {
     completions.iter().map(|completion| (completion.position, &completion.service)).collect()
 }
 
@@ -207,7 +207,7 @@ pub fn is_failing(lane: &LaneRecord) -> bool {
     lane.failures > 0 || lane.parked.is_some()
 }
 
-/// Up to its frontier a service has ended all events, but for those of the lanes that are behind.
+/// Up to its frontier, a service has ended all events except those of the lanes that are behind.
 fn may_be_open(standing: &Standing, event: &Event) -> bool {
     standing.services.iter().any(|service| {
         (event.position > service.frontier || lane_behind(standing, &service.name, &event.key).is_some())
@@ -216,6 +216,6 @@ fn may_be_open(standing: &Standing, event: &Event) -> bool {
 }
 
 pub fn lane_behind<'a>(standing: &'a Standing, service: &ServiceName, key: &Key) -> Option<&'a LaneRecord> {
-    let place = standing.lanes.binary_search_by(|lane| (&lane.service, &lane.key).cmp(&(service, key))).ok()?;
-    Some(&standing.lanes[place])
+    let index = standing.lanes.binary_search_by(|lane| (&lane.service, &lane.key).cmp(&(service, key))).ok()?;
+    Some(&standing.lanes[index])
 }

@@ -1,4 +1,4 @@
-//! What a history reads of a log: from a store, or from a running bus.
+//! The reads that a history needs, implemented for a store and for a running bus.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -29,14 +29,14 @@ pub trait LogReader {
         Ok(self.ask(&query)?.events.pop().filter(|event| event.position == position))
     }
 
-    /// The event at which a lane stands.
+    /// The first event that a lane has not ended.
     fn first_open(&mut self, lane: &LaneRecord) -> Result<Option<Arc<Event>>, StoreError> {
         let (mut events, _) = self.of_key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
         Ok(events.pop())
     }
 }
 
-/// What stands beside a store's log. Its lanes are searched by bisection, and a database may collate them otherwise.
+/// Reads a store's services and lanes. The lanes are sorted here for binary search, since a database may collate differently.
 pub fn standing_of(store: &mut StoreReader) -> Result<Standing, StoreError> {
     store.standing().map(with_sorted_lanes)
 }
@@ -77,7 +77,7 @@ impl BusReader<'_> {
         self.get(&["v1", "why"])
     }
 
-    /// It has only the first page of each service's lanes. So it has no frontiers either, and each event is looked up.
+    /// Reads the services, with only the first page of each one's lanes. The frontiers are zero, so that each event is looked up.
     pub(crate) fn standing(&self, end: Position) -> Result<Standing, StoreError> {
         #[derive(Deserialize)]
         struct Services {
@@ -102,18 +102,18 @@ impl BusReader<'_> {
     }
 
     fn get<T: DeserializeOwned>(&self, path: &[&str]) -> Result<T, StoreError> {
-        self.wait_for(self.client.call(Method::Get, path, &Value::Null))
+        self.block_on(self.client.call(Method::Get, path, &Value::Null))
     }
 
-    fn wait_for<T>(&self, request: impl Future<Output = Result<T, ClientError>>) -> Result<T, StoreError> {
-        // This variant adds no words of its own.
+    fn block_on<T>(&self, request: impl Future<Output = Result<T, ClientError>>) -> Result<T, StoreError> {
+        // `NotAStore` is used because it adds no text of its own to the message.
         self.runtime.block_on(request).map_err(|error| StoreError::NotAStore(error.to_string()))
     }
 }
 
 impl LogReader for BusReader<'_> {
     fn ask(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
-        let page = self.wait_for(self.client.query(query))?;
+        let page = self.block_on(self.client.query(query))?;
         Ok(QueryPage {
             events: page.events.into_iter().map(Arc::new).collect(),
             next: page.next,
@@ -143,7 +143,7 @@ impl LogReader for BusReader<'_> {
     }
 
     fn of_key(&mut self, key: &Key, after: Version, limit: usize) -> Result<(Vec<Arc<Event>>, Version), StoreError> {
-        let page = self.wait_for(self.client.read(key, after))?;
+        let page = self.block_on(self.client.read(key, after))?;
         Ok((page.events.into_iter().take(limit).map(Arc::new).collect(), page.version))
     }
 }

@@ -1,7 +1,7 @@
 //! Reads the events that may belong to the history of an id: its own, and those of their correlations.
 //!
-//! * Of many correlations, those come first that have an important event or wait at a failing key. The newest follow.
-//! * A large correlation is not read whole. Its causes are looked up by their ids, and its effects by what handlers have produced.
+//! * Correlations that have a priority event or wait at a failing key are read first. The newest follow.
+//! * A large correlation is not read whole. Causes in it are looked up by id, and effects by what handlers have produced.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,24 +17,24 @@ use dacapo_core::{
 
 use super::{LogReader, Owner, Subject, progress::is_failing};
 
-/// After so many events of correlations, no further one is read.
+/// Once this many events of correlations have been read, no further correlation is read.
 const CORRELATED_EVENTS_MAX: usize = 20_000;
-/// Nor is an event after so many bytes of payloads. One may have a megabyte.
+/// Once this many bytes of payloads have been read, no further event is read. One event may have a megabyte.
 const PAYLOAD_BYTES_MAX: usize = 64 << 20;
-/// In large correlations: the steps that lead away from an own event.
+/// In large correlations, at most this many links of cause or effect are followed from an own event.
 const LINK_DEPTH_MAX: usize = 32;
 
 /// How much is read of one id.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
-    /// The events of one read.
+    /// The number of events in one read.
     page: usize,
-    /// The newest events of an own key.
+    /// How many of the newest events of an own key are read.
     key_events: usize,
-    /// Each may be a round trip to a database.
+    /// How many correlations are read. Each may be a round trip to a database.
     correlations: usize,
-    /// Of more events or correlations, so many of the first ones are read.
-    firsts: usize,
+    /// If there are too many events or correlations, this many of the oldest are still read.
+    oldest: usize,
     /// Failing keys whose waiting events are read, for an id with many correlations.
     failing_keys: usize,
     /// Events that are read one by one: those that declarations have judged, and effects in large correlations.
@@ -47,13 +47,13 @@ impl Limits {
         page: PAGE_EVENTS_MAX,
         key_events: 20_000,
         correlations: 200,
-        firsts: 20,
+        oldest: 20,
         failing_keys: 10,
         single_events: 400,
     };
     /// For each id of a list.
     pub(super) const BRIEF: Self =
-        Self { page: 100, key_events: 100, correlations: 8, firsts: 2, failing_keys: 0, single_events: 8 };
+        Self { page: 100, key_events: 100, correlations: 8, oldest: 2, failing_keys: 0, single_events: 8 };
 }
 
 pub(super) struct Candidates {
@@ -77,9 +77,9 @@ impl Candidates {
         candidates.read_own(log, subject)?;
         let own: Vec<Arc<Event>> = candidates.events.values().cloned().collect();
         candidates.own = candidates.events.keys().copied().collect();
-        for (number, event) in one_of_each_correlation(log, standing, subject, &own)?.into_iter().enumerate() {
+        for (index, event) in one_of_each_correlation(log, standing, subject, &own)?.into_iter().enumerate() {
             let is_full = candidates.events.len() - own.len() >= CORRELATED_EVENTS_MAX;
-            if number >= subject.limits.correlations || is_full || candidates.bytes >= PAYLOAD_BYTES_MAX {
+            if index >= subject.limits.correlations || is_full || candidates.bytes >= PAYLOAD_BYTES_MAX {
                 candidates.is_partial = true;
                 break;
             }
@@ -100,7 +100,7 @@ impl Candidates {
             self.add(&events);
         }
         if let Some(key) = subject.first_key.as_ref().filter(|key| Some(*key) != subject.key.as_ref()) {
-            let newest = log.ask(&self.newest_of(key))?.events;
+            let newest = log.ask(&self.newest_query(key))?.events;
             if newest.iter().all(|event| subject.owner_of(event) != Owner::Other) {
                 let events = self.events_of_key(log, key)?;
                 has_key = true;
@@ -112,12 +112,12 @@ impl Candidates {
         Ok(())
     }
 
-    fn newest_of(&self, key: &Key) -> Query {
+    fn newest_query(&self, key: &Key) -> Query {
         Query { key: Some(key.clone()), newest_first: true, limit: self.limits.page, ..Query::default() }
     }
 
     fn events_of_key(&mut self, log: &mut dyn LogReader, key: &Key) -> Result<Vec<Arc<Event>>, StoreError> {
-        let mut query = self.newest_of(key);
+        let mut query = self.newest_query(key);
         let (mut events, mut bytes) = (Vec::new(), self.bytes);
         while events.len() < self.limits.key_events && bytes < PAYLOAD_BYTES_MAX {
             let page = log.ask(&query)?;
@@ -129,7 +129,7 @@ impl Candidates {
             query.cursor = page.next;
         }
         self.is_partial = true;
-        events.extend(log.of_key(key, Version::ZERO, self.limits.firsts)?.0);
+        events.extend(log.of_key(key, Version::ZERO, self.limits.oldest)?.0);
         Ok(events)
     }
 
@@ -190,7 +190,7 @@ impl Candidates {
     }
 }
 
-/// An own event of each correlation, in the order in which those are read.
+/// Returns one own event of each correlation, in the order in which the correlations should be read.
 fn one_of_each_correlation<'e>(
     log: &mut dyn LogReader,
     standing: &Standing,
@@ -199,7 +199,7 @@ fn one_of_each_correlation<'e>(
 ) -> Result<Vec<&'e Arc<Event>>, StoreError> {
     let (limits, mut seen) = (subject.limits, BTreeSet::new());
     let firsts: Vec<&Arc<Event>> = own.iter().filter(|event| seen.insert(&event.correlation)).collect();
-    if firsts.len() <= limits.firsts {
+    if firsts.len() <= limits.oldest {
         return Ok(firsts);
     }
     let mut urgent: BTreeSet<CorrelationId> = BTreeSet::new();
@@ -207,10 +207,10 @@ fn one_of_each_correlation<'e>(
         let (waiting, _) = log.of_key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), PAGE_EVENTS_MAX)?;
         urgent.extend(waiting.iter().map(|event| event.correlation.clone()));
     }
-    let important = own.iter().filter(|event| subject.important.contains(&event.position));
+    let important = own.iter().filter(|event| subject.priority.contains(&event.position));
     let waiting = firsts.iter().copied().filter(|event| urgent.contains(&event.correlation));
-    let ends = firsts.iter().copied().take(limits.firsts).chain(own.iter().rev());
+    let ends = firsts.iter().copied().take(limits.oldest).chain(own.iter().rev());
     let mut seen = BTreeSet::new();
-    let ordered = important.chain(waiting.take(limits.firsts)).chain(ends);
+    let ordered = important.chain(waiting.take(limits.oldest)).chain(ends);
     Ok(ordered.filter(|event| seen.insert(&event.correlation)).collect())
 }

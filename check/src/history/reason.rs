@@ -1,10 +1,10 @@
-//! Why work does not go on. The overview, the page of an id and `dacapo check` take their words from here.
+//! Why work makes no progress. The overview, the page of an id and `dacapo check` all take their wording from here.
 
 use std::fmt;
 
 use dacapo_core::ServiceName;
 
-/// Ids with equal reasons have one cause. A `step` is a type, as people call it.
+/// Why an id is waiting. Ids with equal reasons have one cause. A `step` is the display name of an event type.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Reason {
@@ -45,7 +45,7 @@ pub enum Reason {
         service: ServiceName,
         step: String,
     },
-    /// `status` is that of a response which is no success.
+    /// The services have handled the step and emitted nothing. `status` is set if the step is an unsuccessful response.
     Silence {
         services: Vec<ServiceName>,
         step: String,
@@ -84,7 +84,7 @@ impl Reason {
         }
     }
 
-    /// The lowest is the cause. What holds work up for now comes before what was given up once.
+    /// Ranks reasons; the lowest is reported as the cause. What blocks work now ranks before what was given up earlier.
     pub(super) fn urgency(&self) -> u8 {
         match self {
             Self::Parked { .. } | Self::Failing { .. } => 0,
@@ -95,8 +95,8 @@ impl Reason {
         }
     }
 
-    /// Its words for ids that wait at the keys of others, which `keys` names.
-    pub(super) fn behind(&self, keys: Option<&str>) -> String {
+    /// Describes this reason for ids that wait behind other keys, which `keys` names.
+    pub(super) fn describe_behind(&self, keys: Option<&str>) -> String {
         match keys.filter(|_| matches!(self, Self::Parked { .. } | Self::Failing { .. })) {
             Some(keys) => format!("behind {keys}, {self}"),
             None => self.to_string(),

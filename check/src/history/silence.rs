@@ -1,7 +1,7 @@
-//! Where an id has stopped, for which no work is open: at an event that was handled, and that nothing has followed.
+//! Finds where an id has stopped although no work is open for it: at an event that was handled, but that caused nothing.
 //!
-//! Most handlers that emit nothing are right. So only the events from the id's last commit on are suspects. A response that
-//! is no success comes first, then the id's own event, then the newest.
+//! Most handlers that emit nothing are right. So only the events from the id's last commit on are suspects. An unsuccessful
+//! response is examined first, then the id's own events, then the newest.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
@@ -15,30 +15,30 @@ use serde::Deserialize;
 
 use super::{History, LogReader, Reason, Wait};
 
-/// Each may cost a read.
+/// At most this many suspects are examined. Each may cost a read.
 const SUSPECTS_MAX: usize = 8;
 
-/// A response that is no success.
-struct Refusal<'a> {
+/// An unsuccessful response of an external service.
+struct FailedCall<'a> {
     outside: &'a str,
     status: Option<u16>,
     is_in_doubt: bool,
 }
 
-pub(super) fn of(log: &mut dyn LogReader, history: &History) -> Result<Option<Wait>, StoreError> {
+pub(super) fn find(log: &mut dyn LogReader, history: &History) -> Result<Option<Wait>, StoreError> {
     let suspects = suspects(history);
     let events: Vec<Arc<Event>> = suspects.iter().map(|index| Arc::clone(&history.events[*index])).collect();
     let completions = log.completions_of(&events)?;
-    let is_no_effect = |at: &Position| history.index_of(*at).is_some_and(|index| is_note(&history.events[index]));
+    let is_no_effect = |at: &Position| history.index_of(*at).is_some_and(|index| is_script_log(&history.events[index]));
     let mut untaken = None;
     for (index, event) in suspects.into_iter().zip(&events) {
-        let (step, refusal) = (step_name(event.event_type.as_str()), refusal(history, index));
+        let (step, failed) = (step_name(event.event_type.as_str()), failure(history, index));
         let handlings = || completions.iter().filter(|completion| completion.position == event.position);
         let silent = handlings().filter(|completion| completion.produced.iter().all(is_no_effect));
         let services: Vec<_> = silent.map(|completion| completion.service.clone()).collect();
-        let reason = match refusal {
-            Some(Refusal { outside, is_in_doubt: true, .. }) => Reason::UnknownCall { outside: outside.to_owned() },
-            _ if !services.is_empty() => Reason::Silence { services, step, status: refusal.and_then(|it| it.status) },
+        let reason = match failed {
+            Some(FailedCall { outside, is_in_doubt: true, .. }) => Reason::UnknownCall { outside: outside.to_owned() },
+            _ if !services.is_empty() => Reason::Silence { services, step, status: failed.and_then(|it| it.status) },
             _ => {
                 let is_untaken = handlings().next().is_none();
                 untaken = untaken.or_else(|| is_untaken.then(|| Wait::new(event, Reason::Untaken { step })));
@@ -50,31 +50,31 @@ pub(super) fn of(log: &mut dyn LogReader, history: &History) -> Result<Option<Wa
     Ok(untaken)
 }
 
-/// Their indices, the likeliest first.
+/// The indexes of the suspect events, the likeliest first.
 fn suspects(history: &History) -> Vec<usize> {
     let Some(last) = history.steps().next_back() else { return Vec::new() };
-    let effects = history.events.iter().zip(&history.causes).filter(|(event, _)| !is_note(event));
+    let effects = history.events.iter().zip(&history.causes).filter(|(event, _)| !is_script_log(event));
     let followed: BTreeSet<usize> = effects.filter_map(|(_, cause)| *cause).collect();
     let mut suspects: Vec<usize> = (0..history.events.len()).collect();
     suspects.retain(|index| {
         let event = &history.events[*index];
         let is_late = event.position >= last.position || (event.time, &event.causation) == (last.time, &last.causation);
-        let is_last_word = !followed.contains(index) || refusal(history, *index).is_some();
-        is_late && is_last_word && !is_bookkeeping(&event.event_type)
+        let is_dead_end = !followed.contains(index) || failure(history, *index).is_some();
+        is_late && is_dead_end && !is_bookkeeping(&event.event_type)
     });
     suspects.sort_by_cached_key(|index| {
-        Reverse((refusal(history, *index).is_some(), history.own.contains(&history.events[*index].position), *index))
+        Reverse((failure(history, *index).is_some(), history.own.contains(&history.events[*index].position), *index))
     });
     suspects.truncate(SUSPECTS_MAX);
     suspects
 }
 
-/// What the bus notes of a script's variables is no effect of its handler.
-fn is_note(event: &Event) -> bool {
+/// Whether an event only records a script's use of variables. That does not count as an effect of its handler.
+fn is_script_log(event: &Event) -> bool {
     [SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event.event_type.as_str())
 }
 
-fn refusal(history: &History, index: usize) -> Option<Refusal<'_>> {
+fn failure(history: &History, index: usize) -> Option<FailedCall<'_>> {
     #[derive(Deserialize)]
     struct Response {
         status: Option<u16>,
@@ -85,5 +85,5 @@ fn refusal(history: &History, index: usize) -> Option<Refusal<'_>> {
     let outside = called(history.events[history.causes[index]?].event_type.as_str())?;
     let Response { status, error, in_doubt } = history.events[index].data.to().ok()?;
     let has_failed = status.map_or(error.is_some(), |status| !(200..300).contains(&status));
-    has_failed.then_some(Refusal { outside, status, is_in_doubt: in_doubt })
+    has_failed.then_some(FailedCall { outside, status, is_in_doubt: in_doubt })
 }

@@ -1,6 +1,6 @@
 //! What has failed among some events, and what they wait for.
 //!
-//! A service takes the events of a key in order. So only the first open event of each service and key is told.
+//! A service takes the events of a key in order. So only the first open event of each service and key is reported.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
@@ -15,10 +15,10 @@ use dacapo_picture::causes::{called, step_name};
 
 use super::{
     LogReader, Reason, parked_reasons,
-    progress::{Obstacles, Progress, awaited_services, ended_by, is_failing, lane_behind},
+    progress::{Obstacles, Progress, awaited_services, completed_pairs, is_failing, lane_behind},
 };
 
-/// Waits that are told. Each may cost a read.
+/// At most this many waits are reported. Each may cost a read.
 const WAITS_MAX: usize = 8;
 
 /// An event at which a history has stopped, for now or for ever.
@@ -27,7 +27,7 @@ const WAITS_MAX: usize = 8;
 pub struct Wait {
     pub event: Arc<Event>,
     pub reason: Reason,
-    /// The event at which a handler fails, and how often it has. It is this one, or an earlier one of its key.
+    /// The event at which a handler fails (`event`, or an earlier one of its key), and the number of failures.
     pub failure: Option<(Arc<Event>, u32)>,
     /// When the timer fires, or the call is made again.
     pub due: Option<WallTime>,
@@ -38,16 +38,17 @@ impl Wait {
         Self { event: Arc::clone(event), reason, failure: None, due: None }
     }
 
-    /// Such as `behind shelf-mug, parked in stock`.
+    /// Describes the wait, such as `behind shelf-mug, parked in stock`.
     pub fn words(&self, id: &str) -> String {
-        self.reason.behind(Some(self.event.key.as_str()).filter(|key| *key != id))
+        self.reason.describe_behind(Some(self.event.key.as_str()).filter(|key| *key != id))
     }
 
-    /// Whether a running bus may know more.
+    /// Whether this is a wait for a service, about which a running bus may know more.
     pub fn is_of_service(&self) -> bool {
         matches!(self.reason, Reason::Unhandled { .. } | Reason::OpenCall { .. })
     }
 
+    /// Refines the reason with what a running bus knows of instances and calls.
     pub(super) fn consult(&mut self, overview: &Overview) {
         let name = self.reason.service().filter(|_| self.is_of_service());
         let Some(service) = overview.services.iter().find(|service| Some(&service.name) == name) else { return };
@@ -65,7 +66,7 @@ impl Wait {
     }
 }
 
-/// The waits of events that are in order, the worst first.
+/// Finds the waits among `events`, which must be in order. The worst comes first.
 pub fn waits_among(
     log: &mut dyn LogReader,
     standing: &Standing,
@@ -85,8 +86,8 @@ pub fn waits_among(
     let mut waits = Vec::new();
     for (_, obstacle) in open.into_iter().take(WAITS_MAX) {
         match obstacle.service {
-            Some(_) => waits.extend(of_services(log, standing, &obstacle.event)?),
-            None => waits.extend(of_bookkeeping(&obstacle.event)),
+            Some(_) => waits.extend(service_waits(log, standing, &obstacle.event)?),
+            None => waits.extend(bookkeeping_wait(&obstacle.event)),
         }
     }
     waits.extend(calls_without_courier(standing, events).take(WAITS_MAX));
@@ -98,18 +99,18 @@ fn has_failing_lane(standing: &Standing, key: &Key) -> bool {
     standing.services.iter().any(|service| lane_behind(standing, &service.name, key).is_some_and(is_failing))
 }
 
-/// One for each service that has not ended an event.
-fn of_services(log: &mut dyn LogReader, standing: &Standing, event: &Arc<Event>) -> Result<Vec<Wait>, StoreError> {
-    let (completions, mut all) = (log.completions_of(std::slice::from_ref(event))?, Vec::new());
-    for service in awaited_services(standing, &ended_by(&completions), event).into_iter().cloned() {
+/// One wait for each service that has not ended the event.
+fn service_waits(log: &mut dyn LogReader, standing: &Standing, event: &Arc<Event>) -> Result<Vec<Wait>, StoreError> {
+    let (completions, mut waits) = (log.completions_of(std::slice::from_ref(event))?, Vec::new());
+    for service in awaited_services(standing, &completed_pairs(&completions), event).into_iter().cloned() {
         let lane = lane_behind(standing, &service, &event.key);
         if let Some(lane) = lane.filter(|lane| is_failing(lane) && lane.next_version <= event.version) {
             let failing = log.first_open(lane)?.unwrap_or_else(|| Arc::clone(event));
-            let reason = match parked_reasons::of_lane(log, lane)? {
+            let reason = match parked_reasons::for_lane(log, lane)? {
                 Some(error) => Reason::Parked { service, error },
                 None => Reason::Failing { service },
             };
-            all.push(Wait { failure: Some((failing, lane.failures)), ..Wait::new(event, reason) });
+            waits.push(Wait { failure: Some((failing, lane.failures)), ..Wait::new(event, reason) });
             continue;
         }
         let reason = match called(event.event_type.as_str()) {
@@ -117,12 +118,12 @@ fn of_services(log: &mut dyn LogReader, standing: &Standing, event: &Arc<Event>)
             Some(outside) => Reason::OpenCall { service, outside: outside.to_owned() },
             None => Reason::Unhandled { service, step: step_name(event.event_type.as_str()) },
         };
-        all.push(Wait::new(event, reason));
+        waits.push(Wait::new(event, reason));
     }
-    Ok(all)
+    Ok(waits)
 }
 
-fn of_bookkeeping(event: &Arc<Event>) -> Option<Wait> {
+fn bookkeeping_wait(event: &Arc<Event>) -> Option<Wait> {
     match event.event_type.as_str() {
         timer::FAILED => return Some(Wait::new(event, Reason::TimerFailed)),
         name if SKIPS.contains(&name) => return Some(Wait::new(event, Reason::Skipped)),
